@@ -1,11 +1,12 @@
-//! Field validators shared by several kinds (resources §3.2). Messages that clients match on are
-//! identical to Kuma's.
+//! [`FieldChecker`], with which every kind validates its spec, and the checks that several kinds
+//! share (resources §3.2). Messages that clients match on are identical to Kuma's.
 
-pub(crate) mod checker;
+mod checker;
 mod host;
 mod scalar;
 mod tags;
 
+pub(crate) use checker::{FieldChecker, check_at, check_spec};
 pub(crate) use host::{
     address_error, advertised_address_error, check_admin_port, check_optional_address,
     hostname_error, is_host, is_host_port, is_ip, is_lower_dns_name, is_url_path,
@@ -13,14 +14,20 @@ pub(crate) use host::{
     url_with_port_error,
 };
 pub(crate) use scalar::{
-    check_envoy_duration, check_envoy_header, check_percentage, check_port,
-    check_positive_duration, check_required_duration, is_header_name, is_simple_duration, is_zero,
-    parse_simple_duration, port_in_range,
+    MAX_HEADER_NAME_BYTES, check_envoy_duration, check_envoy_header, check_percentage, check_port,
+    check_positive_duration, check_required_duration, is_header_name, is_lower_header_name,
+    is_registered_status, is_simple_duration, is_zero, parse_simple_duration, port_in_range,
 };
 pub(crate) use tags::{
     TagRules, check_connection, check_connection_any_tags, check_each_selector, check_protocol,
     check_selector_list, check_selectors, check_tags, is_tag_name,
 };
 
-/// The reason for a missing value.
+/// The reason for a missing value in a protobuf kind.
 pub(crate) const CANNOT_BE_EMPTY: &str = "cannot be empty";
+pub(crate) const MUST_BE_DEFINED: &str = "must be defined";
+pub(crate) const MUST_NOT_BE_EMPTY: &str = "must not be empty";
+pub(crate) const MUST_BE_POSITIVE: &str = "must be greater than 0";
+pub(crate) const MUST_BE_A_NUMBER: &str = "string must be a valid number";
+pub(crate) const MUST_BE_A_HEADER_NAME: &str =
+    "must be an HTTP header name: letters, digits and !#$%&'*+-.^_`|~";

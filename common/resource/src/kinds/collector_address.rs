@@ -10,7 +10,7 @@ use schemars::JsonSchema;
 use serde::Deserialize;
 
 use crate::hostname;
-use crate::violation::Violations;
+use crate::validation::FieldChecker;
 
 /// The host and port of a collector.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -121,40 +121,35 @@ impl OtlpTarget {
     /// Why an endpoint cannot be used.
     pub const INVALID_ENDPOINT: &str = "must be in host:port format";
 
-    /// Validates the `openTelemetry` field at `path` with Kuma's rules.
-    pub(super) fn validate(&self, path: &str, violations: &mut Violations) {
+    /// Checks an `openTelemetry` field with Kuma's rules.
+    pub(super) fn check(&self, checker: &mut FieldChecker<'_>) {
         match (&self.backend_ref, self.endpoint.is_empty()) {
-            (Some(_), false) => violations.add(
-                path,
+            (Some(_), false) => checker.reject(
+                "",
                 "openTelemetry must have only one type defined: endpoint, backendRef",
             ),
-            (None, true) => violations.add(
-                path,
+            (None, true) => checker.reject(
+                "",
                 "openTelemetry must have exactly one defined: endpoint, backendRef",
             ),
-            (Some(backend), true) if backend.labels.is_empty() => violations.add(
-                format!("{path}.backendRef"),
+            (Some(backend), true) if backend.labels.is_empty() => checker.reject(
+                "backendRef",
                 "backendRef must have exactly one defined: labels",
             ),
-            (None, false) if self.endpoint.contains(['/', '?', '#']) => violations.add(
-                format!("{path}.endpoint"),
-                "must be in host:port format, not a URL",
-            ),
+            (None, false) if self.endpoint.contains(['/', '?', '#']) => {
+                checker.reject("endpoint", "must be in host:port format, not a URL")
+            }
             (None, false) if self.parse_endpoint().is_none() => {
-                violations.add(format!("{path}.endpoint"), Self::INVALID_ENDPOINT);
+                checker.reject("endpoint", Self::INVALID_ENDPOINT)
             }
             _ => {}
         }
     }
 
-    /// Adds Kuma's deprecation warning for the `openTelemetry` field at `path`.
-    pub(super) fn warn(&self, path: &str, warnings: &mut Violations) {
-        if self.backend_ref.is_none() {
-            warnings.add(
-                format!("{path}.endpoint"),
-                "openTelemetry.endpoint is deprecated, use openTelemetry.backendRef with a MeshOpenTelemetryBackend resource instead",
-            );
-        }
+    /// Adds Kuma's deprecation warning for an `openTelemetry` field.
+    pub(super) fn warn(&self, checker: &mut FieldChecker<'_>) {
+        let reason = "openTelemetry.endpoint is deprecated, use openTelemetry.backendRef with a MeshOpenTelemetryBackend resource instead";
+        checker.reject_if(self.backend_ref.is_none(), "endpoint", reason);
     }
 
     /// Parses `endpoint`.

@@ -7,8 +7,9 @@ use serde_json::Value;
 use super::collector_address::{CollectorEndpoint, OtlpTarget};
 use crate::json_kind::JsonKind;
 use crate::kind::{AdmissionContext, Descriptor, SyncFlags};
-use crate::targetref::validate::{self, TargetRules};
+use crate::targetref::validate::{TargetRules, route_targets};
 use crate::targetref::{RuleItem, TargetItem, TargetKind, TargetRef, TargetRefKind};
+use crate::validation::{FieldChecker, MUST_BE_DEFINED, MUST_NOT_BE_EMPTY, check_spec};
 use crate::violation::Violations;
 
 /// The MeshAccessLog kind.
@@ -148,6 +149,26 @@ impl AccessLogSpec {
             backends.map(move |(index, backend)| (format!("{path}.backends[{index}]"), backend))
         })
     }
+
+    fn check_confs(
+        &self,
+        checker: &mut FieldChecker<'_>,
+        check: impl Fn(&AccessLogConf, &mut FieldChecker<'_>),
+    ) {
+        checker.defaults("to", &self.to, &check);
+        checker.defaults("from", &self.from, &check);
+        checker.defaults("rules", &self.rules, check);
+    }
+
+    fn check_backends(
+        &self,
+        checker: &mut FieldChecker<'_>,
+        check: impl Fn(&AccessLogBackend, &mut FieldChecker<'_>),
+    ) {
+        self.check_confs(checker, |conf, checker| {
+            checker.each("backends", conf.backends.iter().flatten(), &check)
+        });
+    }
 }
 
 impl TargetRefKind for MeshAccessLog {
@@ -164,179 +185,103 @@ impl JsonKind for MeshAccessLog {
         Descriptor::json("MeshAccessLog", "meshaccesslogs", &["mal"], SyncFlags::BOTH);
 
     fn validate(spec: &AccessLogSpec, _: &AdmissionContext<'_>) -> Violations {
-        let mut violations = Violations::new();
-        validate_targets(spec, &mut violations);
-        for (path, conf) in spec.confs() {
-            if conf.backends.is_none() {
-                violations.add(format!("{path}.backends"), "must be defined");
-            }
-        }
-        for (path, backend) in spec.backends() {
-            validate_backend(&path, backend, &mut violations);
-        }
-        violations
+        check_spec(|checker| {
+            check_targets(spec, checker);
+            spec.check_confs(checker, |conf, checker| {
+                checker.reject_if(conf.backends.is_none(), "backends", MUST_BE_DEFINED)
+            });
+            spec.check_backends(checker, check_backend);
+        })
     }
 
     fn warnings(spec: &AccessLogSpec) -> Violations {
-        let mut warnings = Violations::new();
-        if !spec.from.is_empty() {
-            let reason = "'from' field is deprecated, use 'rules' instead";
-            warnings.add("spec.from", reason);
-        }
-        for (path, backend) in spec.backends() {
-            if let Some(backend) = &backend.open_telemetry {
-                let path = format!("{path}.openTelemetry");
-                backend.target.warn(&path, &mut warnings);
-            }
-        }
-        validate::warn_deprecated_target(spec.target_ref.as_ref(), &mut warnings);
-        warnings
+        check_spec(|checker| {
+            checker.deprecated_from(!spec.from.is_empty());
+            spec.check_backends(checker, |backend, checker| {
+                if let Some(backend) = &backend.open_telemetry {
+                    backend.target.warn(&mut checker.at("openTelemetry"));
+                }
+            });
+            checker.deprecated_target(spec.target_ref.as_ref());
+        })
     }
 }
 
-fn validate_targets(spec: &AccessLogSpec, violations: &mut Violations) {
-    use TargetKind::{
-        Dataplane, Mesh, MeshExternalService, MeshGateway, MeshHTTPRoute, MeshMultiZoneService,
-        MeshService, MeshServiceSubset, MeshSubset,
+fn check_targets(spec: &AccessLogSpec, checker: &mut FieldChecker<'_>) {
+    let (has_from, has_rules) = (!spec.from.is_empty(), !spec.rules.is_empty());
+    let rules = TargetRules::LISTENERS.inbound(has_from || has_rules);
+    let top = checker.top_level(spec.target_ref.as_ref(), rules);
+    checker.directions(has_rules, has_from || !spec.to.is_empty());
+    let destinations = match top {
+        TargetKind::MeshGateway => &[TargetKind::Mesh],
+        _ => route_targets(TargetKind::Mesh),
     };
-    let top = spec.target_ref.clone().unwrap_or_default();
-    let rules = TargetRules {
-        kinds: &[
-            Mesh,
-            MeshSubset,
-            MeshGateway,
-            MeshService,
-            MeshServiceSubset,
-            Dataplane,
-        ],
-        listener_tags: true,
-        inbound: !spec.from.is_empty() || !spec.rules.is_empty(),
-    };
-    validate::target("spec.targetRef", &top, rules, violations);
-    match (
-        spec.rules.is_empty(),
-        spec.to.is_empty() && spec.from.is_empty(),
-    ) {
-        (false, false) => violations.add(
-            "spec",
-            "fields 'to' and 'from' must be empty when 'rules' is defined",
-        ),
-        (true, true) => violations.add(
-            "spec",
-            "at least one of 'from', 'to' or 'rules' has to be defined",
-        ),
-        _ => {}
-    }
-    let destinations: &[TargetKind] = match top.kind {
-        MeshGateway => &[Mesh],
-        _ => &[
-            Mesh,
-            MeshService,
-            MeshExternalService,
-            MeshMultiZoneService,
-            MeshHTTPRoute,
-        ],
-    };
-    for (part, items, kinds) in [
-        ("to", &spec.to, destinations),
-        ("from", &spec.from, &[Mesh]),
-    ] {
-        for (index, item) in items.iter().enumerate() {
-            let path = format!("spec.{part}[{index}].targetRef");
-            validate::target(
-                &path,
-                &item.target_ref,
-                TargetRules::kinds(kinds),
-                violations,
-            );
+    checker.items("to", &spec.to, destinations, |_, _| {});
+    checker.items("from", &spec.from, &[TargetKind::Mesh], |_, _| {});
+    // Unlike in the other policies, a match may be empty.
+    checker.each("rules", &spec.rules, |rule, checker| {
+        checker.each("matches", &rule.matches, |conditions, checker| {
+            checker.inbound_match(conditions)
+        });
+    });
+}
+
+fn check_backend(backend: &AccessLogBackend, checker: &mut FieldChecker<'_>) {
+    match backend.backend_type {
+        AccessLogBackendType::File => {
+            checker.required("file", backend.file.as_ref(), MUST_BE_DEFINED, check_file)
         }
-    }
-    for (index, rule) in spec.rules.iter().enumerate() {
-        for (position, conditions) in rule.matches.iter().enumerate() {
-            let path = format!("spec.rules[{index}].matches[{position}]");
-            validate::inbound_match(&path, conditions, violations);
+        AccessLogBackendType::Tcp => {
+            checker.required("tcp", backend.tcp.as_ref(), MUST_BE_DEFINED, check_tcp)
+        }
+        AccessLogBackendType::OpenTelemetry => {
+            let otlp = backend.open_telemetry.as_ref();
+            checker.required("openTelemetry", otlp, MUST_BE_DEFINED, check_otlp);
         }
     }
 }
 
-fn validate_backend(path: &str, backend: &AccessLogBackend, violations: &mut Violations) {
-    match (
-        backend.backend_type,
-        &backend.file,
-        &backend.tcp,
-        &backend.open_telemetry,
-    ) {
-        (AccessLogBackendType::File, Some(file), ..) => {
-            validate_format(
-                &format!("{path}.file.format"),
-                file.format.as_ref(),
-                violations,
-            );
-            if !file.path.starts_with('/') || file.path.contains(char::is_control) {
-                let reason = "file backend requires a valid path";
-                violations.add(format!("{path}.file.path"), reason);
-            }
+fn check_file(file: &AccessLogFile, checker: &mut FieldChecker<'_>) {
+    checker.optional("format", file.format.as_ref(), check_format);
+    let is_invalid = !file.path.starts_with('/') || file.path.contains(char::is_control);
+    checker.reject_if(is_invalid, "path", "file backend requires a valid path");
+}
+
+fn check_tcp(tcp: &AccessLogTcp, checker: &mut FieldChecker<'_>) {
+    checker.optional("format", tcp.format.as_ref(), check_format);
+    let is_invalid = CollectorEndpoint::parse(&tcp.address, None).is_none();
+    checker.reject_if(is_invalid, "address", "tcp backend requires valid address");
+}
+
+fn check_otlp(otlp: &AccessLogOtlp, checker: &mut FieldChecker<'_>) {
+    otlp.target.check(checker);
+    checker.each("attributes", &otlp.attributes, |attribute, checker| {
+        checker.reject_if_some("key", check_attribute_name(&attribute.key).err());
+    });
+}
+
+fn check_format(format: &AccessLogEntryFormat, checker: &mut FieldChecker<'_>) {
+    match format.format_type {
+        AccessLogFormatType::Plain => {
+            checker.reject_if(format.plain.is_none(), "plain", MUST_BE_DEFINED);
+            let is_empty = format.plain.as_deref() == Some("");
+            checker.reject_if(is_empty, "plain", MUST_NOT_BE_EMPTY);
         }
-        (AccessLogBackendType::Tcp, _, Some(tcp), _) => {
-            validate_format(
-                &format!("{path}.tcp.format"),
-                tcp.format.as_ref(),
-                violations,
-            );
-            if CollectorEndpoint::parse(&tcp.address, None).is_none() {
-                let reason = "tcp backend requires valid address";
-                violations.add(format!("{path}.tcp.address"), reason);
-            }
-        }
-        (AccessLogBackendType::OpenTelemetry, .., Some(backend)) => {
-            let path = format!("{path}.openTelemetry");
-            backend.target.validate(&path, violations);
-            for (index, attribute) in backend.attributes.iter().enumerate() {
-                if let Err(reason) = check_attribute_name(&attribute.key) {
-                    violations.add(format!("{path}.attributes[{index}].key"), reason);
-                }
-            }
-        }
-        (AccessLogBackendType::File, ..) => {
-            violations.add(format!("{path}.file"), "must be defined")
-        }
-        (AccessLogBackendType::Tcp, ..) => violations.add(format!("{path}.tcp"), "must be defined"),
-        (AccessLogBackendType::OpenTelemetry, ..) => {
-            violations.add(format!("{path}.openTelemetry"), "must be defined");
+        AccessLogFormatType::Json => {
+            checker.required("json", format.json.as_deref(), MUST_BE_DEFINED, check_json)
         }
     }
 }
 
-fn validate_format(path: &str, format: Option<&AccessLogEntryFormat>, violations: &mut Violations) {
-    let Some(format) = format else {
-        return;
-    };
-    let mut add = |field: &str, reason| violations.add(format!("{path}.{field}"), reason);
-    match (
-        format.format_type,
-        format.plain.as_deref(),
-        format.json.as_deref(),
-    ) {
-        (AccessLogFormatType::Plain, None, _) => add("plain", "must be defined"),
-        (AccessLogFormatType::Plain, Some(""), _) => add("plain", "must not be empty"),
-        (AccessLogFormatType::Plain, ..) => {}
-        (AccessLogFormatType::Json, _, None) => add("json", "must be defined"),
-        (AccessLogFormatType::Json, _, Some([])) => add("json", "must not be empty"),
-        (AccessLogFormatType::Json, _, Some(fields)) => {
-            for (index, AccessLogField { key, value }) in fields.iter().enumerate() {
-                if key.is_empty() {
-                    add(&format!("json[{index}].key"), "key cannot be empty");
-                }
-                if value.is_empty() {
-                    add(&format!("json[{index}].value"), "value cannot be empty");
-                }
-                // Torii does not need this rule, but a Kuma zone would reject the policy.
-                if serde_json::from_str::<Value>(&format!(r#"{{"{key}": "{value}"}}"#)).is_err() {
-                    add(&format!("json[{index}]"), "is not a valid JSON object");
-                }
-            }
-        }
-    }
+fn check_json(fields: &[AccessLogField], checker: &mut FieldChecker<'_>) {
+    checker.reject_if(fields.is_empty(), "", MUST_NOT_BE_EMPTY);
+    checker.each("", fields, |AccessLogField { key, value }, checker| {
+        checker.reject_if(key.is_empty(), "key", "key cannot be empty");
+        checker.reject_if(value.is_empty(), "value", "value cannot be empty");
+        // Torii does not need this rule, but a Kuma zone would reject the policy.
+        let object = serde_json::from_str::<Value>(&format!(r#"{{"{key}": "{value}"}}"#));
+        checker.reject_if(object.is_err(), "", "is not a valid JSON object");
+    });
 }
 
 fn check_attribute_name(name: &str) -> Result<(), &'static str> {

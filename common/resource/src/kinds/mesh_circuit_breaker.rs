@@ -5,10 +5,9 @@ use serde::Deserialize;
 
 use crate::json_kind::{GoDuration, IntOrString, JsonKind};
 use crate::kind::{AdmissionContext, Descriptor, SyncFlags};
+use crate::targetref::validate::{CLUSTER_TARGETS, TargetRules};
 use crate::targetref::{TargetItem, TargetKind, TargetRef, TargetRefKind};
-use crate::validation::checker::{
-    CLUSTER_TARGETS, FieldChecker, MUST_BE_DEFINED, MUST_BE_POSITIVE, check_spec,
-};
+use crate::validation::{FieldChecker, MUST_BE_DEFINED, MUST_BE_POSITIVE, check_spec};
 use crate::violation::Violations;
 
 /// The MeshCircuitBreaker kind.
@@ -146,7 +145,8 @@ impl JsonKind for MeshCircuitBreaker {
     fn validate(spec: &Self::Spec, _context: &AdmissionContext<'_>) -> Violations {
         check_spec(|checker| {
             let is_inbound = !spec.from.is_empty() || !spec.rules.is_empty();
-            checker.top_level(spec.target_ref.as_ref(), false, is_inbound);
+            let rules = TargetRules::LISTENERS.inbound(is_inbound);
+            checker.top_level(spec.target_ref.as_ref(), rules);
             checker.directions(
                 !spec.rules.is_empty(),
                 !spec.to.is_empty() || !spec.from.is_empty(),
@@ -171,7 +171,10 @@ impl JsonKind for MeshCircuitBreaker {
     }
 
     fn warnings(spec: &Self::Spec) -> Violations {
-        check_spec(|checker| checker.deprecations(spec.target_ref.as_ref(), !spec.from.is_empty()))
+        check_spec(|checker| {
+            checker.deprecated_from(!spec.from.is_empty());
+            checker.deprecated_target(spec.target_ref.as_ref());
+        })
     }
 }
 
@@ -203,10 +206,13 @@ impl MeshCircuitBreakerConf {
                 "healthyPanicThreshold",
                 outliers.healthy_panic_threshold.as_ref(),
             );
-            checker.reject_if(outliers.detectors.is_none(), "detectors", MUST_BE_DEFINED);
-            if let Some(detectors) = &outliers.detectors {
-                detectors.check(&mut checker.at("detectors"));
-            }
+            let detectors = outliers.detectors.as_ref();
+            checker.required(
+                "detectors",
+                detectors,
+                MUST_BE_DEFINED,
+                MeshOutlierDetectors::check,
+            );
         }
     }
 }

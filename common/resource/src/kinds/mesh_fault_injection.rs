@@ -3,11 +3,11 @@
 use schemars::JsonSchema;
 use serde::Deserialize;
 
-use super::mesh_rate_limit::DirectedItems;
-use super::mesh_traffic_permission::validate_matches;
 use crate::json_kind::{GoDuration, IntOrString, JsonKind};
 use crate::kind::{AdmissionContext, Descriptor, SyncFlags};
-use crate::targetref::{RuleItem, TargetItem, TargetKind, TargetRef, TargetRefKind, validate};
+use crate::targetref::validate::{CLIENT_TARGETS, TargetRules};
+use crate::targetref::{RuleItem, TargetItem, TargetRef, TargetRefKind};
+use crate::validation::{FieldChecker, check_spec};
 use crate::violation::Violations;
 
 /// The `MeshFaultInjection` kind.
@@ -88,49 +88,35 @@ impl BandwidthFault {
 }
 
 /// Kuma's paths have the index after the name of the fault, as in `http.abort[0]`.
-fn validate_conf(path: &str, conf: &FaultConf, violations: &mut Violations) {
+fn check_conf(conf: &FaultConf, checker: &mut FieldChecker<'_>) {
+    let mut checker = checker.at("http");
     for (index, faults) in conf.http.iter().flatten().enumerate() {
-        let mut add = |fault: &str, field: &str, reason: &str| {
-            violations.add(format!("{path}.http.{fault}[{index}].{field}"), reason);
-        };
-        let mut percentages = Vec::new();
-        if let Some(abort) = &faults.abort {
-            // Kuma accepts 100 to 199, which Envoy rejects.
-            if !(200..600).contains(&abort.http_status) {
-                add(
-                    "abort",
-                    "httpStatus",
-                    "must be in inclusive range [200, 599]",
-                );
-            }
-            percentages.push(("abort", &abort.percentage));
+        let (abort, delay) = (faults.abort.as_ref(), faults.delay.as_ref());
+        let bandwidth = faults.response_bandwidth.as_ref();
+        // Kuma accepts 100 to 199, which Envoy rejects.
+        let status = abort.map(|abort| abort.http_status);
+        checker
+            .at_index("abort", index)
+            .range("httpStatus", status, 200, 599);
+        checker
+            .at_index("delay", index)
+            .non_negative_duration("value", delay.map(|delay| delay.value));
+        if bandwidth.is_some_and(|bandwidth| bandwidth.kbps().is_none()) {
+            checker
+                .at_index("responseBandwidth", index)
+                .reject("limit", "must be in kbps/Mbps/Gbps units");
         }
-        if let Some(delay) = &faults.delay {
-            if delay.value.nanos < 0 {
-                add("delay", "value", "must not be negative when defined");
-            }
-            percentages.push(("delay", &delay.percentage));
-        }
-        if let Some(bandwidth) = &faults.response_bandwidth {
-            if bandwidth.kbps().is_none() {
-                add(
-                    "responseBandwidth",
-                    "limit",
-                    "must be in kbps/Mbps/Gbps units",
-                );
-            }
-            percentages.push(("responseBandwidth", &bandwidth.percentage));
-        }
-        for (fault, percentage) in percentages {
-            match percentage.to_f64() {
-                Some(0.0..=100.0) => {}
-                Some(_) => add(
-                    fault,
-                    "percentage",
-                    "must be in inclusive range [0.0, 100.0]",
-                ),
-                None => add(fault, "percentage", "string must be a valid number"),
-            }
+        for (fault, percentage) in [
+            ("abort", abort.map(|fault| &fault.percentage)),
+            ("delay", delay.map(|fault| &fault.percentage)),
+            (
+                "responseBandwidth",
+                bandwidth.map(|fault| &fault.percentage),
+            ),
+        ] {
+            checker
+                .at_index(fault, index)
+                .percentage("percentage", percentage);
         }
     }
 }
@@ -147,41 +133,25 @@ impl JsonKind for MeshFaultInjection {
     );
 
     fn validate(spec: &Self::Spec, _: &AdmissionContext<'_>) -> Violations {
-        let mut violations = Violations::new();
-        let items = DirectedItems {
-            target: &spec.target_ref.clone().unwrap_or_default(),
-            from: &spec.from,
-            to: &spec.to,
-            has_rules: !spec.rules.is_empty(),
-        };
-        items.validate_target(&[TargetKind::MeshGateway], &mut violations);
-        if items.has_rules && !spec.from.is_empty() {
-            violations.add("spec", "field 'from' must be empty when 'rules' is defined");
-        }
-        for (index, rule) in spec.rules.iter().enumerate() {
-            let path = format!("spec.rules[{index}]");
-            validate_matches(&format!("{path}.matches"), &rule.matches, &mut violations);
-            validate_conf(&format!("{path}.default"), &rule.default, &mut violations);
-        }
-        let client_kinds = [
-            TargetKind::Mesh,
-            TargetKind::MeshSubset,
-            TargetKind::MeshService,
-            TargetKind::MeshServiceSubset,
-        ];
-        items.validate_items(&client_kinds, validate_conf, &mut violations);
-        violations
+        check_spec(|checker| {
+            let top = spec.target_ref.as_ref();
+            let (has_from, has_rules) = (!spec.from.is_empty(), !spec.rules.is_empty());
+            checker.top_level(top, TargetRules::LISTENERS.inbound(has_from || has_rules));
+            checker.rules_exclude_from(has_rules, has_from);
+            checker.rules(&spec.rules, |rule, checker| {
+                check_conf(&rule.default, checker)
+            });
+            checker.directed_items(top, &spec.to, &spec.from, CLIENT_TARGETS, check_conf);
+        })
     }
 
     fn warnings(spec: &Self::Spec) -> Violations {
-        let mut warnings = Violations::new();
-        if !spec.from.is_empty() {
+        check_spec(|checker| {
             let reason =
                 "'from' field is deprecated, use 'rules' with SPIFFE-based 'matches' instead";
-            warnings.add("spec.from", reason);
-        }
-        validate::warn_deprecated_target(spec.target_ref.as_ref(), &mut warnings);
-        warnings
+            checker.reject_if(!spec.from.is_empty(), "from", reason);
+            checker.deprecated_target(spec.target_ref.as_ref());
+        })
     }
 }
 

@@ -5,11 +5,9 @@ use serde::Deserialize;
 
 use crate::json_kind::{GoDuration, IntOrString, JsonKind};
 use crate::kind::{AdmissionContext, Descriptor, SyncFlags};
+use crate::targetref::validate::{CLUSTER_TARGETS, TargetRules};
 use crate::targetref::{TargetItem, TargetRef, TargetRefKind};
-use crate::validation::check_envoy_header;
-use crate::validation::checker::{
-    CLUSTER_TARGETS, FieldChecker, MUST_BE_DEFINED, MUST_NOT_BE_EMPTY, check_spec,
-};
+use crate::validation::{FieldChecker, MUST_BE_DEFINED, MUST_NOT_BE_EMPTY, check_spec};
 use crate::violation::Violations;
 
 /// Maximum number of headers in `set` and in `add`, from Kuma's schema.
@@ -140,7 +138,7 @@ impl JsonKind for MeshHealthCheck {
 
     fn validate(spec: &Self::Spec, _context: &AdmissionContext<'_>) -> Violations {
         check_spec(|checker| {
-            checker.top_level(spec.target_ref.as_ref(), false, false);
+            checker.top_level(spec.target_ref.as_ref(), TargetRules::LISTENERS);
             checker.items("to", &spec.to, CLUSTER_TARGETS, MeshHealthCheckConf::check);
         })
     }
@@ -151,7 +149,7 @@ impl JsonKind for MeshHealthCheck {
 
     fn warnings(spec: &Self::Spec) -> Violations {
         check_spec(|checker| {
-            checker.deprecations(spec.target_ref.as_ref(), false);
+            checker.deprecated_target(spec.target_ref.as_ref());
             checker.each("to", &spec.to, |item, checker| {
                 let reason = "healthyPanicThreshold for 'to[].default' is deprecated. The setting has been moved to MeshCircuitBreaker policy, please use MeshCircuitBreaker policy instead.";
                 let is_set = item.default.healthy_panic_threshold.is_some();
@@ -167,11 +165,7 @@ impl TargetRefKind for MeshHealthCheck {
     const GATEWAY_TARGET_SYSTEM_ONLY: bool = false;
 
     fn unusable_values(spec: &Self::Spec) -> Violations {
-        check_spec(|checker| {
-            checker.each("to", &spec.to, |item, checker| {
-                item.default.check_usable(&mut checker.at("default"))
-            });
-        })
+        check_spec(|checker| checker.defaults("to", &spec.to, MeshHealthCheckConf::check_usable))
     }
 }
 
@@ -249,17 +243,11 @@ impl MeshHealthCheckConf {
         checker.header_text("path", http.path.as_deref().unwrap_or_default());
         for (field, headers) in http.header_lists() {
             checker.each(field, headers, |header, checker| {
-                let mut violations = Violations::new();
                 // Translation moves `host` to the field that Envoy has for it.
-                let name = if header.name == "host" {
-                    "x-host"
-                } else {
-                    &header.name
-                };
-                check_envoy_header("name", name, "value", &header.value, &mut violations);
-                for violation in violations.iter() {
-                    checker.reject_if(true, &violation.field, &violation.reason);
+                if header.name != "host" {
+                    checker.envoy_header_name("name", &header.name);
                 }
+                checker.envoy_header_value("value", &header.value);
             });
         }
     }

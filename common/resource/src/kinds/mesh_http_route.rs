@@ -8,8 +8,8 @@ mod validate;
 
 use crate::json_kind::JsonKind;
 use crate::kind::{AdmissionContext, Descriptor, SyncFlags};
-use crate::targetref::validate::warn_deprecated_target;
 use crate::targetref::{TargetKind, TargetRefKind};
+use crate::validation::{FieldChecker, check_at, check_spec};
 use crate::violation::Violations;
 
 pub use spec::{
@@ -36,18 +36,18 @@ impl JsonKind for MeshHTTPRoute {
     );
 
     fn validate(spec: &Self::Spec, _: &AdmissionContext<'_>) -> Violations {
-        validate::validate(spec)
+        check_spec(|checker| validate::validate(spec, checker))
     }
 
     fn validate_strict(spec: &Self::Spec, _: &AdmissionContext<'_>) -> Violations {
-        strict::validate(spec)
+        check_spec(|checker| strict::validate(spec, checker))
     }
 
     fn warnings(spec: &Self::Spec) -> Violations {
-        let mut warnings = Violations::new();
-        warn_deprecated_target(spec.target_ref.as_ref(), &mut warnings);
-        strict::warn(spec, &mut warnings);
-        warnings
+        check_spec(|checker| {
+            checker.deprecated_target(spec.target_ref.as_ref());
+            strict::each_rule(spec, checker, strict::warn);
+        })
     }
 }
 
@@ -60,10 +60,18 @@ impl TargetRefKind for MeshHTTPRoute {
 impl HttpRouteRule {
     /// Returns why the rule at `path` cannot be served by a gateway or, otherwise, by a sidecar.
     pub fn check(&self, path: &str, is_gateway: bool) -> Violations {
-        let mut violations = Violations::new();
-        validate::validate_rule(path, self, is_gateway, &mut violations);
-        strict::validate_rule(path, self, &mut violations);
-        violations
+        check_at(path, |checker| self.check_usable(is_gateway, checker))
+    }
+
+    fn check_usable(&self, is_gateway: bool, checker: &mut FieldChecker<'_>) {
+        validate::validate_rule(self, is_gateway, checker);
+        strict::validate_rule(self, checker);
+    }
+
+    fn redirects(&self) -> bool {
+        self.filters()
+            .iter()
+            .any(|filter| filter.r#type == HttpRouteFilterType::RequestRedirect)
     }
 }
 
@@ -72,10 +80,10 @@ impl HttpRouteSpec {
     pub fn check(&self) -> Violations {
         let target = self.target_ref.as_ref();
         let is_gateway = target.is_some_and(|target| target.kind == TargetKind::MeshGateway);
-        let mut violations = Violations::new();
-        for (path, rule) in strict::rules(self) {
-            violations.extend(rule.check(&path, is_gateway));
-        }
-        violations
+        check_spec(|checker| {
+            strict::each_rule(self, checker, |rule, checker| {
+                rule.check_usable(is_gateway, checker)
+            });
+        })
     }
 }

@@ -8,8 +8,9 @@ use serde::Deserialize;
 
 use crate::json_kind::{GoDuration, IntOrString, JsonKind};
 use crate::kind::{AdmissionContext, Descriptor, SyncFlags};
+use crate::targetref::validate::TargetRules;
 use crate::targetref::{TargetItem, TargetRef, TargetRefKind};
-use crate::validation::checker::check_spec;
+use crate::validation::check_spec;
 use crate::violation::Violations;
 
 /// The MeshLoadBalancingStrategy kind.
@@ -337,7 +338,7 @@ impl JsonKind for MeshLoadBalancingStrategy {
 
     fn validate(spec: &Self::Spec, _context: &AdmissionContext<'_>) -> Violations {
         check_spec(|checker| {
-            let top = checker.top_level(spec.target_ref.as_ref(), false, false);
+            let top = checker.top_level(spec.target_ref.as_ref(), TargetRules::LISTENERS);
             checker.each("to", &spec.to, |item, checker| {
                 validate::item(item, top, checker)
             });
@@ -350,10 +351,8 @@ impl JsonKind for MeshLoadBalancingStrategy {
 
     fn warnings(spec: &Self::Spec) -> Violations {
         check_spec(|checker| {
-            checker.each("to", &spec.to, |item, checker| {
-                validate::deprecations(&item.default, &mut checker.at("default"))
-            });
-            checker.deprecations(spec.target_ref.as_ref(), false);
+            checker.defaults("to", &spec.to, validate::deprecations);
+            checker.deprecated_target(spec.target_ref.as_ref());
         })
     }
 }
@@ -364,11 +363,7 @@ impl TargetRefKind for MeshLoadBalancingStrategy {
     const GATEWAY_TARGET_SYSTEM_ONLY: bool = false;
 
     fn unusable_values(spec: &Self::Spec) -> Violations {
-        check_spec(|checker| {
-            checker.each("to", &spec.to, |item, checker| {
-                validate::usable(&item.default, &mut checker.at("default"))
-            });
-        })
+        check_spec(|checker| checker.defaults("to", &spec.to, validate::usable))
     }
 }
 

@@ -6,10 +6,10 @@ use serde::{Deserialize, Serialize};
 use super::collector_address::{CollectorEndpoint, OtlpTarget};
 use crate::json_kind::{GoDuration, JsonKind};
 use crate::kind::{AdmissionContext, Descriptor, SyncFlags};
-use crate::targetref::{TargetRef, TargetRefKind, validate};
+use crate::targetref::validate::TargetRules;
+use crate::targetref::{TargetRef, TargetRefKind};
+use crate::validation::{FieldChecker, MUST_BE_DEFINED, check_spec};
 use crate::violation::Violations;
-
-const INVALID_PORT: &str = "port must be a valid (1-65535)";
 
 /// The MeshMetric kind.
 #[derive(Debug)]
@@ -251,91 +251,77 @@ impl JsonKind for MeshMetric {
 
     /// The paths of applications and backends have an extra segment, as in Kuma.
     fn validate(spec: &MetricSpec, _: &AdmissionContext<'_>) -> Violations {
-        let mut violations = Violations::new();
-        validate::proxy_target(spec.target_ref.as_ref(), true, &mut violations);
-        let conf = &spec.default;
-        let profiles = &conf.sidecar.profiles;
-        for (list, selectors) in [
-            ("exclude", &profiles.exclude),
-            ("include", &profiles.include),
-        ] {
-            for (index, selector) in selectors.iter().enumerate() {
-                let is_regex = selector.selector_type == MetricSelectorType::Regex;
-                if is_regex && regex_syntax::parse(&selector.pattern).is_err() {
-                    let path = format!("spec.default.sidecar.profiles.{list}[{index}].match");
-                    violations.add(path, "invalid regex");
-                }
+        check_spec(|checker| {
+            checker.top_level(spec.target_ref.as_ref(), TargetRules::LISTENERS);
+            let (conf, mut checker) = (&spec.default, checker.at("default"));
+            let profiles = &conf.sidecar.profiles;
+            for (field, selectors) in [
+                ("sidecar.profiles.exclude", &profiles.exclude),
+                ("sidecar.profiles.include", &profiles.include),
+            ] {
+                checker.each(field, selectors, |selector, checker| {
+                    let is_invalid = selector.selector_type == MetricSelectorType::Regex
+                        && regex_syntax::parse(&selector.pattern).is_err();
+                    checker.reject_if(is_invalid, "match", "invalid regex");
+                });
             }
-        }
-        for (index, application) in conf.applications.iter().enumerate() {
-            if !(1..=65_535).contains(&application.port) {
-                let path = format!("spec.default.applications.application[{index}]");
-                violations.add(path, INVALID_PORT);
-            }
-        }
-        for (index, backend) in conf.backends.iter().enumerate() {
-            let path = format!("spec.default.backends.backend[{index}]");
-            validate_backend(&path, backend, &mut violations);
-        }
-        violations
+            let ports = conf.applications.iter().map(|application| application.port);
+            checker.each("applications.application", ports, |port, checker| {
+                checker.json_port("", Some(port))
+            });
+            checker.each("backends.backend", &conf.backends, check_backend);
+        })
     }
 
     fn validate_strict(spec: &MetricSpec, _: &AdmissionContext<'_>) -> Violations {
-        let mut violations = Violations::new();
-        for (index, backend) in spec.default.backends.iter().enumerate() {
-            if backend
-                .prometheus
-                .as_ref()
-                .is_some_and(|backend| !backend.has_valid_path())
-            {
-                let path = format!("spec.default.backends[{index}].prometheus.path");
-                violations.add(path, MetricPrometheus::INVALID_PATH);
-            }
-        }
-        violations
+        check_spec(|checker| {
+            let backends = &spec.default.backends;
+            checker.each("default.backends", backends, |backend, checker| {
+                if let Some(prometheus) = &backend.prometheus
+                    && !prometheus.has_valid_path()
+                {
+                    checker.reject("prometheus.path", MetricPrometheus::INVALID_PATH);
+                }
+            });
+        })
     }
 
     fn warnings(spec: &MetricSpec) -> Violations {
-        let mut warnings = Violations::new();
-        for (index, backend) in spec.default.backends.iter().enumerate() {
-            if let Some(backend) = &backend.open_telemetry {
-                let path = format!("spec.default.backends[{index}].openTelemetry");
-                backend.target.warn(&path, &mut warnings);
+        check_spec(|checker| {
+            let conf = &spec.default;
+            checker.each("default.backends", &conf.backends, |backend, checker| {
+                if let Some(backend) = &backend.open_telemetry {
+                    backend.target.warn(&mut checker.at("openTelemetry"));
+                }
+            });
+            for (field, reason) in conf.unsupported() {
+                checker.at("default").reject(field, reason);
             }
-        }
-        for (field, reason) in spec.default.unsupported() {
-            warnings.add(format!("spec.default.{field}"), reason);
-        }
-        validate::warn_deprecated_target(spec.target_ref.as_ref(), &mut warnings);
-        warnings
+            checker.deprecated_target(spec.target_ref.as_ref());
+        })
     }
 }
 
-fn validate_backend(path: &str, backend: &MetricBackend, violations: &mut Violations) {
-    match (
-        backend.backend_type,
-        &backend.prometheus,
-        &backend.open_telemetry,
-    ) {
-        (MetricBackendType::Prometheus, None, _) => {
-            violations.add(format!("{path}.prometheus"), "must be defined");
+fn check_backend(backend: &MetricBackend, checker: &mut FieldChecker<'_>) {
+    match backend.backend_type {
+        MetricBackendType::Prometheus => {
+            let prometheus = backend.prometheus.as_ref();
+            checker.reject_if(prometheus.is_none(), "prometheus", MUST_BE_DEFINED);
+            checker.json_port("port", prometheus.map(|prometheus| prometheus.port));
         }
-        (MetricBackendType::Prometheus, Some(prometheus), _) => {
-            if !(1..=65_535).contains(&prometheus.port) {
-                violations.add(format!("{path}.port"), INVALID_PORT);
-            }
+        MetricBackendType::OpenTelemetry => {
+            let otlp = backend.open_telemetry.as_ref();
+            checker.required("openTelemetry", otlp, MUST_BE_DEFINED, check_otlp);
         }
-        (MetricBackendType::OpenTelemetry, _, None) => {
-            violations.add(format!("{path}.openTelemetry"), "must be defined");
-        }
-        (MetricBackendType::OpenTelemetry, _, Some(MetricOtlp { target, .. })) => {
-            let path = format!("{path}.openTelemetry");
-            target.validate(&path, violations);
-            // Unlike in the other policies, the port has no default.
-            let has_port = CollectorEndpoint::parse(&target.endpoint, None).is_some();
-            if target.parse_endpoint().is_some() && !has_port {
-                violations.add(format!("{path}.endpoint"), OtlpTarget::INVALID_ENDPOINT);
-            }
-        }
+    }
+}
+
+fn check_otlp(otlp: &MetricOtlp, checker: &mut FieldChecker<'_>) {
+    let target = &otlp.target;
+    target.check(checker);
+    // Unlike in the other policies, the port has no default.
+    let has_port = CollectorEndpoint::parse(&target.endpoint, None).is_some();
+    if target.parse_endpoint().is_some() && !has_port {
+        checker.reject("endpoint", OtlpTarget::INVALID_ENDPOINT);
     }
 }

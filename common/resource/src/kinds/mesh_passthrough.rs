@@ -10,8 +10,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::json_kind::JsonKind;
 use crate::kind::{AdmissionContext, Descriptor, SyncFlags};
-use crate::targetref::validate::{self, TargetRules};
-use crate::targetref::{TargetKind, TargetRef, TargetRefKind};
+use crate::targetref::validate::TargetRules;
+use crate::targetref::{TargetRef, TargetRefKind};
+use crate::validation::{FieldChecker, check_spec};
 use crate::violation::Violations;
 
 /// The `MeshPassthrough` kind.
@@ -115,40 +116,42 @@ impl PassthroughMatch {
         }
     }
 
-    fn validate(&self, mut add: impl FnMut(&str, &str)) {
+    fn check(&self, checker: &mut FieldChecker<'_>) {
         let (value, protocol) = (self.value.as_str(), self.protocol);
         if protocol == PassthroughProtocol::Mysql && self.port.is_none() {
-            add("port", "port must be defined for Mysql protocol");
+            checker.reject("port", "port must be defined for Mysql protocol");
         }
-        if self.port.is_some_and(|port| !(1..=65_535).contains(&port)) {
-            add("port", "port must be a valid (1-65535)");
-        }
+        checker.json_port("port", self.port);
         match self.match_type {
             PassthroughMatchType::Domain => {}
             _ if self.network().is_some() => return,
-            PassthroughMatchType::Ip => return add("value", "provided IP has incorrect value"),
-            PassthroughMatchType::Cidr => return add("value", "provided CIDR has incorrect value"),
+            PassthroughMatchType::Ip => {
+                return checker.reject("value", "provided IP has incorrect value");
+            }
+            PassthroughMatchType::Cidr => {
+                return checker.reject("value", "provided CIDR has incorrect value");
+            }
         }
         match protocol {
             PassthroughProtocol::Tcp => {
-                add("protocol", "protocol tcp is not supported for a domain")
+                checker.reject("protocol", "protocol tcp is not supported for a domain")
             }
             PassthroughProtocol::Mysql => {
-                add("protocol", "protocol mysql is not supported for a domain");
+                checker.reject("protocol", "protocol mysql is not supported for a domain");
             }
             _ => {}
         }
         if value.starts_with('*') && self.port.is_none() && protocol.is_http() {
             let reason = "wildcard domains doesn't work for all ports and layer 7 protocol";
-            add("port", reason);
+            checker.reject("port", reason);
         }
         let name = value.strip_prefix("*.").unwrap_or(value);
         if name.starts_with('*') && value != "*" {
             let reason =
                 "provided DNS has incorrect value, partial wildcard is currently not supported";
-            add("value", reason);
+            checker.reject("value", reason);
         } else if value != "*" && !is_dns_name(name) {
-            add("value", "provided DNS has incorrect value");
+            checker.reject("value", "provided DNS has incorrect value");
         }
     }
 }
@@ -166,38 +169,34 @@ fn is_dns_name(name: &str) -> bool {
 impl MeshPassthroughSpec {
     /// Validates the spec. Zones do so too, because a Kuma control plane may have accepted it.
     pub fn violations(&self) -> Violations {
-        let mut violations = Violations::new();
-        if let Some(target) = &self.target_ref {
-            let rules = TargetRules::kinds(&[
-                TargetKind::Mesh,
-                TargetKind::MeshSubset,
-                TargetKind::Dataplane,
-            ]);
-            validate::target("spec.targetRef", target, rules, &mut violations);
-        }
+        check_spec(|checker| {
+            checker.top_level(self.target_ref.as_ref(), TargetRules::DATAPLANES);
+            self.default.check(&mut checker.at("default"));
+        })
+    }
+}
+
+impl PassthroughConf {
+    fn check(&self, checker: &mut FieldChecker<'_>) {
         let (mut protocols, mut values) = (BTreeMap::new(), BTreeSet::new());
-        for (index, entry) in self.default.append_match.iter().enumerate() {
-            let mut add = |field: &str, reason: &str| {
-                violations.add(format!("spec.default.appendMatch[{index}].{field}"), reason);
-            };
-            entry.validate(&mut add);
+        checker.each("appendMatch", &self.append_match, |entry, checker| {
+            entry.check(checker);
             let Some(port) = entry.port else {
-                continue;
+                return;
             };
             let previous = protocols.get(&port);
             if entry.protocol.is_http() && previous.is_some_and(|other| *other != entry.protocol) {
                 let reason = "using the same port in multiple matches requires the same protocol for the following protocols: [grpc http http2]";
-                add("port", reason);
+                checker.reject("port", reason);
             } else {
                 protocols.insert(port, entry.protocol);
             }
-            if !values.insert((port, entry.protocol, &entry.value)) {
-                let value = &entry.value;
+            let value = &entry.value;
+            if !values.insert((port, entry.protocol, value)) {
                 let reason = format!("value {value} is already defined for this port and protocol");
-                add("value", &reason);
+                checker.reject("value", reason);
             }
-        }
-        violations
+        });
     }
 }
 
@@ -217,9 +216,7 @@ impl JsonKind for MeshPassthrough {
     }
 
     fn warnings(spec: &Self::Spec) -> Violations {
-        let mut warnings = Violations::new();
-        validate::warn_deprecated_target(spec.target_ref.as_ref(), &mut warnings);
-        warnings
+        check_spec(|checker| checker.deprecated_target(spec.target_ref.as_ref()))
     }
 }
 

@@ -8,7 +8,9 @@ use crate::format::envoy;
 use crate::json_kind::JsonKind;
 use crate::kind::{AdmissionContext, Descriptor, SyncFlags};
 use crate::tags::Tags;
-use crate::targetref::{TargetRef, TargetRefKind, validate};
+use crate::targetref::validate::TargetRules;
+use crate::targetref::{TargetRef, TargetRefKind};
+use crate::validation::{FieldChecker, MUST_NOT_BE_EMPTY, check_spec};
 use crate::violation::Violations;
 
 /// The MeshProxyPatch kind.
@@ -247,96 +249,82 @@ impl JsonKind for MeshProxyPatch {
     );
 
     fn validate(spec: &ProxyPatchSpec, _: &AdmissionContext<'_>) -> Violations {
-        const PATH: &str = "spec.default.appendModifications";
-        let mut violations = Violations::new();
-        validate::proxy_target(spec.target_ref.as_ref(), false, &mut violations);
-        let modifications = &spec.default.append_modifications;
-        if modifications.is_empty() {
-            violations.add(PATH, "must not be empty");
-        }
-        for (index, modification) in modifications.iter().enumerate() {
-            match modification.change() {
-                Ok(change) => {
-                    let path = format!("{PATH}[{index}].{}", change.member);
-                    validate_change(change, |field, reason| {
-                        violations.add(format!("{path}{field}"), reason);
-                    });
-                }
-                Err(reason) => violations.add(format!("{PATH}[{index}]"), reason),
-            }
-        }
-        violations
+        check_spec(|checker| {
+            checker.top_level(spec.target_ref.as_ref(), TargetRules::PROXIES);
+            let modifications = &spec.default.append_modifications;
+            let mut checker = checker.at("default.appendModifications");
+            checker.reject_if(modifications.is_empty(), "", MUST_NOT_BE_EMPTY);
+            checker.each(
+                "",
+                modifications,
+                |modification, checker| match modification.change() {
+                    Ok(change) => check_change(change, &mut checker.at(change.member)),
+                    Err(reason) => checker.reject("", reason),
+                },
+            );
+        })
     }
 
     fn warnings(spec: &ProxyPatchSpec) -> Violations {
-        let mut warnings = Violations::new();
-        validate::warn_deprecated_target(spec.target_ref.as_ref(), &mut warnings);
-        warnings
+        check_spec(|checker| checker.deprecated_target(spec.target_ref.as_ref()))
     }
 }
 
-/// Calls `add` with the relative path and the reason of each violation.
-fn validate_change(change: ProxyChangeView<'_>, mut add: impl FnMut(&str, &str)) {
+fn check_change(change: ProxyChangeView<'_>, checker: &mut FieldChecker<'_>) {
     use ProxyOperation::{Add, AddAfter, AddBefore, AddFirst, AddLast, Patch, Remove};
     let ProxyChangeView { member, edit, .. } = change;
     let has_name = change.name.is_some_and(|name| !name.is_empty());
     match (edit.operation, member.ends_with("Filter")) {
         (Add, true) => {
             let reason = r#"invalid operation. Available operations: "AddFirst", "AddLast", "AddBefore", "AddAfter", "Patch", "Remove""#;
-            return add(".operation", reason);
+            return checker.reject("operation", reason);
         }
         (AddFirst | AddLast | AddBefore | AddAfter, false) => {
             let reason = r#"invalid operation. Available operations: "Add", "Patch", "Remove""#;
-            return add(".operation", reason);
+            return checker.reject("operation", reason);
         }
         (Add, _) if member == "virtualHost" && has_name => {
-            add(".match.name", "must not be defined")
+            checker.reject("match.name", "must not be defined")
         }
         (Add, _) if member != "virtualHost" && change.name.is_some() => {
-            add(".match", "must not be defined");
+            checker.reject("match", "must not be defined");
         }
-        (AddBefore, _) if !has_name => add(
-            ".match.name",
+        (AddBefore, _) if !has_name => checker.reject(
+            "match.name",
             "must be defined. You need to pick a filter before which this one will be added",
         ),
-        (AddAfter, _) if !has_name => add(
-            ".match.name",
+        (AddAfter, _) if !has_name => checker.reject(
+            "match.name",
             "must be defined. You need to pick a filter after which this one will be added",
         ),
-        (Patch, true) if !has_name => add(".match.name", "must be defined"),
+        (Patch, true) if !has_name => checker.reject("match.name", "must be defined"),
         _ => {}
     }
     match (edit.operation, &edit.value, edit.json_patches.is_empty()) {
-        (Remove, Some(_), _) => add(".value", "must not be defined"),
+        (Remove, Some(_), _) => checker.reject("value", "must not be defined"),
         (Remove, None, _) => {}
-        (Patch, Some(_), false) => add(
+        (Patch, Some(_), false) => checker.reject(
             "",
-            &format!("{member} must have only one type defined: value, jsonPatches"),
+            format_args!("{member} must have only one type defined: value, jsonPatches"),
         ),
-        (Patch, None, true) => add(
+        (Patch, None, true) => checker.reject(
             "",
-            &format!("{member} must have exactly one defined: value, jsonPatches"),
+            format_args!("{member} must have exactly one defined: value, jsonPatches"),
         ),
-        (Patch, None, false) => {
-            for (index, step) in edit.json_patches.iter().enumerate() {
-                validate_step(step, |field, reason| {
-                    add(&format!(".jsonPatches[{index}].{field}"), reason);
-                });
-            }
-        }
-        (_, None, _) => add(".value", "must be defined"),
+        (Patch, None, false) => checker.each("jsonPatches", &edit.json_patches, check_step),
+        (_, None, _) => checker.reject("value", "must be defined"),
         (_, Some(value), _) => {
             if let Err(reason) = envoy::parse_message(change.message, value) {
-                add(
-                    ".value",
-                    &format!("native Envoy resource is not valid: {reason}"),
+                checker.reject(
+                    "value",
+                    format_args!("native Envoy resource is not valid: {reason}"),
                 );
             }
         }
     }
 }
 
-fn validate_step(step: &JsonPatchStep, mut add: impl FnMut(&str, &str)) {
+fn check_step(step: &JsonPatchStep, checker: &mut FieldChecker<'_>) {
     use JsonPatchVerb::{Add, Copy, Move, Remove, Replace};
     let operands = [
         (
@@ -358,17 +346,17 @@ fn validate_step(step: &JsonPatchStep, mut add: impl FnMut(&str, &str)) {
             (false, true) => "must not be empty",
             _ => continue,
         };
-        add(
+        checker.reject(
             field,
-            &format!(r#""{field}" {problem} when "op" is one of {names}"#),
+            format_args!(r#""{field}" {problem} when "op" is one of {names}"#),
         );
     }
     if step.op == Remove && matches!(&*step.path, "" | "/") {
-        add("path", "root path cannot be removed");
+        checker.reject("path", "root path cannot be removed");
     }
     for (field, pointer) in [("path", Some(&step.path)), ("from", step.from.as_ref())] {
         if pointer.is_some_and(|pointer| !pointer.is_empty() && !pointer.starts_with('/')) {
-            add(field, "must be a JSON pointer, which starts with /");
+            checker.reject(field, "must be a JSON pointer, which starts with /");
         }
     }
 }

@@ -3,11 +3,11 @@
 use schemars::JsonSchema;
 use serde::Deserialize;
 
-use super::mesh_traffic_permission::validate_matches;
 use crate::json_kind::{GoDuration, JsonKind};
 use crate::kind::{AdmissionContext, Descriptor, SyncFlags};
-use crate::targetref::validate::{self, TargetRules};
+use crate::targetref::validate::{NOT_BY_SPIFFE_ID, TargetRules};
 use crate::targetref::{RuleItem, TargetItem, TargetKind, TargetRef, TargetRefKind};
+use crate::validation::{FieldChecker, MUST_BE_DEFINED, check_spec, is_lower_header_name};
 use crate::violation::Violations;
 
 /// An interval must be longer than this.
@@ -124,142 +124,73 @@ pub struct RateLimitHeader {
 }
 
 impl MeshRateLimitSpec {
-    /// Returns the response to limited requests of each item that has one, with its path.
-    fn responses(&self) -> impl Iterator<Item = (String, &RateLimitResponse)> {
-        let rules = self.rules.iter().map(|rule| &rule.default).enumerate();
-        let from = self.from.iter().map(|item| &item.default).enumerate();
-        let to = self.to.iter().map(|item| &item.default).enumerate();
-        let all = (rules.map(|item| ("rules", item)))
-            .chain(from.map(|item| ("from", item)))
-            .chain(to.map(|item| ("to", item)));
-        all.filter_map(|(list, (index, conf))| {
-            let response = conf.local.as_ref()?.http.as_ref()?.on_rate_limit.as_ref()?;
-            let path = format!("spec.{list}[{index}].default.local.http.onRateLimit");
-            Some((path, response))
-        })
-    }
-}
-
-/// The `from` and `to` lists of a kind that has `from` for sidecars and `to` for gateways.
-pub(super) struct DirectedItems<'a, C> {
-    pub(super) target: &'a TargetRef,
-    pub(super) from: &'a [TargetItem<C>],
-    pub(super) to: &'a [TargetItem<C>],
-    pub(super) has_rules: bool,
-}
-
-impl<C> DirectedItems<'_, C> {
-    /// Validates the top-level reference. It may select sidecars, or be of `gateway_kinds`.
-    pub(super) fn validate_target(
+    /// Runs `check` on the response to limited requests of each item that has one.
+    fn check_responses(
         &self,
-        gateway_kinds: &[TargetKind],
-        violations: &mut Violations,
+        checker: &mut FieldChecker<'_>,
+        check: impl Fn(&RateLimitResponse, &mut FieldChecker<'_>),
     ) {
-        let mut kinds = vec![
-            TargetKind::Mesh,
-            TargetKind::MeshSubset,
-            TargetKind::MeshService,
-            TargetKind::MeshServiceSubset,
-            TargetKind::Dataplane,
-        ];
-        kinds.extend(gateway_kinds);
-        let rules = TargetRules {
-            kinds: &kinds,
-            listener_tags: true,
-            inbound: self.has_rules || !self.from.is_empty(),
+        let check = |conf: &RateLimitConf, checker: &mut FieldChecker<'_>| {
+            let response = conf
+                .local
+                .as_ref()
+                .and_then(|local| local.http.as_ref()?.on_rate_limit.as_ref());
+            checker.optional("local.http.onRateLimit", response, &check);
         };
-        validate::target("spec.targetRef", self.target, rules, violations);
-    }
-
-    /// Validates both lists. `from` may refer to `client_kinds`.
-    pub(super) fn validate_items(
-        &self,
-        client_kinds: &[TargetKind],
-        validate_conf: fn(&str, &C, &mut Violations),
-        violations: &mut Violations,
-    ) {
-        let (list, items, kinds) = if self.target.includes_gateways() {
-            if !self.from.is_empty() {
-                let reason = "must not be defined when the scope includes a Gateway, select only proxyType Sidecar or select only gateways and use spec.to";
-                violations.add("spec.from", reason);
-            }
-            ("to", self.to, &[TargetKind::Mesh][..])
-        } else {
-            if !self.to.is_empty() {
-                violations.add("spec.to", "must not be defined");
-            }
-            ("from", self.from, client_kinds)
-        };
-        for (index, item) in items.iter().enumerate() {
-            let path = format!("spec.{list}[{index}].targetRef");
-            validate::target(
-                &path,
-                &item.target_ref,
-                TargetRules::kinds(kinds),
-                violations,
-            );
-            let path = format!("spec.{list}[{index}].default");
-            validate_conf(&path, &item.default, violations);
-        }
+        checker.defaults("rules", &self.rules, check);
+        checker.defaults("from", &self.from, check);
+        checker.defaults("to", &self.to, check);
     }
 }
 
-fn validate_rules(rules: &[RuleItem<RateLimitConf>], violations: &mut Violations) {
-    for (index, RuleItem { matches, default }) in rules.iter().enumerate() {
-        let path = format!("spec.rules[{index}]");
-        validate_matches(&format!("{path}.matches"), matches, violations);
-        let has_tcp = (default.local.as_ref()).is_some_and(|local| local.tcp.is_some());
-        if has_tcp && matches.iter().any(|entry| entry.spiffe_id.is_some()) {
-            let reason = "can't be specified when matches contain spiffeID because this field cannot be conditioned on source identity";
-            violations.add(format!("{path}.default.local.tcp"), reason);
-        }
-        validate_conf(&format!("{path}.default"), default, violations);
+fn check_rule(rule: &RuleItem<RateLimitConf>, checker: &mut FieldChecker<'_>) {
+    if rule.matches_spiffe_id()
+        && let Some(local) = &rule.default.local
+    {
+        checker.reject_if(local.tcp.is_some(), "local.tcp", NOT_BY_SPIFFE_ID);
     }
+    check_conf(&rule.default, checker);
 }
 
-fn validate_conf(path: &str, conf: &RateLimitConf, violations: &mut Violations) {
-    let mut add =
-        |field: &str, reason: &str| violations.add(format!("{path}.local{field}"), reason);
-    let Some(local) = &conf.local else {
-        return add("", "must be defined");
-    };
-    if *local == LocalRateLimits::default() {
-        add("", "must have at least one defined: tcp, http");
-    }
-    if local.http == Some(RequestRateLimit::default()) {
-        let reason = "must have at least one defined: disabled, requestRate, onRateLimit";
-        add(".http", reason);
-    }
-    if local.tcp == Some(ConnectionRateLimit::default()) {
-        let reason = "must have at least one defined: disabled, connectionRate";
-        add(".tcp", reason);
-    }
+fn check_conf(conf: &RateLimitConf, checker: &mut FieldChecker<'_>) {
+    checker.required("local", conf.local.as_ref(), MUST_BE_DEFINED, check_local);
+}
+
+fn check_local(local: &LocalRateLimits, checker: &mut FieldChecker<'_>) {
+    let reason = "must have at least one defined: tcp, http";
+    checker.reject_if(*local == LocalRateLimits::default(), "", reason);
+    let reason = "must have at least one defined: disabled, requestRate, onRateLimit";
+    let is_empty = local.http == Some(RequestRateLimit::default());
+    checker.reject_if(is_empty, "http", reason);
+    let reason = "must have at least one defined: disabled, connectionRate";
+    let is_empty = local.tcp == Some(ConnectionRateLimit::default());
+    checker.reject_if(is_empty, "tcp", reason);
+
     let http = local.http.as_ref();
-    let rates = [
-        ("http.requestRate", http.and_then(|http| http.request_rate)),
-        (
-            "tcp.connectionRate",
-            local.tcp.and_then(|tcp| tcp.connection_rate),
-        ),
-    ];
-    for (field, rate) in rates {
-        if rate.is_some_and(|rate| rate.num == 0) {
-            add(&format!(".{field}.num"), "must be greater than 0");
-        }
-        if rate.is_some_and(|rate| rate.interval.nanos <= MIN_INTERVAL_NANOS) {
-            add(&format!(".{field}.interval"), "must be greater than: 50ms");
-        }
-    }
-    if http.and_then(|http| http.on_rate_limit.as_ref()?.status) == Some(0) {
-        add(".http.onRateLimit.status", "must be greater than 0");
-    }
+    let rate = http.and_then(|http| http.request_rate);
+    checker.optional("http.requestRate", rate, check_rate);
+    let rate = local.tcp.and_then(|tcp| tcp.connection_rate);
+    checker.optional("tcp.connectionRate", rate, check_rate);
+    let status = http.and_then(|http| http.on_rate_limit.as_ref()?.status);
+    checker.positive("http.onRateLimit.status", status);
 }
 
-/// Returns whether `name` is a lowercase HTTP token, as Kuma's schema requires.
-fn is_header_name(name: &str) -> bool {
-    let is_allowed =
-        |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || "!#$%&'*+-.^_`|~".contains(c);
-    (1..=256).contains(&name.len()) && name.chars().all(is_allowed)
+fn check_rate(rate: AllowedRate, checker: &mut FieldChecker<'_>) {
+    checker.positive("num", Some(rate.num));
+    let is_short = rate.interval.nanos <= MIN_INTERVAL_NANOS;
+    checker.reject_if(is_short, "interval", "must be greater than: 50ms");
+}
+
+fn check_headers(headers: &RateLimitHeaders, checker: &mut FieldChecker<'_>) {
+    let count = headers.set.len() + headers.add.len();
+    let reason = "must have at most 10 headers in all, which is Envoy's limit";
+    checker.reject_if(count > MeshRateLimit::MAX_HEADERS, "", reason);
+    for (list, headers) in [("set", &headers.set), ("add", &headers.add)] {
+        checker.each(list, headers, |header, checker| {
+            let reason = "must be a lowercase HTTP header name";
+            checker.reject_if(!is_lower_header_name(&header.name), "name", reason);
+        });
+    }
 }
 
 impl JsonKind for MeshRateLimit {
@@ -270,64 +201,40 @@ impl JsonKind for MeshRateLimit {
         Descriptor::json("MeshRateLimit", "meshratelimits", &["mrl"], SyncFlags::BOTH);
 
     fn validate(spec: &Self::Spec, _: &AdmissionContext<'_>) -> Violations {
-        let mut violations = Violations::new();
-        let items = DirectedItems {
-            target: &spec.target_ref.clone().unwrap_or_default(),
-            from: &spec.from,
-            to: &spec.to,
-            has_rules: !spec.rules.is_empty(),
-        };
-        if items.has_rules && !(spec.to.is_empty() && spec.from.is_empty()) {
-            let reason = "fields 'to' and 'from' must be empty when 'rules' is defined";
-            violations.add("spec", reason);
-        }
-        let gateway_kinds = [TargetKind::MeshGateway, TargetKind::MeshHTTPRoute];
-        items.validate_target(&gateway_kinds, &mut violations);
-        if items.has_rules && items.target.includes_gateways() {
-            violations.add("spec.rules", "must not be defined");
-        } else {
-            validate_rules(&spec.rules, &mut violations);
-        }
-        items.validate_items(&[TargetKind::Mesh], validate_conf, &mut violations);
-        violations
+        check_spec(|checker| {
+            let top = spec.target_ref.as_ref();
+            let (has_from, has_rules) = (!spec.from.is_empty(), !spec.rules.is_empty());
+            checker.rules_exclude_to_and_from(has_rules, has_from || !spec.to.is_empty());
+            let rules = TargetRules::LISTENERS_OR_ROUTES.inbound(has_from || has_rules);
+            checker.top_level(top, rules);
+            if top.is_none_or(TargetRef::includes_gateways) {
+                checker.reject_if(has_rules, "rules", "must not be defined");
+            } else {
+                checker.rules(&spec.rules, check_rule);
+            }
+            checker.directed_items(top, &spec.to, &spec.from, &[TargetKind::Mesh], check_conf);
+        })
     }
 
     fn validate_strict(spec: &Self::Spec, _: &AdmissionContext<'_>) -> Violations {
-        let mut violations = Violations::new();
-        for (path, RateLimitResponse { headers, .. }) in spec.responses() {
-            if headers.set.len() + headers.add.len() > Self::MAX_HEADERS {
-                let reason = "must have at most 10 headers in all, which is Envoy's limit";
-                violations.add(format!("{path}.headers"), reason);
-            }
-            for (list, headers) in [("set", &headers.set), ("add", &headers.add)] {
-                for (index, header) in headers.iter().enumerate() {
-                    if !is_header_name(&header.name) {
-                        let path = format!("{path}.headers.{list}[{index}].name");
-                        violations.add(path, "must be a lowercase HTTP header name");
-                    }
-                }
-            }
-        }
-        violations
+        check_spec(|checker| {
+            spec.check_responses(checker, |response, checker| {
+                check_headers(&response.headers, &mut checker.at("headers"))
+            });
+        })
     }
 
     fn warnings(spec: &Self::Spec) -> Violations {
-        let mut warnings = Violations::new();
-        if !spec.from.is_empty() {
-            warnings.add(
-                "spec.from",
-                "'from' field is deprecated, use 'rules' instead",
-            );
-        }
-        for (path, response) in spec.responses() {
-            let status = u16::try_from(response.status.unwrap_or(429));
-            if !status.is_ok_and(|status| status >= 400 && Self::is_known_status(status)) {
+        check_spec(|checker| {
+            checker.deprecated_from(!spec.from.is_empty());
+            spec.check_responses(checker, |response, checker| {
+                let is_usable = u16::try_from(response.status.unwrap_or(429))
+                    .is_ok_and(|status| status >= 400 && Self::is_known_status(status));
                 let reason = "must be 400 or higher and a status that Envoy knows, so the response has status 429";
-                warnings.add(format!("{path}.status"), reason);
-            }
-        }
-        validate::warn_deprecated_target(spec.target_ref.as_ref(), &mut warnings);
-        warnings
+                checker.reject_if(!is_usable, "status", reason);
+            });
+            checker.deprecated_target(spec.target_ref.as_ref());
+        })
     }
 }
 

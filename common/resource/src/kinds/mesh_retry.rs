@@ -6,11 +6,11 @@ use serde::Deserialize;
 use crate::http_match::ValueMatch;
 use crate::json_kind::{GoDuration, JsonKind};
 use crate::kind::{AdmissionContext, Descriptor, SyncFlags};
-use crate::re2;
 use crate::tags::Tags;
+use crate::targetref::validate::{TargetRules, route_targets};
 use crate::targetref::{TargetItem, TargetRef, TargetRefKind};
-use crate::validation::checker::{
-    FieldChecker, MUST_BE_DEFINED, MUST_NOT_BE_EMPTY, check_spec, route_targets,
+use crate::validation::{
+    FieldChecker, MUST_BE_DEFINED, MUST_NOT_BE_EMPTY, check_spec, is_registered_status,
 };
 use crate::violation::Violations;
 
@@ -242,21 +242,7 @@ impl MeshRetryOn {
             "HttpMethodPut" => Self::Method("PUT"),
             "HttpMethodTrace" => Self::Method("TRACE"),
             _ => match item.parse().ok()? {
-                status @ (100..=103
-                | 200..=208
-                | 226
-                | 300..=305
-                | 307
-                | 308
-                | 400..=418
-                | 421..=426
-                | 428
-                | 429
-                | 431
-                | 451
-                | 500..=508
-                | 510
-                | 511) => Self::Status(status),
+                status if is_registered_status(status) => Self::Status(status),
                 _ => return None,
             },
         })
@@ -272,7 +258,7 @@ impl JsonKind for MeshRetry {
 
     fn validate(spec: &Self::Spec, _context: &AdmissionContext<'_>) -> Violations {
         check_spec(|checker| {
-            let top = checker.top_level(spec.target_ref.as_ref(), true, false);
+            let top = checker.top_level(spec.target_ref.as_ref(), TargetRules::LISTENERS_OR_ROUTES);
             // Kuma's paths have this extra segment.
             checker.items("to", &spec.to, route_targets(top), |conf, checker| {
                 conf.check(&mut checker.at("conf"))
@@ -285,7 +271,7 @@ impl JsonKind for MeshRetry {
     }
 
     fn warnings(spec: &Self::Spec) -> Violations {
-        check_spec(|checker| checker.deprecations(spec.target_ref.as_ref(), false))
+        check_spec(|checker| checker.deprecated_target(spec.target_ref.as_ref()))
     }
 }
 
@@ -296,12 +282,10 @@ impl TargetRefKind for MeshRetry {
 
     fn unusable_values(spec: &Self::Spec) -> Violations {
         check_spec(|checker| {
-            checker.each("to", &spec.to, |item, checker| {
-                if let Some(http) = &item.default.http {
-                    http.check_usable(&mut checker.at("default.http"));
-                }
-                if let Some(grpc) = &item.default.grpc {
-                    grpc.attempts.check_usable(&mut checker.at("default.grpc"));
+            checker.defaults("to", &spec.to, |conf, checker| {
+                checker.optional("http", conf.http.as_ref(), MeshRetryHttp::check_usable);
+                if let Some(grpc) = &conf.grpc {
+                    grpc.attempts.check_usable(&mut checker.at("grpc"));
                 }
             });
         })
@@ -390,14 +374,9 @@ impl MeshRetryHttp {
                 checker.header_text("name", &header.name);
                 match header.condition() {
                     ValueMatch::Prefix(text) | ValueMatch::Regex(text) if text.is_empty() => {
-                        checker.reject_if(true, "value", MUST_BE_DEFINED);
+                        checker.reject("value", MUST_BE_DEFINED);
                     }
-                    ValueMatch::Regex(pattern) => {
-                        if let Err(cause) = re2::check(&pattern) {
-                            let reason = format!("must be a valid RE2 regular expression: {cause}");
-                            checker.reject_if(true, "value", reason);
-                        }
-                    }
+                    ValueMatch::Regex(pattern) => checker.regex("value", &pattern),
                     _ => {}
                 }
             });

@@ -5,8 +5,8 @@ use serde::Deserialize;
 
 use crate::json_kind::JsonKind;
 use crate::kind::{AdmissionContext, Descriptor, SyncFlags};
-use crate::targetref::validate::warn_deprecated_target;
 use crate::targetref::{BackendRef, TargetKind, TargetRef, TargetRefKind, route};
+use crate::validation::{FieldChecker, MUST_BE_DEFINED, check_at, check_spec};
 use crate::violation::Violations;
 
 /// The MeshTCPRoute kind.
@@ -51,17 +51,14 @@ pub struct TcpRouteConf {
 impl TcpRouteRule {
     /// Returns why the rule at `path` cannot be served.
     pub fn check(&self, path: &str) -> Violations {
-        let mut violations = Violations::new();
-        let (path, backends) = (
-            format!("{path}.default.backendRefs"),
-            &self.default.backend_refs,
-        );
-        if backends.is_empty() {
-            violations.add(&path, "must be defined");
-        }
-        route::validate_backends(&path, backends, &mut violations);
-        route::validate_weights(&path, backends, &mut violations);
-        violations
+        check_at(path, |checker| self.check_backends(checker))
+    }
+
+    fn check_backends(&self, checker: &mut FieldChecker<'_>) {
+        let backends = &self.default.backend_refs;
+        checker.reject_if(backends.is_empty(), route::BACKENDS, MUST_BE_DEFINED);
+        route::validate_backends(backends, checker);
+        route::validate_weights(backends, checker);
     }
 }
 
@@ -73,42 +70,33 @@ impl JsonKind for MeshTCPRoute {
         Descriptor::json("MeshTCPRoute", "meshtcproutes", &["mtcpr"], SyncFlags::BOTH);
 
     fn validate(spec: &Self::Spec, _: &AdmissionContext<'_>) -> Violations {
-        let mut violations = Violations::new();
-        let is_gateway = route::validate_top(spec.target_ref.as_ref(), &mut violations);
-        for (i, item) in spec.to.iter().enumerate() {
-            route::validate_destination(i, &item.target_ref, is_gateway, &mut violations);
-            let path = format!("spec.to[{i}].rules");
-            if item.rules.len() > 1 {
-                violations.add(&path, "in body should have at most 1 items");
-            }
-            for (j, rule) in item.rules.iter().enumerate() {
-                violations.extend(rule.check(&format!("{path}[{j}]")));
-            }
-        }
-        violations
+        check_spec(|checker| {
+            let is_gateway = route::validate_top(spec.target_ref.as_ref(), checker);
+            checker.each("to", &spec.to, |item, checker| {
+                route::validate_destination(&item.target_ref, is_gateway, checker);
+                let reason = "in body should have at most 1 items";
+                checker.reject_if(item.rules.len() > 1, "rules", reason);
+                checker.each("rules", &item.rules, TcpRouteRule::check_backends);
+            });
+        })
     }
 
     fn validate_strict(spec: &Self::Spec, _: &AdmissionContext<'_>) -> Violations {
-        let mut violations = Violations::new();
-        for (i, item) in spec.to.iter().enumerate() {
-            let path = format!("spec.to[{i}].rules");
-            if item.rules.is_empty() && item.target_ref.kind == TargetKind::Mesh {
-                violations.add(&path, "must not be empty: a gateway needs backendRefs");
-            }
-            let backends = item.rules.iter().take(1);
-            let backends = backends.flat_map(|rule| &rule.default.backend_refs);
-            for (n, backend) in backends.enumerate() {
-                let path = format!("{path}[0].default.backendRefs[{n}]");
-                route::require_port(&path, backend, &mut violations);
-            }
-        }
-        violations
+        check_spec(|checker| {
+            checker.each("to", &spec.to, |item, checker| {
+                if item.rules.is_empty() && item.target_ref.kind == TargetKind::Mesh {
+                    checker.reject("rules", "must not be empty: a gateway needs backendRefs");
+                }
+                checker.each("rules", item.rules.first(), |rule, checker| {
+                    let backends = &rule.default.backend_refs;
+                    checker.each(route::BACKENDS, backends, route::require_port);
+                });
+            });
+        })
     }
 
     fn warnings(spec: &Self::Spec) -> Violations {
-        let mut warnings = Violations::new();
-        warn_deprecated_target(spec.target_ref.as_ref(), &mut warnings);
-        warnings
+        check_spec(|checker| checker.deprecated_target(spec.target_ref.as_ref()))
     }
 }
 

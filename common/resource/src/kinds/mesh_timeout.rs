@@ -5,8 +5,9 @@ use serde::Deserialize;
 
 use crate::json_kind::{GoDuration, JsonKind};
 use crate::kind::{AdmissionContext, Descriptor, SyncFlags};
+use crate::targetref::validate::{NOT_BY_SPIFFE_ID, TargetRules, route_targets};
 use crate::targetref::{RuleItem, TargetItem, TargetKind, TargetRef, TargetRefKind};
-use crate::validation::checker::{FieldChecker, check_spec, route_targets};
+use crate::validation::{FieldChecker, check_spec};
 use crate::violation::Violations;
 
 /// The MeshTimeout kind.
@@ -68,7 +69,8 @@ impl JsonKind for MeshTimeout {
     fn validate(spec: &Self::Spec, _context: &AdmissionContext<'_>) -> Violations {
         check_spec(|checker| {
             let is_inbound = !spec.from.is_empty() || !spec.rules.is_empty();
-            let top = checker.top_level(spec.target_ref.as_ref(), true, is_inbound);
+            let rules = TargetRules::LISTENERS_OR_ROUTES.inbound(is_inbound);
+            let top = checker.top_level(spec.target_ref.as_ref(), rules);
             checker.directions(
                 !spec.rules.is_empty(),
                 !spec.to.is_empty() || !spec.from.is_empty(),
@@ -81,16 +83,19 @@ impl JsonKind for MeshTimeout {
                 checker.items("from", &spec.from, &[TargetKind::Mesh], check);
             }
             checker.items("to", &spec.to, route_targets(top), check);
-            checker.each("rules", &spec.rules, |rule, checker| {
-                check_matches(rule, checker);
-                check(&rule.default, &mut checker.at("default"));
+            checker.rules(&spec.rules, |rule, checker| {
+                if rule.matches_spiffe_id() {
+                    rule.default.reject_fields_without_identity(checker);
+                }
+                check(&rule.default, checker);
             });
         })
     }
 
     fn warnings(spec: &Self::Spec) -> Violations {
         check_spec(|checker| {
-            checker.deprecations(spec.target_ref.as_ref(), !spec.from.is_empty());
+            checker.deprecated_from(!spec.from.is_empty());
+            checker.deprecated_target(spec.target_ref.as_ref());
             checker.each("rules", &spec.rules, |rule, checker| {
                 checker.each("matches", &rule.matches, |conditions, checker| {
                     let reason =
@@ -106,32 +111,6 @@ impl TargetRefKind for MeshTimeout {
     type Conf = MeshTimeoutConf;
 
     const GATEWAY_TARGET_SYSTEM_ONLY: bool = true;
-}
-
-fn check_matches(rule: &RuleItem<MeshTimeoutConf>, checker: &mut FieldChecker<'_>) {
-    checker.each("matches", &rule.matches, |conditions, checker| {
-        checker.inbound_match(conditions);
-        let is_empty = conditions.spiffe_id.is_none() && conditions.sni.is_none();
-        checker.reject_if(
-            is_empty,
-            "",
-            "must specify at least one of 'spiffeID' or 'sni'",
-        );
-    });
-    if rule
-        .matches
-        .iter()
-        .any(|conditions| conditions.spiffe_id.is_some())
-    {
-        let reason = "can't be specified when matches contain spiffeID because this field cannot be conditioned on source identity";
-        let (conf, mut checker) = (&rule.default, checker.at("default"));
-        conf.reject_connection_fields(reason, &mut checker);
-        let is_set = conf
-            .http
-            .as_ref()
-            .is_some_and(|http| http.request_headers_timeout.is_some());
-        checker.reject_if(is_set, "http.requestHeadersTimeout", reason);
-    }
 }
 
 impl MeshTimeoutConf {
@@ -168,6 +147,15 @@ impl MeshTimeoutConf {
             checker.non_negative_duration(field, value);
         }
         checker.non_negative_duration("requestHeadersTimeout", http.request_headers_timeout);
+    }
+
+    /// Rejects the fields that cannot depend on the client's identity.
+    fn reject_fields_without_identity(&self, checker: &mut FieldChecker<'_>) {
+        self.reject_connection_fields(NOT_BY_SPIFFE_ID, checker);
+        if let Some(http) = &self.http {
+            let is_set = http.request_headers_timeout.is_some();
+            checker.reject_if(is_set, "http.requestHeadersTimeout", NOT_BY_SPIFFE_ID);
+        }
     }
 
     /// Rejects the fields that configure a cluster, which cannot depend on the request.

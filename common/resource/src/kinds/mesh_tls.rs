@@ -6,8 +6,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::json_kind::JsonKind;
 use crate::kind::{AdmissionContext, Descriptor, SyncFlags};
-use crate::targetref::validate::{self, TargetRules};
+use crate::targetref::validate::TargetRules;
 use crate::targetref::{TargetItem, TargetKind, TargetRef, TargetRefKind};
+use crate::validation::{FieldChecker, check_spec};
 use crate::violation::Violations;
 
 /// The `MeshTLS` kind.
@@ -105,56 +106,41 @@ pub struct MeshTlsCipher(pub String);
 impl MeshTlsSpec {
     /// Validates the spec. Zones do so too, because a Kuma control plane may have accepted it.
     pub fn violations(&self) -> Violations {
-        let mut violations = Violations::new();
-        let target = self.target_ref.clone().unwrap_or_default();
-        let kinds = [
-            TargetKind::Mesh,
-            TargetKind::MeshSubset,
-            TargetKind::Dataplane,
-        ];
-        let rules = TargetRules {
-            inbound: !self.from.is_empty() || !self.rules.is_empty(),
-            ..TargetRules::kinds(&kinds)
-        };
-        validate::target("spec.targetRef", &target, rules, &mut violations);
-        if !self.from.is_empty() && !self.rules.is_empty() {
-            violations.add("spec", "field 'from' must be empty when 'rules' is defined");
-        }
-        for (index, rule) in self.rules.iter().enumerate() {
-            let path = format!("spec.rules[{index}].default");
-            validate_conf(&path, &rule.default, target.kind, &mut violations);
-        }
-        for (index, item) in self.from.iter().enumerate() {
-            let path = format!("spec.from[{index}].targetRef");
-            let rules = TargetRules::kinds(&[TargetKind::Mesh]);
-            validate::target(&path, &item.target_ref, rules, &mut violations);
-            let path = format!("spec.from[{index}].default");
-            validate_conf(&path, &item.default, target.kind, &mut violations);
-        }
-        violations
+        check_spec(|checker| {
+            let (has_from, has_rules) = (!self.from.is_empty(), !self.rules.is_empty());
+            let rules = TargetRules::DATAPLANES.inbound(has_from || has_rules);
+            let top = checker.top_level(self.target_ref.as_ref(), rules);
+            checker.rules_exclude_from(has_rules, has_from);
+            checker.each("rules", &self.rules, |rule, checker| {
+                check_conf(&rule.default, top, &mut checker.at("default"))
+            });
+            checker.items("from", &self.from, &[TargetKind::Mesh], |conf, checker| {
+                check_conf(conf, top, checker)
+            });
+        })
     }
 }
 
-fn validate_conf(path: &str, conf: &MeshTlsConf, top: TargetKind, violations: &mut Violations) {
+fn check_conf(conf: &MeshTlsConf, top: TargetKind, checker: &mut FieldChecker<'_>) {
     let mesh_wide = [
         ("tlsCiphers", !conf.tls_ciphers.is_empty()),
         ("tlsVersion", conf.tls_version.is_some()),
     ];
     for (field, is_set) in mesh_wide {
-        if is_set && top != TargetKind::Mesh {
-            let reason = format!("{field} can only be defined with top level targetRef kind: Mesh");
-            violations.add(format!("{path}.{field}"), reason);
-        }
+        let reason =
+            format_args!("{field} can only be defined with top level targetRef kind: Mesh");
+        checker.reject_if(is_set && top != TargetKind::Mesh, field, reason);
     }
     let is_known = |cipher: &MeshTlsCipher| CIPHERS.contains(&cipher.0.as_str());
-    if !conf.tls_ciphers.iter().all(is_known) {
-        let reason = format!("\"tlsCiphers\" must be one of {CIPHERS:?}");
-        violations.add(format!("{path}.tlsCiphers"), reason);
-    }
-    let MeshTlsVersions { min, max } = conf.tls_version.unwrap_or_default();
-    if max != MeshTlsVersion::Auto && min > max {
-        let reason = "min version must be lower than max";
-        violations.add(format!("{path}.tlsVersion.min"), reason);
+    let reason = format_args!("\"tlsCiphers\" must be one of {CIPHERS:?}");
+    checker.reject_if(!conf.tls_ciphers.iter().all(is_known), "tlsCiphers", reason);
+    checker.optional("tlsVersion", conf.tls_version, MeshTlsVersions::check);
+}
+
+impl MeshTlsVersions {
+    pub(super) fn check(self, checker: &mut FieldChecker<'_>) {
+        let is_reversed = self.max != MeshTlsVersion::Auto && self.min > self.max;
+        checker.reject_if(is_reversed, "min", "min version must be lower than max");
     }
 }
 
@@ -170,15 +156,10 @@ impl JsonKind for MeshTLS {
     }
 
     fn warnings(spec: &Self::Spec) -> Violations {
-        let mut warnings = Violations::new();
-        if !spec.from.is_empty() {
-            warnings.add(
-                "spec.from",
-                "'from' field is deprecated, use 'rules' instead",
-            );
-        }
-        validate::warn_deprecated_target(spec.target_ref.as_ref(), &mut warnings);
-        warnings
+        check_spec(|checker| {
+            checker.deprecated_from(!spec.from.is_empty());
+            checker.deprecated_target(spec.target_ref.as_ref());
+        })
     }
 }
 

@@ -7,7 +7,9 @@ use serde::{Deserialize, Serialize};
 use super::collector_address::{CollectorUrl, OtlpTarget};
 use crate::json_kind::{IntOrString, JsonKind};
 use crate::kind::{AdmissionContext, Descriptor, SyncFlags};
-use crate::targetref::{TargetRef, TargetRefKind, validate};
+use crate::targetref::validate::TargetRules;
+use crate::targetref::{TargetRef, TargetRefKind};
+use crate::validation::{FieldChecker, MUST_BE_DEFINED, MUST_NOT_BE_EMPTY, check_spec};
 use crate::violation::Violations;
 
 /// The MeshTrace kind.
@@ -190,66 +192,61 @@ impl JsonKind for MeshTrace {
         Descriptor::json("MeshTrace", "meshtraces", &["mtr"], SyncFlags::BOTH);
 
     fn validate(spec: &TraceSpec, _: &AdmissionContext<'_>) -> Violations {
-        let mut violations = Violations::new();
-        validate::proxy_target(spec.target_ref.as_ref(), false, &mut violations);
-        let conf = &spec.default;
-        match conf.backends.as_deref() {
-            None => violations.add("spec.default.backends", "must be defined"),
-            Some([]) => {}
-            Some([backend]) => validate_backend(backend, &mut violations),
-            Some(_) => {
-                let reason = "must have zero or one backend defined";
-                violations.add("spec.default.backends", reason);
+        check_spec(|checker| {
+            checker.top_level(spec.target_ref.as_ref(), TargetRules::PROXIES);
+            let (conf, mut checker) = (&spec.default, checker.at("default"));
+            match conf.backends.as_deref() {
+                None => checker.reject("backends", MUST_BE_DEFINED),
+                Some([_, _, ..]) => {
+                    checker.reject("backends", "must have zero or one backend defined")
+                }
+                Some(backends) => checker.each("backends", backends, check_backend),
             }
-        }
-        for (index, tag) in conf.tags.iter().enumerate() {
-            if let Err((field, reason)) = tag.check() {
-                violations.add(format!("spec.default.tags[{index}]{field}"), reason);
+            checker.each("tags", &conf.tags, |tag, checker| {
+                if let Err((field, reason)) = tag.check() {
+                    checker.reject(field.trim_start_matches('.'), reason);
+                }
+            });
+            for (name, percentage) in conf.sampling.percentages() {
+                checker
+                    .at("sampling")
+                    .reject_if_some(name, percentage.err());
             }
-        }
-        for (name, percentage) in conf.sampling.percentages() {
-            if let Err(reason) = percentage {
-                violations.add(format!("spec.default.sampling.{name}"), reason);
-            }
-        }
-        violations
+        })
     }
 
     fn warnings(spec: &TraceSpec) -> Violations {
-        let mut warnings = Violations::new();
-        let backend = spec.default.backends.iter().flatten().next();
-        if let Some(target) = backend.and_then(|backend| backend.open_telemetry.as_ref()) {
-            target.warn("spec.default.backends[0].openTelemetry", &mut warnings);
-        }
-        validate::warn_deprecated_target(spec.target_ref.as_ref(), &mut warnings);
-        warnings
+        check_spec(|checker| {
+            let first = spec.default.backends.iter().flatten().take(1);
+            checker.each("default.backends", first, |backend, checker| {
+                let otlp = backend.open_telemetry.as_ref();
+                checker.optional("openTelemetry", otlp, OtlpTarget::warn);
+            });
+            checker.deprecated_target(spec.target_ref.as_ref());
+        })
     }
 }
 
-fn validate_backend(backend: &TraceBackend, violations: &mut Violations) {
-    const PATH: &str = "spec.default.backends[0]";
-    let mut add = |field: &str, reason| violations.add(format!("{PATH}.{field}"), reason);
+fn check_backend(backend: &TraceBackend, checker: &mut FieldChecker<'_>) {
     match backend.backend_type {
         TraceBackendType::Zipkin => match backend.zipkin.as_ref().map(|zipkin| &*zipkin.url) {
-            None => add("zipkin", "must be defined"),
-            Some("") => add("zipkin.url", "must not be empty"),
+            None => checker.reject("zipkin", MUST_BE_DEFINED),
+            Some("") => checker.reject("zipkin.url", MUST_NOT_BE_EMPTY),
             Some(url) if CollectorUrl::parse(url).is_none() => {
-                add("zipkin.url", "must be a valid url")
+                checker.reject("zipkin.url", "must be a valid url")
             }
             Some(_) => {}
         },
         TraceBackendType::Datadog => match &backend.datadog {
-            None => add("datadog", "must be defined"),
+            None => checker.reject("datadog", MUST_BE_DEFINED),
             Some(datadog) => {
-                if let Err(reason) = check_datadog_url(&datadog.url) {
-                    add("datadog.url", reason);
-                }
+                checker.reject_if_some("datadog.url", check_datadog_url(&datadog.url).err())
             }
         },
-        TraceBackendType::OpenTelemetry => match &backend.open_telemetry {
-            None => add("openTelemetry", "must be defined"),
-            Some(target) => target.validate(&format!("{PATH}.openTelemetry"), violations),
-        },
+        TraceBackendType::OpenTelemetry => {
+            let otlp = backend.open_telemetry.as_ref();
+            checker.required("openTelemetry", otlp, MUST_BE_DEFINED, OtlpTarget::check);
+        }
     }
 }
 

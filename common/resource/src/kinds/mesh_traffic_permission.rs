@@ -5,8 +5,9 @@ use serde::Deserialize;
 
 use crate::json_kind::JsonKind;
 use crate::kind::{AdmissionContext, Descriptor, SyncFlags};
-use crate::targetref::validate::{self, TargetRules};
+use crate::targetref::validate::{CLIENT_TARGETS, TargetRules};
 use crate::targetref::{InboundMatch, TargetItem, TargetKind, TargetRef, TargetRefKind};
+use crate::validation::{FieldChecker, MUST_BE_DEFINED, check_spec};
 use crate::violation::Violations;
 
 /// The `MeshTrafficPermission` kind.
@@ -80,67 +81,55 @@ impl PermissionLists {
     }
 }
 
-const CLIENT_KINDS: [TargetKind; 4] = [
+const TOP_LEVEL_KINDS: &[TargetKind] = &[
     TargetKind::Mesh,
     TargetKind::MeshSubset,
     TargetKind::MeshService,
     TargetKind::MeshServiceSubset,
+    TargetKind::Dataplane,
 ];
 
 impl MeshTrafficPermissionSpec {
     /// Validates the spec. Zones do so too, because a Kuma control plane may have accepted it.
     pub fn violations(&self) -> Violations {
-        let mut violations = Violations::new();
-        if let Some(target) = &self.target_ref {
-            let kinds = [&CLIENT_KINDS[..], &[TargetKind::Dataplane]].concat();
-            let rules = TargetRules {
-                inbound: !self.from.is_empty() || !self.rules.is_empty(),
-                ..TargetRules::kinds(&kinds)
-            };
-            validate::target("spec.targetRef", target, rules, &mut violations);
-        }
-        if !self.from.is_empty() && !self.rules.is_empty() {
-            violations.add("spec", "field 'from' must be empty when 'rules' is defined");
-        } else if self.from.is_empty() && self.rules.is_empty() {
-            violations.add(
-                "spec",
-                "at least one of 'from' or 'rules' has to be defined",
-            );
-        }
-        for (index, rule) in self.rules.iter().enumerate() {
-            let (path, lists) = (format!("spec.rules[{index}]"), rule.default.lists());
-            if lists.iter().all(|(_, _, clients)| clients.is_empty()) {
-                let reason =
-                    "at least one of 'allow', 'allowWithShadowDeny', 'deny' has to be defined";
-                violations.add(&path, reason);
-            }
-            // Kuma's paths omit `default`.
-            for (name, _, clients) in lists.into_iter().rev() {
-                validate_matches(&format!("{path}.{name}"), clients, &mut violations);
-            }
-        }
-        for (index, item) in self.from.iter().enumerate() {
-            let path = format!("spec.from[{index}].targetRef");
-            let rules = TargetRules::kinds(&CLIENT_KINDS);
-            validate::target(&path, &item.target_ref, rules, &mut violations);
-            if item.default.action.is_none() {
-                let path = format!("spec.from[{index}].default.action");
-                violations.add(path, "must be defined");
-            }
-        }
-        violations
+        check_spec(|checker| {
+            let (has_from, has_rules) = (!self.from.is_empty(), !self.rules.is_empty());
+            let rules = TargetRules::kinds(TOP_LEVEL_KINDS).inbound(has_from || has_rules);
+            checker.top_level(self.target_ref.as_ref(), rules);
+            checker.rules_exclude_from(has_rules, has_from);
+            let reason = "at least one of 'from' or 'rules' has to be defined";
+            checker.reject_if(!has_from && !has_rules, "", reason);
+            checker.each("rules", &self.rules, check_rule);
+            checker.items("from", &self.from, CLIENT_TARGETS, |conf, checker| {
+                checker.reject_if(conf.action.is_none(), "action", MUST_BE_DEFINED)
+            });
+        })
     }
 }
 
-/// Validates the list of conditions at `path`. Each must have at least one.
-pub(super) fn validate_matches(path: &str, matches: &[InboundMatch], violations: &mut Violations) {
-    for (index, conditions) in matches.iter().enumerate() {
-        let path = format!("{path}[{index}]");
-        validate::inbound_match(&path, conditions, violations);
-        if *conditions == InboundMatch::default() {
-            violations.add(path, "must specify at least one of 'spiffeID' or 'sni'");
-        }
+fn check_rule(rule: &PermissionRule, checker: &mut FieldChecker<'_>) {
+    let lists = rule.default.lists();
+    let is_empty = lists.iter().all(|(_, _, clients)| clients.is_empty());
+    let reason = "at least one of 'allow', 'allowWithShadowDeny', 'deny' has to be defined";
+    checker.reject_if(is_empty, "", reason);
+    // Kuma's paths omit `default`.
+    for (name, _, clients) in lists.into_iter().rev() {
+        checker.inbound_matches(name, clients);
     }
+}
+
+/// Adds the warnings about a reference in `from`.
+fn warn_about_clients(target: &TargetRef, checker: &mut FieldChecker<'_>) {
+    let reason = "MeshService value for 'from[].targetRef.kind' is deprecated, use MeshSubset with 'kuma.io/service' instead";
+    checker.reject_if(target.kind == TargetKind::MeshService, "kind", reason);
+    let reason = "matches no client, because certificates have tags and not labels: use MeshSubset with tags";
+    checker.reject_if(!target.labels.is_empty(), "labels", reason);
+    let reason = "is ignored, so the entry matches all types of proxy: use MeshSubset with tags";
+    checker.reject_if(target.proxy_types.is_some(), "proxyTypes", reason);
+    let has_asterisk = target.tags.values().any(|value| value == "*");
+    let reason =
+        "matches no client, because * is not a wildcard here: remove the tag, or list its values";
+    checker.reject_if(has_asterisk, "tags", reason);
 }
 
 impl JsonKind for MeshTrafficPermission {
@@ -159,46 +148,26 @@ impl JsonKind for MeshTrafficPermission {
     }
 
     fn validate_strict(spec: &Self::Spec, _: &AdmissionContext<'_>) -> Violations {
-        let mut violations = Violations::new();
-        for (index, item) in spec.from.iter().enumerate() {
-            if item.default.action == Some(PermissionAction::Deny)
-                && !item.target_ref.labels.is_empty()
-            {
-                let reason = "would deny no client, because certificates have tags and not labels: use MeshSubset with tags";
-                violations.add(format!("spec.from[{index}].targetRef.labels"), reason);
-            }
-        }
-        violations
+        check_spec(|checker| {
+            checker.each("from", &spec.from, |item, checker| {
+                let denies = item.default.action == Some(PermissionAction::Deny);
+                if denies && !item.target_ref.labels.is_empty() {
+                    let reason = "would deny no client, because certificates have tags and not labels: use MeshSubset with tags";
+                    checker.reject("targetRef.labels", reason);
+                }
+            });
+        })
     }
 
     fn warnings(spec: &Self::Spec) -> Violations {
-        let mut warnings = Violations::new();
-        if !spec.from.is_empty() {
+        check_spec(|checker| {
             let reason = "'from' field is deprecated and will be removed in 3.0, use 'rules' with spiffeID instead";
-            warnings.add("spec.from", reason);
-        }
-        for (index, TargetItem { target_ref, .. }) in spec.from.iter().enumerate() {
-            let path = format!("spec.from[{index}].targetRef");
-            if target_ref.kind == TargetKind::MeshService {
-                let reason = "MeshService value for 'from[].targetRef.kind' is deprecated, use MeshSubset with 'kuma.io/service' instead";
-                warnings.add(format!("{path}.kind"), reason);
-            }
-            if !target_ref.labels.is_empty() {
-                let reason = "matches no client, because certificates have tags and not labels: use MeshSubset with tags";
-                warnings.add(format!("{path}.labels"), reason);
-            }
-            if target_ref.proxy_types.is_some() {
-                let reason =
-                    "is ignored, so the entry matches all types of proxy: use MeshSubset with tags";
-                warnings.add(format!("{path}.proxyTypes"), reason);
-            }
-            if target_ref.tags.values().any(|value| value == "*") {
-                let reason = "matches no client, because * is not a wildcard here: remove the tag, or list its values";
-                warnings.add(format!("{path}.tags"), reason);
-            }
-        }
-        validate::warn_deprecated_target(spec.target_ref.as_ref(), &mut warnings);
-        warnings
+            checker.reject_if(!spec.from.is_empty(), "from", reason);
+            checker.each("from", &spec.from, |item, checker| {
+                warn_about_clients(&item.target_ref, &mut checker.at("targetRef"))
+            });
+            checker.deprecated_target(spec.target_ref.as_ref());
+        })
     }
 }
 

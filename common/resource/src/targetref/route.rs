@@ -1,34 +1,22 @@
 //! The validation that MeshHTTPRoute and MeshTCPRoute share (targetref §2.2, §3.6).
 
-use super::validate::{self, TargetRules};
+use super::validate::TargetRules;
 use super::{BackendRef, TargetKind, TargetRef};
-use crate::violation::Violations;
+use crate::validation::FieldChecker;
+
+/// The path of the backends within a rule.
+pub(crate) const BACKENDS: &str = "default.backendRefs";
 
 /// Validates the top-level reference. Returns whether it is a MeshGateway.
-pub(crate) fn validate_top(target: Option<&TargetRef>, violations: &mut Violations) -> bool {
-    let Some(target) = target else { return false };
-    let kinds = [
-        TargetKind::MeshGateway,
-        TargetKind::Mesh,
-        TargetKind::MeshSubset,
-        TargetKind::MeshService,
-        TargetKind::MeshServiceSubset,
-        TargetKind::Dataplane,
-    ];
-    let rules = TargetRules {
-        listener_tags: true,
-        ..TargetRules::kinds(&kinds)
-    };
-    validate::target("spec.targetRef", target, rules, violations);
-    target.kind == TargetKind::MeshGateway
+pub(crate) fn validate_top(target: Option<&TargetRef>, checker: &mut FieldChecker<'_>) -> bool {
+    checker.top_level(target, TargetRules::LISTENERS) == TargetKind::MeshGateway
 }
 
-/// Validates the reference of the `to` item at `index`.
+/// Validates the reference of an item of `to`.
 pub(crate) fn validate_destination(
-    index: usize,
     target: &TargetRef,
     is_gateway: bool,
-    violations: &mut Violations,
+    checker: &mut FieldChecker<'_>,
 ) {
     let kinds: &[_] = if is_gateway {
         &[TargetKind::Mesh]
@@ -39,25 +27,27 @@ pub(crate) fn validate_destination(
             TargetKind::MeshMultiZoneService,
         ]
     };
-    let path = format!("spec.to[{index}].targetRef");
-    validate::target(&path, target, TargetRules::kinds(kinds), violations);
+    checker.target("targetRef", target, kinds);
 }
 
-/// Validates the list of backends at `path`.
-pub(crate) fn validate_backends(path: &str, backends: &[BackendRef], violations: &mut Violations) {
-    let kinds = [
+/// Validates the backends of a rule.
+pub(crate) fn validate_backends(backends: &[BackendRef], checker: &mut FieldChecker<'_>) {
+    let kinds = &[
         TargetKind::MeshService,
         TargetKind::MeshServiceSubset,
         TargetKind::MeshExternalService,
         TargetKind::MeshMultiZoneService,
     ];
-    for (n, backend) in backends.iter().enumerate() {
-        validate::backend(&format!("{path}[{n}]"), backend, &kinds, violations);
-    }
+    checker.each(BACKENDS, backends, |backend, checker| {
+        checker.target("", &backend.target, kinds);
+        if backend.target.kind == TargetKind::MeshMultiZoneService && backend.port.is_none() {
+            checker.reject("port", "must be defined with kind MeshMultiZoneService");
+        }
+    });
 }
 
 /// Rejects a MeshService that is selected by labels without a port, which identifies no backend.
-pub(crate) fn require_port(path: &str, backend: &BackendRef, violations: &mut Violations) {
+pub(crate) fn require_port(backend: &BackendRef, checker: &mut FieldChecker<'_>) {
     let target = &backend.target;
     if target.kind == TargetKind::MeshService
         && !target.labels.is_empty()
@@ -65,14 +55,14 @@ pub(crate) fn require_port(path: &str, backend: &BackendRef, violations: &mut Vi
         && backend.port.is_none()
     {
         let reason = "must be defined when a MeshService is selected by labels";
-        violations.add(format!("{path}.port"), reason);
+        checker.reject("port", reason);
     }
 }
 
-/// Rejects weights whose sum Envoy cannot represent.
-pub(crate) fn validate_weights(path: &str, backends: &[BackendRef], violations: &mut Violations) {
+/// Rejects a rule whose weights have a sum that Envoy cannot represent.
+pub(crate) fn validate_weights(backends: &[BackendRef], checker: &mut FieldChecker<'_>) {
     let mut weights = backends.iter().map(|backend| backend.weight);
     if weights.try_fold(0, u32::checked_add).is_none() {
-        violations.add(path, "the sum of all weights must be below 4294967296");
+        checker.reject(BACKENDS, "the sum of all weights must be below 4294967296");
     }
 }

@@ -1,46 +1,289 @@
-//! Kuma's validation of references and inbound matches (targetref §2.1, §2.2), which all targetRef
-//! policies share.
+//! Kuma's validation of references, inbound matches and the lists `to`, `from` and `rules`
+//! (targetref §2.1, §2.2), which all targetRef policies share.
 
-use super::{BackendRef, InboundMatch, TargetKind, TargetRef};
+use super::{InboundMatch, RuleItem, TargetItem, TargetKind, TargetRef};
 use crate::name;
-use crate::violation::Violations;
+use crate::validation::FieldChecker;
 
 /// The name that Kuma's Gateway API controller gives a backend that does not exist.
 const UNRESOLVED_BACKEND: &str = "kuma.io/unresolved-backend";
 
-/// What a reference may contain at one place in a policy.
-#[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct TargetRules<'a> {
-    /// The allowed kinds.
-    pub(crate) kinds: &'a [TargetKind],
-    /// Whether a MeshGateway reference may have listener tags.
-    pub(crate) listener_tags: bool,
-    /// Whether the policy has `from` or `rules`, so that a Dataplane may have a `sectionName`.
-    pub(crate) inbound: bool,
+/// The reason for a field of `rules` that applies before the client's identity is known.
+pub(crate) const NOT_BY_SPIFFE_ID: &str = "can't be specified when matches contain spiffeID because this field cannot be conditioned on source identity";
+
+/// The kinds in `from` of a policy that distinguishes clients.
+pub(crate) const CLIENT_TARGETS: &[TargetKind] = &[
+    TargetKind::Mesh,
+    TargetKind::MeshSubset,
+    TargetKind::MeshService,
+    TargetKind::MeshServiceSubset,
+];
+
+/// The kinds in `to` of a policy that configures clusters.
+pub(crate) const CLUSTER_TARGETS: &[TargetKind] = &[
+    TargetKind::Mesh,
+    TargetKind::MeshService,
+    TargetKind::MeshExternalService,
+    TargetKind::MeshMultiZoneService,
+];
+
+/// Returns the kinds in `to` of a policy that configures routes, given its top-level kind.
+pub(crate) fn route_targets(top: TargetKind) -> &'static [TargetKind] {
+    match top {
+        TargetKind::MeshGateway | TargetKind::MeshHTTPRoute => {
+            &[TargetKind::Mesh, TargetKind::MeshExternalService]
+        }
+        _ => &[
+            TargetKind::Mesh,
+            TargetKind::MeshService,
+            TargetKind::MeshExternalService,
+            TargetKind::MeshMultiZoneService,
+            TargetKind::MeshHTTPRoute,
+        ],
+    }
 }
 
-impl<'a> TargetRules<'a> {
+/// What a reference may contain at one place in a policy.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct TargetRules {
+    /// The allowed kinds.
+    kinds: &'static [TargetKind],
+    /// Whether a MeshGateway reference may have listener tags.
+    listener_tags: bool,
+    /// Whether a Dataplane reference may have a `sectionName`.
+    inbound: bool,
+}
+
+impl TargetRules {
+    /// A top-level reference to sidecars or gateways, without listener tags.
+    pub(crate) const PROXIES: Self = Self::kinds(&[
+        TargetKind::Mesh,
+        TargetKind::MeshSubset,
+        TargetKind::Dataplane,
+        TargetKind::MeshGateway,
+        TargetKind::MeshService,
+        TargetKind::MeshServiceSubset,
+    ]);
+    /// A top-level reference to sidecars, gateways or some of a gateway's listeners.
+    pub(crate) const LISTENERS: Self = Self {
+        listener_tags: true,
+        ..Self::PROXIES
+    };
+    /// Like [`Self::LISTENERS`], but the reference may also be a MeshHTTPRoute.
+    pub(crate) const LISTENERS_OR_ROUTES: Self = Self {
+        kinds: &[
+            TargetKind::Mesh,
+            TargetKind::MeshSubset,
+            TargetKind::Dataplane,
+            TargetKind::MeshGateway,
+            TargetKind::MeshService,
+            TargetKind::MeshServiceSubset,
+            TargetKind::MeshHTTPRoute,
+        ],
+        ..Self::LISTENERS
+    };
+    /// A top-level reference that names neither a gateway nor a service.
+    pub(crate) const DATAPLANES: Self = Self::kinds(&[
+        TargetKind::Mesh,
+        TargetKind::MeshSubset,
+        TargetKind::Dataplane,
+    ]);
+
     /// Allows these kinds, without listener tags and inbound sections.
-    pub(crate) const fn kinds(kinds: &'a [TargetKind]) -> Self {
+    pub(crate) const fn kinds(kinds: &'static [TargetKind]) -> Self {
         Self {
             kinds,
             listener_tags: false,
             inbound: false,
         }
     }
+
+    /// Allows a Dataplane's `sectionName` if `inbound`: the policy has `from` or `rules`.
+    pub(crate) const fn inbound(self, inbound: bool) -> Self {
+        Self { inbound, ..self }
+    }
 }
 
-/// Validates the reference at `path`, such as `spec.to[0].targetRef`.
-pub(crate) fn target(
-    path: &str,
-    target: &TargetRef,
-    rules: TargetRules<'_>,
-    violations: &mut Violations,
-) {
+/// An entry of `to`, `from` or `rules`.
+pub(crate) trait ConfItem {
+    type Conf;
+
+    /// Returns the entry's `default`.
+    fn conf(&self) -> &Self::Conf;
+}
+
+impl<C> ConfItem for TargetItem<C> {
+    type Conf = C;
+
+    fn conf(&self) -> &C {
+        &self.default
+    }
+}
+
+impl<C> ConfItem for RuleItem<C> {
+    type Conf = C;
+
+    fn conf(&self) -> &C {
+        &self.default
+    }
+}
+
+impl<C> RuleItem<C> {
+    /// Returns whether the rule selects any client by its SPIFFE ID.
+    pub(crate) fn matches_spiffe_id(&self) -> bool {
+        self.matches.iter().any(|entry| entry.spiffe_id.is_some())
+    }
+}
+
+impl FieldChecker<'_> {
+    /// Checks the top-level `targetRef` and returns its kind.
+    pub(crate) fn top_level(
+        &mut self,
+        target: Option<&TargetRef>,
+        rules: TargetRules,
+    ) -> TargetKind {
+        let Some(target) = target else {
+            return TargetKind::Mesh;
+        };
+        check_target(target, rules, &mut self.at("targetRef"));
+        target.kind
+    }
+
+    /// Checks the reference of an item or a backend, which may be of these kinds.
+    pub(crate) fn target(&mut self, field: &str, target: &TargetRef, kinds: &'static [TargetKind]) {
+        check_target(target, TargetRules::kinds(kinds), &mut self.at(field));
+    }
+
+    /// Checks the items of `to` or `from`: their references, and with `check` their `default`.
+    pub(crate) fn items<C>(
+        &mut self,
+        field: &str,
+        items: &[TargetItem<C>],
+        kinds: &'static [TargetKind],
+        check: impl Fn(&C, &mut FieldChecker<'_>),
+    ) {
+        self.each(field, items, |item, checker| {
+            checker.target("targetRef", &item.target_ref, kinds);
+            check(&item.default, &mut checker.at("default"));
+        });
+    }
+
+    /// Checks the items of a policy that has `to` for gateways and `from` for sidecars. `from` may
+    /// refer to `client_kinds`.
+    pub(crate) fn directed_items<C>(
+        &mut self,
+        top: Option<&TargetRef>,
+        to: &[TargetItem<C>],
+        from: &[TargetItem<C>],
+        client_kinds: &'static [TargetKind],
+        check: impl Fn(&C, &mut FieldChecker<'_>),
+    ) {
+        if top.is_none_or(TargetRef::includes_gateways) {
+            let reason = "must not be defined when the scope includes a Gateway, select only proxyType Sidecar or select only gateways and use spec.to";
+            self.reject_if(!from.is_empty(), "from", reason);
+            self.items("to", to, &[TargetKind::Mesh], check);
+        } else {
+            self.reject_if(!to.is_empty(), "to", "must not be defined");
+            self.items("from", from, client_kinds, check);
+        }
+    }
+
+    /// Checks the items of `rules`: their matches, and with `check` their `default`.
+    pub(crate) fn rules<C>(
+        &mut self,
+        rules: &[RuleItem<C>],
+        check: impl Fn(&RuleItem<C>, &mut FieldChecker<'_>),
+    ) {
+        self.each("rules", rules, |rule, checker| {
+            checker.inbound_matches("matches", &rule.matches);
+            check(rule, &mut checker.at("default"));
+        });
+    }
+
+    /// Runs `check` on the `default` of each item, and checks nothing else.
+    pub(crate) fn defaults<I: ConfItem>(
+        &mut self,
+        field: &str,
+        items: &[I],
+        check: impl Fn(&I::Conf, &mut FieldChecker<'_>),
+    ) {
+        self.each(field, items, |item, checker| {
+            check(item.conf(), &mut checker.at("default"))
+        });
+    }
+
+    /// Checks a list of matches, each of which must have a condition.
+    pub(crate) fn inbound_matches(&mut self, field: &str, matches: &[InboundMatch]) {
+        self.each(field, matches, |conditions, checker| {
+            checker.inbound_match(conditions);
+            let reason = "must specify at least one of 'spiffeID' or 'sni'";
+            checker.reject_if(*conditions == InboundMatch::default(), "", reason);
+        });
+    }
+
+    /// Checks the conditions that a match has.
+    pub(crate) fn inbound_match(&mut self, conditions: &InboundMatch) {
+        if let Some(id) = &conditions.spiffe_id {
+            let reason =
+                "must be a valid Spiffe ID: spiffe://TRUST-DOMAIN/PATH, without a trailing slash";
+            self.reject_if(!is_spiffe_id(&id.value), "spiffeID", reason);
+        }
+        if let Some(sni) = &conditions.sni {
+            let reason = "must be a lowercase DNS name";
+            self.reject_if(!name::is_subdomain(&sni.value), "sni.value", reason);
+        }
+    }
+
+    /// Checks that a policy has either `rules`, or any of `to` and `from`.
+    pub(crate) fn directions(&mut self, has_rules: bool, has_to_or_from: bool) {
+        self.rules_exclude_to_and_from(has_rules, has_to_or_from);
+        let reason = "at least one of 'from', 'to' or 'rules' has to be defined";
+        self.reject_if(!has_rules && !has_to_or_from, "", reason);
+    }
+
+    /// Rejects `rules` together with `to` or `from`.
+    pub(crate) fn rules_exclude_to_and_from(&mut self, has_rules: bool, has_to_or_from: bool) {
+        let reason = "fields 'to' and 'from' must be empty when 'rules' is defined";
+        self.reject_if(has_rules && has_to_or_from, "", reason);
+    }
+
+    /// Rejects `rules` together with `from`.
+    pub(crate) fn rules_exclude_from(&mut self, has_rules: bool, has_from: bool) {
+        let reason = "field 'from' must be empty when 'rules' is defined";
+        self.reject_if(has_rules && has_from, "", reason);
+    }
+
+    /// Adds Kuma's usual warning for a policy that has `from`.
+    pub(crate) fn deprecated_from(&mut self, has_from: bool) {
+        let reason = "'from' field is deprecated, use 'rules' instead";
+        self.reject_if(has_from, "from", reason);
+    }
+
+    /// Adds Kuma's warning for a top-level reference of a deprecated kind (targetref §2.10).
+    pub(crate) fn deprecated_target(&mut self, target: Option<&TargetRef>) {
+        let Some(TargetRef { kind, labels, .. }) = target else {
+            return;
+        };
+        if *kind == TargetKind::MeshService && !labels.is_empty() {
+            let reason = "selects no proxy with kind MeshService: use kind Dataplane";
+            self.reject("targetRef.labels", reason);
+        }
+        let replacement = match kind {
+            TargetKind::MeshSubset | TargetKind::MeshService | TargetKind::MeshServiceSubset => {
+                "Dataplane with labels instead"
+            }
+            TargetKind::MeshHTTPRoute => "MeshHTTPRoute in spec.to[].targetRef",
+            _ => return,
+        };
+        let reason = format!("{kind} value for 'targetRef.kind' is deprecated, use {replacement}");
+        self.reject("targetRef.kind", reason);
+    }
+}
+
+fn check_target(target: &TargetRef, rules: TargetRules, checker: &mut FieldChecker<'_>) {
     let kind = target.kind;
-    let mut add = |field: &str, reason: &str| violations.add(format!("{path}{field}"), reason);
     if !rules.kinds.contains(&kind) {
-        return add(".kind", &format!("value '{kind}' is not supported"));
+        return checker.reject("kind", format_args!("value '{kind}' is not supported"));
     }
     let allowed: &[&str] = match kind {
         TargetKind::Mesh => &["name", "proxyTypes"],
@@ -67,112 +310,60 @@ pub(crate) fn target(
     ];
     for (field, is_set) in present {
         if is_set && !allowed.contains(&field) {
-            let reason = format!("must not be set with kind {kind}");
-            add(&format!(".{field}"), &reason);
+            checker.reject(field, format_args!("must not be set with kind {kind}"));
         }
     }
     match kind {
         TargetKind::Mesh | TargetKind::MeshSubset => {
             if has_name && kind == TargetKind::Mesh {
-                add(".name", "using name with kind Mesh is not yet supported");
+                checker.reject("name", "using name with kind Mesh is not yet supported");
             }
             if proxy_types.is_some_and(<[_]>::is_empty) {
-                add(
-                    ".proxyTypes",
+                checker.reject(
+                    "proxyTypes",
                     "must be undefined or have at least one element",
                 );
             }
         }
         TargetKind::Dataplane if !rules.inbound && !target.section_name.is_empty() => {
-            add(".sectionName", "can only be used with inbound policies");
+            checker.reject("sectionName", "can only be used with inbound policies");
         }
         TargetKind::Dataplane => {}
         TargetKind::MeshGateway | TargetKind::MeshServiceSubset if !has_name => {
-            add(".name", &format!("must be set when kind is {kind}"));
+            checker.reject("name", format_args!("must be set when kind is {kind}"));
         }
         _ if !has_name && !has_labels => {
-            add(
+            checker.reject(
                 "",
-                &format!("name or labels must be set when kind is {kind}"),
+                format_args!("name or labels must be set when kind is {kind}"),
             );
         }
-        _ if !is_valid_name(&target.name) => add(
-            ".name",
-            "invalid characters: must consist of lower case alphanumeric characters, '-', '.' and '_'.",
-        ),
+        _ if !is_valid_name(&target.name) => {
+            let reason = "invalid characters: must consist of lower case alphanumeric characters, '-', '.' and '_'.";
+            checker.reject("name", reason);
+        }
         _ => {}
     }
     if allowed.contains(&"labels") && has_labels && (has_name || !target.namespace.is_empty()) {
-        add(
-            ".labels",
+        checker.reject(
+            "labels",
             "either labels or name and namespace must be specified",
         );
     }
     for (key, value) in &target.tags {
         if key.is_empty() {
-            add(".tags", "tag name must be non-empty");
+            checker.reject("tags", "tag name must be non-empty");
         } else if value.is_empty() {
-            add(&format!(".tags[{key:?}]"), "tag value must be non-empty");
+            checker
+                .at_key("tags", key)
+                .reject("", "tag value must be non-empty");
         }
-    }
-}
-
-/// Validates the top-level reference of a policy that has one configuration for the whole proxy.
-pub(crate) fn proxy_target(
-    top: Option<&TargetRef>,
-    listener_tags: bool,
-    violations: &mut Violations,
-) {
-    use TargetKind::{Dataplane, Mesh, MeshGateway, MeshService, MeshServiceSubset, MeshSubset};
-    let rules = TargetRules {
-        listener_tags,
-        ..TargetRules::kinds(&[
-            Mesh,
-            MeshSubset,
-            MeshGateway,
-            MeshService,
-            MeshServiceSubset,
-            Dataplane,
-        ])
-    };
-    if let Some(top) = top {
-        target("spec.targetRef", top, rules, violations);
     }
 }
 
 fn is_valid_name(name: &str) -> bool {
     let is_allowed = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || "-._".contains(c);
     name == UNRESOLVED_BACKEND || name.chars().all(is_allowed)
-}
-
-/// Validates the backend at `path`, such as `spec.to[0].rules[0].default.backendRefs[0]`.
-pub(crate) fn backend(
-    path: &str,
-    backend: &BackendRef,
-    kinds: &[TargetKind],
-    violations: &mut Violations,
-) {
-    target(path, &backend.target, TargetRules::kinds(kinds), violations);
-    if backend.target.kind == TargetKind::MeshMultiZoneService && backend.port.is_none() {
-        let reason = "must be defined with kind MeshMultiZoneService";
-        violations.add(format!("{path}.port"), reason);
-    }
-}
-
-/// Validates the conditions at `path`, such as `spec.rules[0].matches[0]`.
-pub(crate) fn inbound_match(path: &str, conditions: &InboundMatch, violations: &mut Violations) {
-    if let Some(id) = &conditions.spiffe_id
-        && !is_spiffe_id(&id.value)
-    {
-        let reason =
-            "must be a valid Spiffe ID: spiffe://TRUST-DOMAIN/PATH, without a trailing slash";
-        violations.add(format!("{path}.spiffeID"), reason);
-    }
-    if let Some(sni) = &conditions.sni
-        && !name::is_subdomain(&sni.value)
-    {
-        violations.add(format!("{path}.sni.value"), "must be a lowercase DNS name");
-    }
 }
 
 /// Applies sections 2.1 and 2.2 of the SPIFFE ID standard.
@@ -185,24 +376,4 @@ fn is_spiffe_id(text: &str) -> bool {
         let domain = rest.split('/').next().unwrap_or_default();
         rest.split('/').all(is_valid) && !domain.contains(|c: char| c.is_ascii_uppercase())
     })
-}
-
-/// Adds Kuma's warning for a top-level reference of a deprecated kind (targetref §2.10).
-pub(crate) fn warn_deprecated_target(target: Option<&TargetRef>, warnings: &mut Violations) {
-    let Some(TargetRef { kind, labels, .. }) = target else {
-        return;
-    };
-    if *kind == TargetKind::MeshService && !labels.is_empty() {
-        let reason = "selects no proxy with kind MeshService: use kind Dataplane";
-        warnings.add("spec.targetRef.labels", reason);
-    }
-    let replacement = match kind {
-        TargetKind::MeshSubset | TargetKind::MeshService | TargetKind::MeshServiceSubset => {
-            "Dataplane with labels instead"
-        }
-        TargetKind::MeshHTTPRoute => "MeshHTTPRoute in spec.to[].targetRef",
-        _ => return,
-    };
-    let reason = format!("{kind} value for 'targetRef.kind' is deprecated, use {replacement}");
-    warnings.add("spec.targetRef.kind", reason);
 }

@@ -1,101 +1,168 @@
-//! Kuma's checks of single values, and of the parts that traffic policies have in common.
+//! Tracks the field path during validation, and checks the single values of JSON kinds.
+//!
+//! A path is a chain of borrowed segments on the stack. It is formatted only for a violation, so a
+//! valid spec costs no allocation here.
 
-use std::fmt::Display;
+use std::fmt::{Display, Write as _};
 
+use super::{MUST_BE_A_NUMBER, MUST_BE_POSITIVE, is_lower_header_name, port_in_range};
 use crate::json_kind::{GoDuration, IntOrString};
-use crate::targetref::validate::{self, TargetRules};
-use crate::targetref::{TargetItem, TargetKind, TargetRef};
 use crate::violation::Violations;
 
-pub(crate) const MUST_BE_DEFINED: &str = "must be defined";
-pub(crate) const MUST_NOT_BE_EMPTY: &str = "must not be empty";
-pub(crate) const MUST_BE_POSITIVE: &str = "must be greater than 0";
-pub(crate) const MUST_BE_A_NUMBER: &str = "string must be a valid number";
 const MUST_BE_POSITIVE_WHEN_DEFINED: &str = "must be greater than zero when defined";
-
-/// The top-level kinds of traffic policies. Only some of them can target the last one.
-const TOP_LEVEL_KINDS: [TargetKind; 7] = [
-    TargetKind::Mesh,
-    TargetKind::MeshSubset,
-    TargetKind::Dataplane,
-    TargetKind::MeshGateway,
-    TargetKind::MeshService,
-    TargetKind::MeshServiceSubset,
-    TargetKind::MeshHTTPRoute,
-];
-
-/// The kinds in `to` of a policy that configures clusters.
-pub(crate) const CLUSTER_TARGETS: &[TargetKind] = &[
-    TargetKind::Mesh,
-    TargetKind::MeshService,
-    TargetKind::MeshExternalService,
-    TargetKind::MeshMultiZoneService,
-];
-
-/// Returns the kinds in `to` of a policy that configures routes, given its top-level kind.
-pub(crate) fn route_targets(top: TargetKind) -> &'static [TargetKind] {
-    match top {
-        TargetKind::MeshGateway | TargetKind::MeshHTTPRoute => {
-            &[TargetKind::Mesh, TargetKind::MeshExternalService]
-        }
-        _ => &[
-            TargetKind::Mesh,
-            TargetKind::MeshService,
-            TargetKind::MeshExternalService,
-            TargetKind::MeshMultiZoneService,
-            TargetKind::MeshHTTPRoute,
-        ],
-    }
-}
 
 /// Adds violations for the fields of one object. A field name may be a relative path, or empty for
 /// the object itself.
+///
+/// The modules beside this one add the checks of ports, headers, tags and addresses, and
+/// `targetref::validate` those of references and items.
 pub(crate) struct FieldChecker<'a> {
-    path: String,
+    path: FieldPath<'a>,
     violations: &'a mut Violations,
 }
 
-/// Runs `check` on the object `spec`, and returns its violations.
-pub(crate) fn check_spec(check: impl FnOnce(&mut FieldChecker<'_>)) -> Violations {
+struct FieldPath<'a> {
+    parent: Option<&'a Self>,
+    field: &'a str,
+    subscript: Option<Subscript<'a>>,
+}
+
+enum Subscript<'a> {
+    Index(usize),
+    Key(&'a str),
+}
+
+impl FieldPath<'_> {
+    fn format(&self) -> String {
+        let mut text = self.parent.map(Self::format).unwrap_or_default();
+        if !text.is_empty() && !self.field.is_empty() {
+            text.push('.');
+        }
+        text.push_str(self.field);
+        // Writing to a string cannot fail.
+        let _ = match self.subscript {
+            Some(Subscript::Index(index)) => write!(text, "[{index}]"),
+            Some(Subscript::Key(key)) => write!(text, "[{key:?}]"),
+            None => Ok(()),
+        };
+        text
+    }
+}
+
+/// Runs `check` on the object at `path`, and returns its violations.
+pub(crate) fn check_at(path: &str, check: impl FnOnce(&mut FieldChecker<'_>)) -> Violations {
     let mut violations = Violations::new();
     check(&mut FieldChecker {
-        path: "spec".to_owned(),
+        path: FieldPath {
+            parent: None,
+            field: path,
+            subscript: None,
+        },
         violations: &mut violations,
     });
     violations
 }
 
-impl FieldChecker<'_> {
-    fn path(&self, field: &str) -> String {
-        let dot = if field.is_empty() { "" } else { "." };
-        format!("{}{dot}{field}", self.path)
-    }
+/// Runs `check` on the object `spec`, where the paths of a JSON kind start.
+pub(crate) fn check_spec(check: impl FnOnce(&mut FieldChecker<'_>)) -> Violations {
+    check_at("spec", check)
+}
 
-    /// Returns the checker of a nested object.
-    pub(crate) fn at(&mut self, field: &str) -> FieldChecker<'_> {
+impl FieldChecker<'_> {
+    fn child<'b>(
+        &'b mut self,
+        field: &'b str,
+        subscript: Option<Subscript<'b>>,
+    ) -> FieldChecker<'b> {
         FieldChecker {
-            path: self.path(field),
+            path: FieldPath {
+                parent: Some(&self.path),
+                field,
+                subscript,
+            },
             violations: self.violations,
         }
     }
 
+    /// Returns the checker of a nested object.
+    pub(crate) fn at<'b>(&'b mut self, field: &'b str) -> FieldChecker<'b> {
+        self.child(field, None)
+    }
+
+    /// Returns the checker of a list element, at `field[index]`.
+    pub(crate) fn at_index<'b>(&'b mut self, field: &'b str, index: usize) -> FieldChecker<'b> {
+        self.child(field, Some(Subscript::Index(index)))
+    }
+
+    /// Returns the checker of a map entry, at `field["key"]`.
+    pub(crate) fn at_key<'b>(&'b mut self, field: &'b str, key: &'b str) -> FieldChecker<'b> {
+        self.child(field, Some(Subscript::Key(key)))
+    }
+
     /// Runs `check` on each element of a list.
-    pub(crate) fn each<'v, T: 'v>(
+    pub(crate) fn each<T>(
         &mut self,
         field: &str,
-        items: impl IntoIterator<Item = &'v T>,
-        mut check: impl FnMut(&'v T, &mut FieldChecker<'_>),
+        items: impl IntoIterator<Item = T>,
+        mut check: impl FnMut(T, &mut FieldChecker<'_>),
     ) {
         for (index, item) in items.into_iter().enumerate() {
-            check(item, &mut self.at(&format!("{field}[{index}]")));
+            check(item, &mut self.at_index(field, index));
         }
     }
 
-    /// Adds a violation if `is_invalid`.
+    /// Runs `check` on a field if it is set.
+    pub(crate) fn optional<T>(
+        &mut self,
+        field: &str,
+        value: Option<T>,
+        check: impl FnOnce(T, &mut FieldChecker<'_>),
+    ) {
+        if let Some(value) = value {
+            check(value, &mut self.at(field));
+        }
+    }
+
+    /// Runs `check` on a field if it is set, and otherwise rejects it with `reason`.
+    pub(crate) fn required<T>(
+        &mut self,
+        field: &str,
+        value: Option<T>,
+        reason: &str,
+        check: impl FnOnce(T, &mut FieldChecker<'_>),
+    ) {
+        self.reject_if(value.is_none(), field, reason);
+        self.optional(field, value, check);
+    }
+
+    /// Adds a violation.
+    pub(crate) fn reject(&mut self, field: &str, reason: impl Display) {
+        if self.violations.is_full() {
+            // The violation is only counted.
+            return self.violations.add("", "");
+        }
+        let path = self.at(field).path.format();
+        self.violations.add(path, reason.to_string());
+    }
+
+    /// Adds a violation if `is_invalid`. Pass `format_args!` to format the reason only then.
     pub(crate) fn reject_if(&mut self, is_invalid: bool, field: &str, reason: impl Display) {
         if is_invalid {
-            self.violations.add(self.path(field), reason.to_string());
+            self.reject(field, reason);
         }
+    }
+
+    /// Adds a violation if there is a reason.
+    pub(crate) fn reject_if_some(&mut self, field: &str, reason: Option<impl Display>) {
+        if let Some(reason) = reason {
+            self.reject(field, reason);
+        }
+    }
+
+    /// Checks a port with the message of Kuma's JSON kinds.
+    pub(crate) fn json_port(&mut self, field: &str, port: Option<u32>) {
+        let is_invalid = port.is_some_and(|port| !port_in_range(port));
+        self.reject_if(is_invalid, field, "port must be a valid (1-65535)");
     }
 
     pub(crate) fn positive_duration(&mut self, field: &str, value: Option<GoDuration>) {
@@ -134,11 +201,8 @@ impl FieldChecker<'_> {
 
     /// Checks a header name against the pattern in Kuma's schema.
     pub(crate) fn header_name(&mut self, field: &str, name: &str) {
-        let is_valid = crate::validation::is_header_name(name)
-            && name.len() <= 256
-            && !name.contains(|c: char| c.is_ascii_uppercase());
         let reason = "must be a header name in lowercase, of 1 to 256 characters";
-        self.reject_if(!is_valid, field, reason);
+        self.reject_if(!is_lower_header_name(name), field, reason);
     }
 
     /// Rejects the characters that Envoy does not allow in a header or path.
@@ -146,67 +210,49 @@ impl FieldChecker<'_> {
         let is_invalid = text.contains(|c: char| c.is_ascii_control() && c != '\t');
         self.reject_if(is_invalid, field, "must not contain control characters");
     }
+}
 
-    /// Checks the top-level `targetRef` and returns its kind. `routes` is whether it may be a
-    /// MeshHTTPRoute, and `inbound` whether the policy has `from` or `rules`.
-    pub(crate) fn top_level(
-        &mut self,
-        target: Option<&TargetRef>,
-        routes: bool,
-        inbound: bool,
-    ) -> TargetKind {
-        let Some(target) = target else {
-            return TargetKind::Mesh;
-        };
-        let rules = TargetRules {
-            kinds: &TOP_LEVEL_KINDS[..TOP_LEVEL_KINDS.len() - usize::from(!routes)],
-            listener_tags: true,
-            inbound,
-        };
-        validate::target(&self.path("targetRef"), target, rules, self.violations);
-        target.kind
-    }
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::violation::MAX_LISTED;
 
-    /// Checks the `targetRef` of an item.
-    pub(crate) fn target(&mut self, target: &TargetRef, kinds: &[TargetKind]) {
-        let path = self.path("targetRef");
-        validate::target(&path, target, TargetRules::kinds(kinds), self.violations);
-    }
-
-    /// Checks the items of `to` or `from`: their references, and with `check` their `default`.
-    pub(crate) fn items<C>(
-        &mut self,
-        field: &str,
-        items: &[TargetItem<C>],
-        kinds: &[TargetKind],
-        check: impl Fn(&C, &mut FieldChecker<'_>),
-    ) {
-        self.each(field, items, |item, checker| {
-            checker.target(&item.target_ref, kinds);
-            check(&item.default, &mut checker.at("default"));
+    #[test]
+    fn path_joins_fields_indexes_and_keys() {
+        let violations = check_at("", |checker| {
+            checker.reject("", "document");
+            checker.each("conf.rules", [(); 2], |(), checker| {
+                checker.at("tags").at_key("", "a\"b").reject("", "key");
+            });
+            checker.at_index("to", 3).at("").reject("name", "field");
         });
+        let expected = r#"document; conf.rules[0].tags["a\"b"]: key; conf.rules[1].tags["a\"b"]: key; to[3].name: field"#;
+        assert_eq!(violations.to_string(), expected);
     }
 
-    /// Checks the conditions of an entry of `rules`.
-    pub(crate) fn inbound_match(&mut self, conditions: &crate::targetref::InboundMatch) {
-        validate::inbound_match(&self.path, conditions, self.violations);
+    #[test]
+    fn violations_beyond_limit_are_counted() {
+        let violations = check_spec(|checker| {
+            checker.each("to", 0..MAX_LISTED + 3, |_, checker| {
+                checker.reject("", "wrong")
+            });
+        });
+        let last = violations.into_iter().next_back().unwrap();
+        assert_eq!(last.to_string(), "and 3 more: fix these first");
     }
 
-    /// Checks that a policy has either `rules`, or any of `to` and `from`.
-    pub(crate) fn directions(&mut self, has_rules: bool, has_to_or_from: bool) {
-        let reason = "fields 'to' and 'from' must be empty when 'rules' is defined";
-        self.reject_if(has_rules && has_to_or_from, "", reason);
-        let reason = "at least one of 'from', 'to' or 'rules' has to be defined";
-        self.reject_if(!has_rules && !has_to_or_from, "", reason);
-    }
-
-    /// Adds the warnings for a deprecated top-level kind and for `from`.
-    pub(crate) fn deprecations(&mut self, target: Option<&TargetRef>, has_from: bool) {
-        self.reject_if(
-            has_from,
-            "from",
-            "'from' field is deprecated, use 'rules' instead",
-        );
-        validate::warn_deprecated_target(target, self.violations);
+    #[test]
+    fn valid_fields_cost_no_allocation() {
+        let allocations = allocation_counter::measure(|| {
+            let violations = check_spec(|checker| {
+                checker.each("to", 0..100, |number: u32, checker| {
+                    checker
+                        .at_key("tags", "a")
+                        .range("weight", Some(number), 0, 100);
+                });
+            });
+            assert!(violations.is_empty());
+        });
+        assert_eq!(allocations.count_total, 0);
     }
 }

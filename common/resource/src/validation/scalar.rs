@@ -4,9 +4,12 @@ use std::time;
 
 use prost_types::Duration;
 
-use super::CANNOT_BE_EMPTY;
+use super::{CANNOT_BE_EMPTY, FieldChecker, MUST_BE_A_HEADER_NAME};
+use crate::re2;
 use crate::violation::Violations;
 
+/// Maximum length of a header name in Kuma's schemas.
+pub(crate) const MAX_HEADER_NAME_BYTES: usize = 256;
 const PORT_RANGE: &str = "port must be in the range [1, 65535]";
 
 /// Returns whether the port is from 1 to 65535.
@@ -153,4 +156,49 @@ pub(crate) fn is_header_name(name: &str) -> bool {
         && name
             .bytes()
             .all(|b| b.is_ascii_alphanumeric() || b"!#$%&'*+-.^_`|~".contains(&b))
+}
+
+/// Returns whether `name` is a header name as Kuma's schemas require it: a lowercase HTTP token of
+/// at most [`MAX_HEADER_NAME_BYTES`].
+pub(crate) fn is_lower_header_name(name: &str) -> bool {
+    name.len() <= MAX_HEADER_NAME_BYTES
+        && is_header_name(name)
+        && !name.bytes().any(|b| b.is_ascii_uppercase())
+}
+
+/// Returns whether Go has a reason phrase for the HTTP status.
+pub(crate) fn is_registered_status(status: u32) -> bool {
+    matches!(
+        status,
+        100..=103 | 200..=208 | 226 | 300..=305 | 307 | 308 | 400..=418 | 421..=426 | 428 | 429
+            | 431 | 451 | 500..=508 | 510 | 511
+    )
+}
+
+impl FieldChecker<'_> {
+    /// Rejects a pattern that Envoy cannot compile.
+    pub(crate) fn regex(&mut self, field: &str, pattern: &str) {
+        if let Err(cause) = re2::check(pattern) {
+            self.reject(
+                field,
+                format_args!("must be a valid RE2 regular expression: {cause}"),
+            );
+        }
+    }
+
+    /// Rejects the name of a header that Envoy cannot add (gateway-xds §11.2). Another rule reports
+    /// empty names.
+    pub(crate) fn envoy_header_name(&mut self, field: &str, name: &str) {
+        if name.starts_with(':') || name.eq_ignore_ascii_case("host") {
+            self.reject(field, format_args!("{name:?} cannot be added"));
+        } else if !name.is_empty() && !is_header_name(name) {
+            self.reject(field, MUST_BE_A_HEADER_NAME);
+        }
+    }
+
+    /// Rejects the value of a header that Envoy cannot add.
+    pub(crate) fn envoy_header_value(&mut self, field: &str, value: &str) {
+        let reason = "must not contain line breaks or NUL bytes";
+        self.reject_if(value.contains(['\r', '\n', '\0']), field, reason);
+    }
 }

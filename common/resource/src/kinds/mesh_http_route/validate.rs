@@ -1,155 +1,138 @@
 //! Kuma's validation of a MeshHTTPRoute, including the limits of its schema (targetref §3.2).
 
 use std::collections::BTreeSet;
-use std::net::IpAddr;
 
 use super::spec::{
-    HttpRouteAction, HttpRouteFilterType, HttpRouteHeaderModifier, HttpRouteHeaderType,
-    HttpRouteMatch, HttpRoutePathRewrite, HttpRoutePathType, HttpRouteRedirect, HttpRouteRule,
-    HttpRouteSpec,
+    HttpRouteAction, HttpRouteHeaderModifier, HttpRouteHeaderType, HttpRouteMatch,
+    HttpRoutePathRewrite, HttpRoutePathType, HttpRouteRedirect, HttpRouteRule, HttpRouteSpec,
 };
-use crate::targetref::validate::{self, TargetRules};
+use crate::name::is_subdomain;
 use crate::targetref::{TargetKind, route};
-use crate::violation::Violations;
+use crate::validation::{
+    FieldChecker, MAX_HEADER_NAME_BYTES, MUST_BE_DEFINED, MUST_NOT_BE_EMPTY, is_ip,
+    is_lower_header_name,
+};
 
 /// Maximum number of entries in each list of a header modifier.
 const MAX_HEADER_EDITS: usize = 16;
-const MAX_HEADER_NAME_BYTES: usize = 256;
 const MAX_HOSTNAME_BYTES: usize = 253;
 
-pub(super) fn validate(spec: &HttpRouteSpec) -> Violations {
-    let mut violations = Violations::new();
-    let is_gateway = route::validate_top(spec.target_ref.as_ref(), &mut violations);
-    for (i, item) in spec.to.iter().enumerate() {
-        route::validate_destination(i, &item.target_ref, is_gateway, &mut violations);
-        for (j, rule) in item.rules.iter().enumerate() {
-            let path = format!("spec.to[{i}].rules[{j}]");
-            validate_rule(&path, rule, is_gateway, &mut violations);
-        }
+pub(super) fn validate(spec: &HttpRouteSpec, checker: &mut FieldChecker<'_>) {
+    let is_gateway = route::validate_top(spec.target_ref.as_ref(), checker);
+    checker.each("to", &spec.to, |item, checker| {
+        route::validate_destination(&item.target_ref, is_gateway, checker);
+        checker.each("rules", &item.rules, |rule, checker| {
+            validate_rule(rule, is_gateway, checker)
+        });
         if !is_gateway && !item.hostnames.is_empty() {
-            violations.add(format!("spec.to[{i}].hostnames"), "must not be defined");
+            checker.reject("hostnames", "must not be defined");
         }
-    }
-    violations
+    });
 }
 
-/// Validates the rule at `path`.
 pub(super) fn validate_rule(
-    path: &str,
     rule: &HttpRouteRule,
     is_gateway: bool,
-    violations: &mut Violations,
+    checker: &mut FieldChecker<'_>,
 ) {
-    if rule.matches.is_empty() {
-        let reason = "in body should have at least 1 items";
-        violations.add(format!("{path}.matches"), reason);
-    }
-    for (k, criteria) in rule.matches.iter().enumerate() {
-        validate_match(&format!("{path}.matches[{k}]"), criteria, violations);
-    }
-    for (k, filter) in rule.filters().iter().enumerate() {
+    let reason = "in body should have at least 1 items";
+    checker.reject_if(rule.matches.is_empty(), "matches", reason);
+    checker.each("matches", &rule.matches, validate_match);
+    let only_prefixes = rule.matches.iter().all(|criteria| {
+        criteria
+            .path
+            .as_ref()
+            .is_some_and(|path| path.r#type == HttpRoutePathType::PathPrefix)
+    });
+    checker.each("default.filters", rule.filters(), |filter, checker| {
         let (name, action) = filter.action();
-        let path = format!("{path}.default.filters[{k}].{name}");
-        match action {
-            Some(action) => validate_filter(&path, action, rule, is_gateway, violations),
-            None => violations.add(path, "must be defined"),
-        }
+        checker.required(name, action, MUST_BE_DEFINED, |action, checker| {
+            validate_filter(action, only_prefixes, is_gateway, checker)
+        });
+    });
+    if is_gateway && !rule.redirects() && rule.backend_refs().is_empty() {
+        checker.reject(route::BACKENDS, MUST_NOT_BE_EMPTY);
     }
-    let path = format!("{path}.default.backendRefs");
-    let mut filters = rule.filters().iter();
-    let redirects = filters.any(|filter| filter.r#type == HttpRouteFilterType::RequestRedirect);
-    if is_gateway && !redirects && rule.backend_refs().is_empty() {
-        violations.add(&path, "must not be empty");
-    }
-    route::validate_backends(&path, rule.backend_refs(), violations);
+    route::validate_backends(rule.backend_refs(), checker);
 }
 
-fn validate_match(path: &str, criteria: &HttpRouteMatch, violations: &mut Violations) {
+fn validate_match(criteria: &HttpRouteMatch, checker: &mut FieldChecker<'_>) {
     if let Some(condition) = &criteria.path {
         let (kind, value) = (condition.r#type, &condition.value);
-        let mut add = |reason| violations.add(format!("{path}.path.value"), reason);
         if kind == HttpRoutePathType::PathPrefix && value != "/" && value.ends_with('/') {
-            add(
-                "does not need a trailing slash because only a `/`-separated prefix or an entire path is matched",
-            );
+            let reason = "does not need a trailing slash because only a `/`-separated prefix or an entire path is matched";
+            checker.reject("path.value", reason);
         }
         if value.is_empty() {
-            add("in body should be at least 1 chars long");
+            checker.reject("path.value", "in body should be at least 1 chars long");
         } else if kind != HttpRoutePathType::RegularExpression && !value.starts_with('/') {
-            add("must be an absolute path");
+            checker.reject("path.value", "must be an absolute path");
         }
     }
     let mut names = BTreeSet::new();
-    for (n, query) in criteria.query_params.iter().enumerate() {
-        let field = format!("{path}.queryParams[{n}].name");
-        if query.name.is_empty() {
-            violations.add(field, "in body should be at least 1 chars long");
-        } else if !names.insert(&query.name) {
-            violations.add(field, format!("multiple entries for name {}", query.name));
+    checker.each("queryParams", &criteria.query_params, |query, checker| {
+        let name = &query.name;
+        if name.is_empty() {
+            checker.reject("name", "in body should be at least 1 chars long");
+        } else if !names.insert(name) {
+            checker.reject("name", format_args!("multiple entries for name {name}"));
         }
-    }
-    for (n, header) in criteria.headers.iter().enumerate() {
-        let path = format!("{path}.headers[{n}]");
-        validate_header_name(&path, &header.name, violations);
+    });
+    checker.each("headers", &criteria.headers, |header, checker| {
+        validate_header_name(&header.name, checker);
         let by_presence = [HttpRouteHeaderType::Present, HttpRouteHeaderType::Absent];
         if by_presence.contains(&header.r#type) && !header.value.is_empty() {
-            violations.add(format!("{path}.value"), "must not be defined");
+            checker.reject("value", "must not be defined");
         }
+    });
+}
+
+fn validate_header_name(name: &str, checker: &mut FieldChecker<'_>) {
+    if name.len() > MAX_HEADER_NAME_BYTES {
+        checker.reject("name", "in body should be at most 256 chars long");
+    } else if !is_lower_header_name(name) {
+        let reason = r"in body should match '^[a-z0-9!#$%&'*+\-.^_\x60|~]+$'";
+        checker.reject("name", reason);
     }
 }
 
-fn validate_header_name(path: &str, name: &str, violations: &mut Violations) {
-    let is_allowed =
-        |b: u8| b.is_ascii_lowercase() || b.is_ascii_digit() || b"!#$%&'*+-.^_`|~".contains(&b);
-    let reason = if name.len() > MAX_HEADER_NAME_BYTES {
-        "in body should be at most 256 chars long"
-    } else if name.is_empty() || !name.bytes().all(is_allowed) {
-        r"in body should match '^[a-z0-9!#$%&'*+\-.^_\x60|~]+$'"
-    } else {
-        return;
-    };
-    violations.add(format!("{path}.name"), reason);
-}
-
+/// `only_prefixes` is whether all matches of the rule have a path prefix.
 fn validate_filter(
-    path: &str,
     action: HttpRouteAction<'_>,
-    rule: &HttpRouteRule,
+    only_prefixes: bool,
     is_gateway: bool,
-    violations: &mut Violations,
+    checker: &mut FieldChecker<'_>,
 ) {
     match action {
         HttpRouteAction::RequestHeaders(modifier) | HttpRouteAction::ResponseHeaders(modifier) => {
-            validate_modifier(path, modifier, violations);
+            validate_modifier(modifier, checker);
         }
         HttpRouteAction::Redirect(redirect) => {
-            validate_prefix_rewrite(path, redirect.path.as_ref(), rule, violations);
-            validate_hostname(path, redirect.hostname.as_deref(), violations);
-            validate_redirect(path, redirect, violations);
+            validate_prefix_rewrite(redirect.path.as_ref(), only_prefixes, checker);
+            checker.optional("hostname", redirect.hostname.as_deref(), validate_hostname);
+            validate_redirect(redirect, checker);
         }
         HttpRouteAction::Rewrite(rewrite) => {
-            validate_prefix_rewrite(path, rewrite.path.as_ref(), rule, violations);
-            validate_hostname(path, rewrite.hostname.as_deref(), violations);
-            let field = format!("{path}.hostToBackendHostname");
-            if rewrite.host_to_backend_hostname && !is_gateway {
-                violations.add(&field, "can only be set with MeshGateway");
-            }
-            if rewrite.host_to_backend_hostname && rewrite.hostname.is_some() {
-                violations.add(field, "cannot be set together with hostname");
+            validate_prefix_rewrite(rewrite.path.as_ref(), only_prefixes, checker);
+            checker.optional("hostname", rewrite.hostname.as_deref(), validate_hostname);
+            if rewrite.host_to_backend_hostname {
+                let mut checker = checker.at("hostToBackendHostname");
+                checker.reject_if(!is_gateway, "", "can only be set with MeshGateway");
+                let reason = "cannot be set together with hostname";
+                checker.reject_if(rewrite.hostname.is_some(), "", reason);
             }
         }
         HttpRouteAction::Mirror(mirror) => {
-            let kinds = [TargetKind::MeshService, TargetKind::MeshServiceSubset];
-            let (path, target) = (format!("{path}.backendRef"), &mirror.backend_ref.target);
-            validate::target(&path, target, TargetRules::kinds(&kinds), violations);
+            let kinds = &[TargetKind::MeshService, TargetKind::MeshServiceSubset];
+            checker.target("backendRef", &mirror.backend_ref.target, kinds);
         }
     }
 }
 
-fn validate_modifier(path: &str, modifier: &HttpRouteHeaderModifier, violations: &mut Violations) {
+fn validate_modifier(modifier: &HttpRouteHeaderModifier, checker: &mut FieldChecker<'_>) {
     let HttpRouteHeaderModifier { set, add, remove } = modifier;
     if set.is_none() && add.is_none() && remove.is_none() {
-        return violations.add(path, "must have at least one defined: set, add, remove");
+        return checker.reject("", "must have at least one defined: set, add, remove");
     }
     let [set, add] = [set, add].map(|list| list.iter().flatten().map(|header| &header.name));
     let lists: [(_, Vec<_>); 3] = [
@@ -159,69 +142,52 @@ fn validate_modifier(path: &str, modifier: &HttpRouteHeaderModifier, violations:
     ];
     let mut seen = BTreeSet::new();
     for (list, names) in lists {
-        if names.len() > MAX_HEADER_EDITS {
-            let reason = "in body should have at most 16 items";
-            violations.add(format!("{path}.{list}"), reason);
-        }
-        for (n, name) in names.into_iter().enumerate() {
-            let path = format!("{path}.{list}[{n}]");
+        let reason = "in body should have at most 16 items";
+        checker.reject_if(names.len() > MAX_HEADER_EDITS, list, reason);
+        checker.each(list, names, |name, checker| {
             if list != "remove" {
-                validate_header_name(&path, name, violations);
+                validate_header_name(name, checker);
             }
-            if !seen.insert(name) {
-                violations.add(format!("{path}.name"), "duplicate header name");
-            }
-        }
+            checker.reject_if(!seen.insert(name), "name", "duplicate header name");
+        });
     }
 }
 
-fn validate_redirect(path: &str, redirect: &HttpRouteRedirect, violations: &mut Violations) {
-    let mut add = |field: &str, reason| violations.add(format!("{path}.{field}"), reason);
+fn validate_redirect(redirect: &HttpRouteRedirect, checker: &mut FieldChecker<'_>) {
     if !matches!(redirect.scheme.as_deref(), None | Some("http" | "https")) {
-        add("scheme", "in body should be one of [http https]");
+        checker.reject("scheme", "in body should be one of [http https]");
     }
     match redirect.port {
-        Some(0) => add("port", "in body should be greater than or equal to 1"),
-        Some(65_536..) => add("port", "in body should be less than or equal to 65535"),
+        Some(0) => checker.reject("port", "in body should be greater than or equal to 1"),
+        Some(65_536..) => checker.reject("port", "in body should be less than or equal to 65535"),
         _ => {}
     }
     if !matches!(redirect.status_code, 301..=303 | 307 | 308) {
-        add(
-            "statusCode",
-            "in body should be one of [301 302 303 307 308]",
-        );
+        let reason = "in body should be one of [301 302 303 307 308]";
+        checker.reject("statusCode", reason);
     }
 }
 
 fn validate_prefix_rewrite(
-    path: &str,
     rewrite: Option<&HttpRoutePathRewrite>,
-    rule: &HttpRouteRule,
-    violations: &mut Violations,
+    only_prefixes: bool,
+    checker: &mut FieldChecker<'_>,
 ) {
-    let mut paths = rule.matches.iter().map(|criteria| criteria.path.as_ref());
-    if rewrite.is_some_and(|rewrite| rewrite.replace_prefix_match.is_some())
-        && !paths.all(|path| path.is_some_and(|path| path.r#type == HttpRoutePathType::PathPrefix))
-    {
+    if !only_prefixes && rewrite.is_some_and(|rewrite| rewrite.replace_prefix_match.is_some()) {
         let reason = "can only appear if all matches match a path prefix";
-        violations.add(format!("{path}.path.replacePrefixMatch"), reason);
+        checker.reject("path.replacePrefixMatch", reason);
     }
 }
 
-fn validate_hostname(path: &str, hostname: Option<&str>, violations: &mut Violations) {
-    let Some(hostname) = hostname else { return };
-    let is_label = |label: &str| {
-        let is_allowed = |b: u8| b.is_ascii_lowercase() || b.is_ascii_digit() || b == b'-';
-        !label.is_empty() && label.trim_matches('-') == label && label.bytes().all(is_allowed)
-    };
+fn validate_hostname(hostname: &str, checker: &mut FieldChecker<'_>) {
     let reason = if hostname.len() > MAX_HOSTNAME_BYTES {
         "in body should be at most 253 chars long"
-    } else if !hostname.split('.').all(is_label) {
+    } else if !is_subdomain(hostname) {
         r"in body should match '^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$'"
-    } else if hostname.parse::<IpAddr>().is_ok() {
+    } else if is_ip(hostname) {
         "cannot be an IP address"
     } else {
         return;
     };
-    violations.add(format!("{path}.hostname"), reason);
+    checker.reject("", reason);
 }

@@ -7,7 +7,7 @@ use super::{
 };
 use crate::json_kind::IntOrString;
 use crate::targetref::{TargetItem, TargetKind};
-use crate::validation::checker::{
+use crate::validation::{
     FieldChecker, MUST_BE_A_NUMBER, MUST_BE_DEFINED, MUST_BE_POSITIVE, MUST_NOT_BE_EMPTY,
 };
 
@@ -19,7 +19,7 @@ const MAX_TABLE_SIZE: i64 = 5_000_011;
 pub(super) fn item(item: &TargetItem<Conf>, top: TargetKind, checker: &mut FieldChecker<'_>) {
     let (target, conf) = (&item.target_ref, &item.default);
     let is_gateway = top == TargetKind::MeshGateway;
-    let kinds = [
+    let kinds = &[
         TargetKind::Mesh,
         TargetKind::MeshService,
         TargetKind::MeshMultiZoneService,
@@ -30,9 +30,10 @@ pub(super) fn item(item: &TargetItem<Conf>, top: TargetKind, checker: &mut Field
             "value '{}' is not supported, only Mesh is allowed if loadBalancer is set",
             target.kind
         );
-        checker.reject_if(true, "targetRef.kind", reason);
+        checker.reject("targetRef.kind", reason);
     } else {
-        checker.target(target, &kinds[..kinds.len() - usize::from(is_gateway)]);
+        let kinds = &kinds[..kinds.len() - usize::from(is_gateway)];
+        checker.target("targetRef", target, kinds);
     }
     let checker = &mut checker.at("default");
     hash_policies("hashPolicies", conf.hash_policies.iter().flatten(), checker);
@@ -172,7 +173,7 @@ fn cross_zone(cross_zone: &CrossZoneFailover, checker: &mut FieldChecker<'_>) {
             FailoverZoneSelection::Only | FailoverZoneSelection::AnyExcept
         );
         let not = if needs_zones { "not " } else { "" };
-        let reason = format!("must {not}be empty when type is {selection:?}");
+        let reason = format_args!("must {not}be empty when type is {selection:?}");
         checker.reject_if(needs_zones == rule.to.zones.is_empty(), "to.zones", reason);
     });
     if let Some(threshold) = &cross_zone.failover_threshold {
@@ -212,7 +213,7 @@ pub(super) fn usable(conf: &Conf, checker: &mut FieldChecker<'_>) {
     }
     if let Some(size) = balancer.and_then(|balancer| balancer.maglev.as_ref()?.table_size) {
         let is_prime = size > 1 && (2..=size.isqrt()).all(|divisor| !size.is_multiple_of(divisor));
-        let reason = format!("must be a prime number up to {MAX_TABLE_SIZE}, such as 65537");
+        let reason = format_args!("must be a prime number up to {MAX_TABLE_SIZE}, such as 65537");
         checker.reject_if(
             !is_prime || i64::from(size) > MAX_TABLE_SIZE,
             "loadBalancer.maglev.tableSize",
@@ -227,7 +228,7 @@ pub(super) fn usable(conf: &Conf, checker: &mut FieldChecker<'_>) {
         let sum = affinity
             .weights()
             .fold(0_u64, |sum, (_, weight)| sum.saturating_add(weight));
-        let reason = format!(
+        let reason = format_args!(
             "the weights must add up to less than {}: set smaller weights",
             u32::MAX
         );
@@ -278,11 +279,7 @@ pub(super) fn deprecations(conf: &Conf, checker: &mut FieldChecker<'_>) {
     else {
         return;
     };
-    checker.reject_if(
-        true,
-        field,
-        "is deprecated, use 'default.hashPolicies' instead",
-    );
+    checker.reject(field, "is deprecated, use 'default.hashPolicies' instead");
     checker.each(field, policies, |policy, checker| {
         let reason = "SourceIP type is deprecated, use Connection instead";
         checker.reject_if(policy.input == HashPolicyInput::SourceIp, "type", reason);
