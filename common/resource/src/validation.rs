@@ -6,7 +6,7 @@ mod host;
 mod scalar;
 mod tags;
 
-pub(crate) use checker::{FieldChecker, check_at, check_spec};
+pub(crate) use checker::{FieldChecker, check_at, check_root, check_spec};
 pub(crate) use host::{
     address_error, advertised_address_error, check_admin_port, check_optional_address,
     hostname_error, is_host, is_host_port, is_ip, is_lower_dns_name, is_url_path,
@@ -19,8 +19,8 @@ pub(crate) use scalar::{
     is_registered_status, is_simple_duration, is_zero, parse_simple_duration, port_in_range,
 };
 pub(crate) use tags::{
-    TagRules, check_connection, check_connection_any_tags, check_each_selector, check_protocol,
-    check_selector_list, check_selectors, check_tags, is_tag_name,
+    PROTOCOLS, TagRules, check_connection, check_connection_any_tags, check_each_selector,
+    check_protocol, check_selector_list, check_selectors, check_tags, is_tag_name,
 };
 
 /// The reason for a missing value in a protobuf kind.

@@ -14,6 +14,7 @@ use crate::labels::{self, Labels};
 use crate::meta::{Resource, label as common};
 use crate::name::{MAX_NAME_BYTES, is_subdomain};
 use crate::redact::MASK;
+use crate::validation::{FieldChecker, check_root, check_spec};
 use crate::violation::Violations;
 
 use super::{GatewayClass, TLSSecret, crd, label};
@@ -28,14 +29,9 @@ pub(crate) fn admit(
     mode: &Mode,
 ) -> Result<Admitted, Violations> {
     let (kind, key) = (parsed.kind, &parsed.key);
-    let mut violations = Violations::new();
     let mut own_labels = parsed.labels.clone();
-    set_identity(
-        &kind.descriptor,
-        &key.name,
-        &mut own_labels,
-        &mut violations,
-    );
+    let mut violations =
+        check_root(|checker| set_identity(&kind.descriptor, &key.name, &mut own_labels, checker));
     let is_from_api_server = own_labels.contains_key(label::GENERATION);
     let spec = if is_from_api_server {
         // Anyone who can write the object can label it, so these do not say who owns it.
@@ -60,11 +56,9 @@ pub(crate) fn admit(
         create: existing.is_none(),
     };
     // Only protobuf specs fail to decode.
-    let validated = kind.validate(&spec, &context).map_err(|error| {
-        let mut violations = Violations::new();
-        violations.add("spec", error.to_string());
-        violations
-    })?;
+    let validated = kind
+        .validate(&spec, &context)
+        .map_err(|error| check_spec(|checker| checker.reject("", error)))?;
     violations.extend(validated.violations);
     if !is_from_api_server {
         violations.extend(validated.strict_violations);
@@ -79,17 +73,22 @@ pub(crate) fn admit(
 
 /// Validates a resource name with the limits of Kubernetes, which apply to each of its two parts,
 /// and sets the labels that hold them.
-fn set_identity(kind: &Descriptor, stored: &str, labels: &mut Labels, violations: &mut Violations) {
+fn set_identity(
+    kind: &Descriptor,
+    stored: &str,
+    labels: &mut Labels,
+    checker: &mut FieldChecker<'_>,
+) {
     labels.remove(common::NAMESPACE);
     let name = match (kind.namespaced, stored.rsplit_once('.')) {
         (false, _) => stored,
         (true, None) => {
-            return violations.add("name", "must be NAME.NAMESPACE, such as shop.default");
+            return checker.reject("name", "must be NAME.NAMESPACE, such as shop.default");
         }
         (true, Some((name, namespace))) => {
             if namespace.len() > MAX_NAMESPACE_BYTES || !is_subdomain(namespace) {
                 let reason = "must be at most 63 lowercase letters, digits and '-', with a letter or digit at both ends";
-                return violations.add("namespace", reason);
+                return checker.reject("namespace", reason);
             }
             labels.insert(common::NAMESPACE, namespace);
             name
@@ -97,7 +96,7 @@ fn set_identity(kind: &Descriptor, stored: &str, labels: &mut Labels, violations
     };
     if name.len() > MAX_NAME_BYTES || !is_subdomain(name) {
         let reason = "must be at most 253 lowercase letters, digits, '-' and '.', with a letter or digit at both ends";
-        return violations.add("name", reason);
+        return checker.reject("name", reason);
     }
     labels.insert(common::DISPLAY_NAME, name);
 }
@@ -107,17 +106,21 @@ fn apply_crd(parsed: &ParsedResource, existing: Option<&Resource>) -> Result<Vec
     let kind = parsed.key.kind.as_str();
     let mut spec = json_kind::parse(&parsed.spec)?;
     let mut violations = crd::apply(kind, &mut spec);
-    if kind == GatewayClass::DESCRIPTOR.name
-        && let Some(Ok(stored)) = existing.map(|stored| GatewayClass::decode(&stored.spec))
-        && spec["controllerName"] != stored.controller_name
-    {
-        let reason = "cannot be changed: delete the GatewayClass and create it again";
-        violations.add("spec.controllerName", reason);
-    }
-    if kind == TLSSecret::DESCRIPTOR.name && spec.get("key").and_then(Value::as_str) == Some(MASK) {
-        let reason = "is masked; read the key with `torii get tlssecret NAME -o yaml`";
-        violations.add("spec.key", reason);
-    }
+    violations.extend(check_spec(|checker| {
+        if kind == GatewayClass::DESCRIPTOR.name
+            && let Some(Ok(stored)) = existing.map(|stored| GatewayClass::decode(&stored.spec))
+            && spec["controllerName"] != stored.controller_name
+        {
+            let reason = "cannot be changed: delete the GatewayClass and create it again";
+            checker.reject("controllerName", reason);
+        }
+        if kind == TLSSecret::DESCRIPTOR.name
+            && spec.get("key").and_then(Value::as_str) == Some(MASK)
+        {
+            let reason = "is masked; read the key with `torii get tlssecret NAME -o yaml`";
+            checker.reject("key", reason);
+        }
+    }));
     violations.is_empty().then_some(()).ok_or(violations)?;
     Ok(spec.to_string().into_bytes())
 }

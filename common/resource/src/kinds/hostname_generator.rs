@@ -13,6 +13,7 @@ use crate::json_kind::JsonKind;
 use crate::kind::{AdmissionContext, Descriptor, Scope, SyncFlags};
 use crate::kinds::mesh_service::ServiceLabelSelector;
 use crate::meta::Resource;
+use crate::validation::{MUST_NOT_BE_EMPTY, check_spec};
 use crate::violation::Violations;
 
 pub use template::HostnameTemplate;
@@ -89,30 +90,23 @@ impl JsonKind for HostnameGenerator {
     };
 
     fn validate(spec: &Self::Spec, _context: &AdmissionContext<'_>) -> Violations {
-        let mut violations = Violations::new();
-        if spec.selector.by_kind().count() != 1 {
+        check_spec(|checker| {
             let reason = "exact one selector (meshService, meshExternalService) must be defined";
-            violations.add("spec.selector", reason);
-        }
-        let invalid = match HostnameTemplate::parse(&spec.template) {
-            _ if spec.template.is_empty() => Some("must not be empty".to_owned()),
-            Ok(template) => template.check(),
-            Err(reason) => Some(reason),
-        };
-        if let Some(reason) = invalid {
-            violations.add("spec.template", reason);
-        }
-        if (spec.extension.as_ref()).is_some_and(|extension| extension.r#type.is_empty()) {
-            violations.add("spec.extension.type", "must not be empty");
-        }
-        violations
+            checker.reject_if(spec.selector.by_kind().count() != 1, "selector", reason);
+            match HostnameTemplate::parse(&spec.template) {
+                _ if spec.template.is_empty() => checker.reject("template", MUST_NOT_BE_EMPTY),
+                Ok(template) => checker.reject_if_some("template", template.check()),
+                Err(reason) => checker.reject("template", reason),
+            }
+            if let Some(extension) = &spec.extension {
+                let is_empty = extension.r#type.is_empty();
+                checker.reject_if(is_empty, "extension.type", MUST_NOT_BE_EMPTY);
+            }
+        })
     }
 
     fn warnings(spec: &Self::Spec) -> Violations {
-        let mut warnings = Violations::new();
-        if spec.extension.is_some() {
-            warnings.add("spec.extension", "has no effect in Torii zones");
-        }
-        warnings
+        let reason = "has no effect in Torii zones";
+        check_spec(|checker| checker.reject_if(spec.extension.is_some(), "extension", reason))
     }
 }

@@ -16,6 +16,7 @@ use crate::json_kind::JsonKind;
 use crate::kind::{AdmissionContext, Descriptor, SyncFlags};
 use crate::kinds::mesh_service::check_name;
 use crate::kinds::mesh_tls::MeshTlsVersions;
+use crate::validation::{check_root, check_spec};
 use crate::violation::Violations;
 
 /// The MeshExternalService kind.
@@ -34,17 +35,18 @@ impl JsonKind for MeshExternalService {
     );
 
     fn validate(spec: &Self::Spec, context: &AdmissionContext<'_>) -> Violations {
-        let mut violations = check_name(context);
-        validate::check(spec, &mut violations);
-        violations
+        check_root(|checker| {
+            check_name(context, checker);
+            validate::check(spec, &mut checker.at("spec"));
+        })
     }
 
     fn validate_strict(spec: &Self::Spec, _: &AdmissionContext<'_>) -> Violations {
-        validate::check_strict(spec)
+        check_spec(|checker| validate::check_strict(spec, checker))
     }
 
     fn warnings(spec: &Self::Spec) -> Violations {
-        validate::warnings(spec)
+        check_spec(|checker| validate::warn(spec, checker))
     }
 }
 

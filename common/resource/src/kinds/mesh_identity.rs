@@ -7,6 +7,7 @@ use serde_json::{Map, Value};
 
 use crate::json_kind::JsonKind;
 use crate::kind::{Descriptor, SyncFlags};
+use crate::validation::check_spec;
 use crate::violation::Violations;
 
 /// The MeshIdentity kind.
@@ -21,10 +22,8 @@ impl JsonKind for MeshIdentity {
         Descriptor::json("MeshIdentity", "meshidentities", &["mid"], SyncFlags::BOTH);
 
     fn warnings(_: &Self::Spec) -> Violations {
-        let mut warnings = Violations::new();
         let reason = "is stored for Kuma zones, but not implemented in Torii zones: a selected sidecar there denies all clients";
-        warnings.add("spec", reason);
-        warnings
+        check_spec(|checker| checker.reject("", reason))
     }
 }
 

@@ -7,9 +7,8 @@ use crate::json_kind::JsonKind;
 use crate::kind::{AdmissionContext, Descriptor, SyncFlags};
 use crate::kinds::mesh_service::{ServiceLabelSelector, check_ports, default_protocol};
 use crate::tags::TagSet;
+use crate::validation::{CANNOT_BE_EMPTY, MUST_NOT_BE_EMPTY, PROTOCOLS, check_spec};
 use crate::violation::Violations;
-
-const PROTOCOLS: [&str; 5] = ["grpc", "http", "http2", "kafka", "tcp"];
 
 /// The MeshMultiZoneService kind.
 #[derive(Debug)]
@@ -27,29 +26,27 @@ impl JsonKind for MeshMultiZoneService {
     );
 
     fn validate(spec: &Self::Spec, _: &AdmissionContext<'_>) -> Violations {
-        let mut violations = Violations::new();
-        if spec.selector.mesh_service.match_labels.is_empty() {
-            violations.add("spec.selector.meshService.matchLabels", "cannot be empty");
-        }
-        if spec.ports.is_empty() {
-            violations.add("spec.ports", "cannot be empty");
-        }
-        for (index, port) in spec.ports.iter().enumerate() {
-            if port.name.as_deref() == Some("") {
-                violations.add(format!("spec.ports[{index}].name"), "must not be empty");
-            }
-            if !PROTOCOLS.contains(&port.app_protocol.as_str()) {
-                violations.add(
-                    format!("spec.ports[{index}].appProtocol"),
-                    format!("appProtocol must be one of: {}", PROTOCOLS.join(", ")),
-                );
-            }
-        }
-        violations
+        check_spec(|checker| {
+            let is_empty = spec.selector.mesh_service.match_labels.is_empty();
+            checker.reject_if(
+                is_empty,
+                "selector.meshService.matchLabels",
+                CANNOT_BE_EMPTY,
+            );
+            checker.reject_if(spec.ports.is_empty(), "ports", CANNOT_BE_EMPTY);
+            checker.each("ports", &spec.ports, |port, checker| {
+                checker.reject_if(port.name.as_deref() == Some(""), "name", MUST_NOT_BE_EMPTY);
+                if !PROTOCOLS.contains(&port.app_protocol.as_str()) {
+                    let reason = format!("appProtocol must be one of: {}", PROTOCOLS.join(", "));
+                    checker.reject("appProtocol", reason);
+                }
+            });
+        })
     }
 
     fn validate_strict(spec: &Self::Spec, _: &AdmissionContext<'_>) -> Violations {
-        check_ports(spec.ports.iter().map(|port| (port.port, &port.name)))
+        let ports = spec.ports.iter().map(|port| (port.port, &port.name));
+        check_spec(|checker| check_ports(ports, checker))
     }
 }
 

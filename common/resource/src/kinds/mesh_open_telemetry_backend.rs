@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use super::collector_address::CollectorEndpoint;
 use crate::json_kind::JsonKind;
 use crate::kind::{AdmissionContext, Descriptor, SyncFlags};
+use crate::validation::{MUST_NOT_BE_EMPTY, check_spec};
 use crate::violation::Violations;
 
 /// The MeshOpenTelemetryBackend kind.
@@ -94,52 +95,44 @@ impl JsonKind for MeshOpenTelemetryBackend {
     );
 
     fn validate(spec: &OtlpBackendSpec, _: &AdmissionContext<'_>) -> Violations {
-        let mut violations = Violations::new();
-        let mut add = |field, reason| violations.add(format!("spec.endpoint.{field}"), reason);
-        let OtlpBackendEndpoint {
-            address,
-            port,
-            path,
-        } = &spec.endpoint;
-        match address.as_deref() {
-            Some("") => add("address", "must not be empty"),
-            Some(host) if CollectorEndpoint::new(host, 1).is_none() => {
-                add("address", "address has to be a valid IP or hostname");
+        check_spec(|checker| {
+            let (endpoint, mut checker) = (&spec.endpoint, checker.at("endpoint"));
+            match endpoint.address.as_deref() {
+                Some("") => checker.reject("address", MUST_NOT_BE_EMPTY),
+                Some(host) if CollectorEndpoint::new(host, 1).is_none() => {
+                    checker.reject("address", "address has to be a valid IP or hostname");
+                }
+                _ => {}
             }
-            _ => {}
-        }
-        if port.is_some_and(|port| !(1..=65_535).contains(&port)) {
-            add("port", "port must be a valid (1-65535)");
-        }
-        if path.is_empty() {
-            return violations;
-        }
-        if spec.protocol != Some(OtlpProtocol::Http) {
-            add("path", "must not be set when protocol is grpc");
-        } else if !path.starts_with('/') {
-            add("path", "must start with /");
-        } else if path.contains(['?', '#']) {
-            add("path", "must not contain query or fragment");
-        } else if !path.bytes().all(|byte| byte.is_ascii_graphic()) {
-            add("path", "must contain only printable ASCII without spaces");
-        }
-        violations
+            checker.json_port("port", endpoint.port);
+            checker.reject_if_some("path", path_error(&endpoint.path, spec.protocol));
+        })
     }
 
     fn warnings(spec: &OtlpBackendSpec) -> Violations {
-        let mut warnings = Violations::new();
-        if spec
-            .env
-            .as_ref()
-            .is_some_and(|env| env.mode != OtlpEnvironmentMode::Disabled)
-        {
-            let reason = "has no effect in Torii zones: Envoy exports to spec.endpoint, and does not read OTEL_EXPORTER_OTLP_* variables";
-            warnings.add("spec.env", reason);
-        }
-        if spec.endpoint.address.is_none() {
+        check_spec(|checker| {
+            if let Some(env) = &spec.env {
+                let reason = "has no effect in Torii zones: Envoy exports to spec.endpoint, and does not read OTEL_EXPORTER_OTLP_* variables";
+                checker.reject_if(env.mode != OtlpEnvironmentMode::Disabled, "env", reason);
+            }
             let reason = "is not set, so proxies export to 127.0.0.1 unless their agent has the variable HOST_IP, which Torii does not set in pods";
-            warnings.add("spec.endpoint.address", reason);
-        }
-        warnings
+            checker.reject_if(spec.endpoint.address.is_none(), "endpoint.address", reason);
+        })
+    }
+}
+
+fn path_error(path: &str, protocol: Option<OtlpProtocol>) -> Option<&'static str> {
+    if path.is_empty() {
+        None
+    } else if protocol != Some(OtlpProtocol::Http) {
+        Some("must not be set when protocol is grpc")
+    } else if !path.starts_with('/') {
+        Some("must start with /")
+    } else if path.contains(['?', '#']) {
+        Some("must not contain query or fragment")
+    } else if !path.bytes().all(|byte| byte.is_ascii_graphic()) {
+        Some("must contain only printable ASCII without spaces")
+    } else {
+        None
     }
 }

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use crate::json_kind::{IntOrString, JsonKind};
 use crate::kind::{AdmissionContext, Descriptor, SyncFlags};
 use crate::tags::{TagSet, Tags};
-use crate::validation::check_port;
+use crate::validation::{FieldChecker, check_root, check_spec};
 use crate::violation::Violations;
 
 const MAX_NAME_BYTES: usize = 63;
@@ -30,37 +30,33 @@ impl JsonKind for MeshService {
     );
 
     fn validate(spec: &Self::Spec, context: &AdmissionContext<'_>) -> Violations {
-        let mut violations = check_name(context);
-        let selector = &spec.selector;
-        let set = [
-            selector.dataplane_tags.is_some(),
-            selector.dataplane_ref.is_some(),
-            selector.dataplane_labels.is_some(),
-        ];
-        if set.into_iter().filter(|is_set| *is_set).count() > 1 {
-            violations.add(
-                "spec.selector",
-                "must specify only one of: dataplaneTags, dataplaneRef, or dataplaneLabels",
-            );
-        }
-        violations
+        check_root(|checker| {
+            check_name(context, checker);
+            let selector = &spec.selector;
+            let set = [
+                selector.dataplane_tags.is_some(),
+                selector.dataplane_ref.is_some(),
+                selector.dataplane_labels.is_some(),
+            ];
+            let count = set.into_iter().filter(|is_set| *is_set).count();
+            let reason =
+                "must specify only one of: dataplaneTags, dataplaneRef, or dataplaneLabels";
+            checker.reject_if(count > 1, "spec.selector", reason);
+        })
     }
 
     fn validate_strict(spec: &Self::Spec, _: &AdmissionContext<'_>) -> Violations {
-        check_ports(spec.ports.iter().map(|port| (port.port, &port.name)))
+        let ports = spec.ports.iter().map(|port| (port.port, &port.name));
+        check_spec(|checker| check_ports(ports, checker))
     }
 
     fn warnings(spec: &Self::Spec) -> Violations {
-        let mut warnings = Violations::new();
-        for (index, port) in spec.ports.iter().enumerate() {
-            if port.target_port.is_none() {
-                warnings.add(
-                    format!("spec.ports[{index}].targetPort"),
-                    "is not set, so the port has no endpoints: set the port or the name of the inbound",
-                );
-            }
-        }
-        warnings
+        check_spec(|checker| {
+            checker.each("ports", &spec.ports, |port, checker| {
+                let reason = "is not set, so the port has no endpoints: set the port or the name of the inbound";
+                checker.reject_if(port.target_port.is_none(), "targetPort", reason);
+            });
+        })
     }
 }
 
@@ -230,32 +226,27 @@ pub enum MeshServiceIdentityType {
 }
 
 /// Checks the length of a service's name, without the namespace that it has on Kubernetes.
-pub(super) fn check_name(context: &AdmissionContext<'_>) -> Violations {
-    let mut violations = Violations::new();
-    let name = context.name.rsplit_once('.');
-    if name.map_or(context.name, |(name, _)| name).len() > MAX_NAME_BYTES {
-        let reason = format!("must not be longer than {MAX_NAME_BYTES} characters");
-        violations.add("name", reason);
-    }
-    violations
+pub(super) fn check_name(context: &AdmissionContext<'_>, checker: &mut FieldChecker<'_>) {
+    let name = context
+        .name
+        .rsplit_once('.')
+        .map_or(context.name, |(name, _)| name);
+    let reason = format_args!("must not be longer than {MAX_NAME_BYTES} characters");
+    checker.reject_if(name.len() > MAX_NAME_BYTES, "name", reason);
 }
 
 /// Rejects ports that clients cannot address. Kuma accepts them.
 pub(super) fn check_ports<'a>(
     ports: impl Iterator<Item = (u32, &'a Option<String>)>,
-) -> Violations {
-    let (mut violations, mut names) = (Violations::new(), BTreeSet::new());
-    for (index, (port, name)) in ports.enumerate() {
-        check_port(format!("spec.ports[{index}].port"), port, &mut violations);
-        if name.as_ref().is_some_and(|name| !names.insert(name)) {
-            let field = format!("spec.ports[{index}].name");
-            violations.add(
-                field,
-                "an earlier port has the same name: rename one of them",
-            );
-        }
-    }
-    violations
+    checker: &mut FieldChecker<'_>,
+) {
+    let mut names = BTreeSet::new();
+    checker.each("ports", ports, |(port, name), checker| {
+        checker.port("port", port);
+        let is_repeated = name.as_ref().is_some_and(|name| !names.insert(name));
+        let reason = "an earlier port has the same name: rename one of them";
+        checker.reject_if(is_repeated, "name", reason);
+    });
 }
 
 #[cfg(test)]

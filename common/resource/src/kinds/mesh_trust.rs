@@ -7,6 +7,7 @@ use serde_json::{Map, Value};
 
 use crate::json_kind::JsonKind;
 use crate::kind::{Descriptor, SyncFlags};
+use crate::validation::check_spec;
 use crate::violation::Violations;
 
 /// The MeshTrust kind.
@@ -21,10 +22,8 @@ impl JsonKind for MeshTrust {
         Descriptor::json("MeshTrust", "meshtrusts", &["mtrust"], SyncFlags::BOTH);
 
     fn warnings(_: &Self::Spec) -> Violations {
-        let mut warnings = Violations::new();
         let reason = "is stored for Kuma zones, but not implemented in Torii zones, whose proxies trust only the CA in the Mesh's mtls";
-        warnings.add("spec", reason);
-        warnings
+        check_spec(|checker| checker.reject("", reason))
     }
 }
 

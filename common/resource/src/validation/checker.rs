@@ -68,6 +68,11 @@ pub(crate) fn check_spec(check: impl FnOnce(&mut FieldChecker<'_>)) -> Violation
     check_at("spec", check)
 }
 
+/// Runs `check` on the whole document, where the paths of a protobuf kind start.
+pub(crate) fn check_root(check: impl FnOnce(&mut FieldChecker<'_>)) -> Violations {
+    check_at("", check)
+}
+
 impl FieldChecker<'_> {
     fn child<'b>(
         &'b mut self,

@@ -176,6 +176,11 @@ pub(crate) fn is_registered_status(status: u32) -> bool {
 }
 
 impl FieldChecker<'_> {
+    /// Checks a port with the message of Kuma's protobuf kinds.
+    pub(crate) fn port(&mut self, field: &str, port: u32) {
+        self.reject_if(!port_in_range(port), field, PORT_RANGE);
+    }
+
     /// Rejects a pattern that Envoy cannot compile.
     pub(crate) fn regex(&mut self, field: &str, pattern: &str) {
         if let Err(cause) = re2::check(pattern) {

@@ -5,6 +5,9 @@ use torii_proto::kuma::mesh::v1alpha1::Selector;
 use crate::tags::{ANY, PROTOCOL, SERVICE, Tags};
 use crate::violation::Violations;
 
+/// The protocols that a service may declare.
+pub(crate) const PROTOCOLS: [&str; 5] = ["grpc", "http", "http2", "kafka", "tcp"];
+
 /// Rules for a tag map.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct TagRules<'a> {
@@ -195,7 +198,6 @@ pub(crate) fn check_connection_any_tags(
 
 /// Rejects an unknown `kuma.io/protocol`, ignoring case. Another rule reports an empty value.
 pub(crate) fn check_protocol(path: &str, tags: &Tags, violations: &mut Violations) {
-    const PROTOCOLS: [&str; 5] = ["grpc", "http", "http2", "kafka", "tcp"];
     if let Some(protocol) = tags.get(PROTOCOL)
         && !protocol.is_empty()
         && !PROTOCOLS.contains(&protocol.to_ascii_lowercase().as_str())

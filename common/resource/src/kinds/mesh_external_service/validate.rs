@@ -3,114 +3,91 @@
 use torii_proto::kuma::system::v1alpha1::data_source::Type;
 
 use super::{ExternalTls, ExternalVerification, ExternalVerificationMode, MeshExternalServiceSpec};
-use crate::kinds::mesh_tls::MeshTlsVersion;
-use crate::validation::{is_host, is_ip, port_in_range};
-use crate::violation::Violations;
+use crate::kinds::mesh_tls::MeshTlsVersions;
+use crate::validation::{FieldChecker, MUST_NOT_BE_EMPTY, is_host, is_ip};
 
-const INVALID_PORT: &str = "port must be a valid (1-65535)";
 const MAX_PRIORITY: u32 = 128;
-const VERIFICATION: &str = "spec.tls.verification";
 
-pub(super) fn check(spec: &MeshExternalServiceSpec, violations: &mut Violations) {
-    if !port_in_range(spec.r#match.port) {
-        violations.add("spec.match.port", INVALID_PORT);
-    }
+pub(super) fn check(spec: &MeshExternalServiceSpec, checker: &mut FieldChecker<'_>) {
+    checker.json_port("match.port", Some(spec.r#match.port));
     if let Some(extension) = &spec.extension {
-        if extension.r#type.is_empty() {
-            violations.add("spec.extension.type", "must not be empty");
-        }
+        let is_empty = extension.r#type.is_empty();
+        checker.reject_if(is_empty, "extension.type", MUST_NOT_BE_EMPTY);
         // The extension defines what the other fields mean.
         return;
     }
-    for (index, endpoint) in spec.endpoints.iter().enumerate() {
-        let field = |name| format!("spec.endpoints[{index}].{name}");
-        if !is_host(&endpoint.address) {
-            violations.add(field("address"), "address has to be a valid IP or hostname");
-        } else if !port_in_range(endpoint.port) {
-            violations.add(field("port"), INVALID_PORT);
+    checker.each("endpoints", &spec.endpoints, |endpoint, checker| {
+        if is_host(&endpoint.address) {
+            checker.json_port("port", Some(endpoint.port));
+        } else {
+            checker.reject("address", "address has to be a valid IP or hostname");
         }
-        if endpoint.priority > Some(MAX_PRIORITY) {
-            violations.add(field("priority"), format!("must be at most {MAX_PRIORITY}"));
-        }
-    }
-    if let Some(tls) = &spec.tls {
-        check_tls(tls, violations);
-    }
+        let reason = format_args!("must be at most {MAX_PRIORITY}");
+        checker.reject_if(endpoint.priority > Some(MAX_PRIORITY), "priority", reason);
+    });
+    checker.optional("tls", spec.tls.as_ref(), check_tls);
 }
 
-fn check_tls(tls: &ExternalTls, violations: &mut Violations) {
-    let versions = tls.version.unwrap_or_default();
-    if versions.max != MeshTlsVersion::Auto && versions.min > versions.max {
-        violations.add("spec.tls.version.min", "min version must be lower than max");
-    }
+fn check_tls(tls: &ExternalTls, checker: &mut FieldChecker<'_>) {
+    checker.optional("version", tls.version, MeshTlsVersions::check);
     let Some(settings) = &tls.verification else {
         return;
     };
-    let mut add =
-        |name: &str, reason: &str| violations.add(format!("{VERIFICATION}.{name}"), reason);
-    if (settings.server_name.as_deref()).is_some_and(|name| !is_host(name) || is_ip(name)) {
-        add("serverName", "must be a valid DNS name");
+    let mut checker = checker.at("verification");
+    if let Some(name) = &settings.server_name {
+        let is_invalid = !is_host(name) || is_ip(name);
+        checker.reject_if(is_invalid, "serverName", "must be a valid DNS name");
     }
     match (&settings.client_cert, &settings.client_key) {
-        (Some(_), None) => add("clientKey", "must be defined when clientCert is defined"),
-        (None, Some(_)) => add("clientCert", "must be defined when clientKey is defined"),
+        (Some(_), None) => {
+            checker.reject("clientKey", "must be defined when clientCert is defined")
+        }
+        (None, Some(_)) => {
+            checker.reject("clientCert", "must be defined when clientKey is defined")
+        }
         _ => {}
     }
 }
 
 /// Rejects empty values, with which no connection can succeed.
-pub(super) fn check_strict(spec: &MeshExternalServiceSpec) -> Violations {
-    let mut violations = Violations::new();
+pub(super) fn check_strict(spec: &MeshExternalServiceSpec, checker: &mut FieldChecker<'_>) {
     let Some(settings) = verification(spec) else {
-        return violations;
+        return;
     };
-    for (index, san) in settings.subject_alt_names.iter().enumerate() {
-        if san.value.is_empty() {
-            let field = format!("{VERIFICATION}.subjectAltNames[{index}].value");
-            violations.add(field, "must not be empty");
-        }
-    }
-    for (name, source) in [
+    let mut checker = checker.at("tls.verification");
+    let names = &settings.subject_alt_names;
+    checker.each("subjectAltNames", names, |name, checker| {
+        checker.reject_if(name.value.is_empty(), "value", MUST_NOT_BE_EMPTY)
+    });
+    for (field, source) in [
         ("caCert", &settings.ca_cert),
         ("clientCert", &settings.client_cert),
         ("clientKey", &settings.client_key),
     ] {
-        let is_empty = source
-            .as_ref()
-            .map(|source| match source.to_proto().r#type {
-                Some(Type::Secret(text) | Type::InlineString(text)) => text.is_empty(),
-                Some(Type::Inline(bytes)) => bytes.is_empty(),
-                Some(Type::File(_)) | None => true,
-            });
-        if is_empty == Some(true) {
-            violations.add(
-                format!("{VERIFICATION}.{name}"),
-                "must have a value in secret, inlineString, or inline as base64",
-            );
-        }
+        let Some(source) = source else { continue };
+        let is_empty = match source.to_proto().r#type {
+            Some(Type::Secret(text) | Type::InlineString(text)) => text.is_empty(),
+            Some(Type::Inline(bytes)) => bytes.is_empty(),
+            Some(Type::File(_)) | None => true,
+        };
+        let reason = "must have a value in secret, inlineString, or inline as base64";
+        checker.reject_if(is_empty, field, reason);
     }
-    violations
 }
 
-pub(super) fn warnings(spec: &MeshExternalServiceSpec) -> Violations {
-    let mut warnings = Violations::new();
+pub(super) fn warn(spec: &MeshExternalServiceSpec, checker: &mut FieldChecker<'_>) {
     if spec.extension.is_some() {
         let reason = "has no effect in Torii zones, which use only spec.endpoints";
-        warnings.add("spec.extension", reason);
+        checker.reject("extension", reason);
     } else if spec.endpoints.is_empty() {
-        warnings.add(
-            "spec.endpoints",
-            "is empty, so requests to the service fail",
-        );
+        checker.reject("endpoints", "is empty, so requests to the service fail");
     }
-    if verification(spec).is_some_and(|settings| settings.mode == ExternalVerificationMode::SkipCa)
-    {
-        warnings.add(
-            format!("{VERIFICATION}.mode"),
-            "SkipCA also skips the check of the certificate's names, so any server is accepted",
-        );
+    let mode = verification(spec).map(|settings| settings.mode);
+    if mode == Some(ExternalVerificationMode::SkipCa) {
+        let reason =
+            "SkipCA also skips the check of the certificate's names, so any server is accepted";
+        checker.reject("tls.verification.mode", reason);
     }
-    warnings
 }
 
 fn verification(spec: &MeshExternalServiceSpec) -> Option<&ExternalVerification> {
