@@ -14,13 +14,12 @@ pub(crate) use host::{
     url_with_port_error,
 };
 pub(crate) use scalar::{
-    MAX_HEADER_NAME_BYTES, check_envoy_duration, check_envoy_header, check_percentage, check_port,
-    check_positive_duration, check_required_duration, is_header_name, is_lower_header_name,
-    is_registered_status, is_simple_duration, is_zero, parse_simple_duration, port_in_range,
+    MAX_HEADER_NAME_BYTES, check_port, check_positive_duration, is_header_name,
+    is_lower_header_name, is_registered_status, is_simple_duration, is_zero,
+    is_zero_or_out_of_range, parse_simple_duration, port_in_range,
 };
 pub(crate) use tags::{
-    PROTOCOLS, TagRules, check_connection, check_connection_any_tags, check_each_selector,
-    check_protocol, check_selector_list, check_selectors, check_tags, is_tag_name,
+    PROTOCOLS, TagRules, check_protocol, check_selectors, check_tags, is_tag_name,
 };
 
 /// The reason for a missing value in a protobuf kind.

@@ -7,7 +7,7 @@ use torii_proto::kuma::mesh::v1alpha1::circuit_breaker::conf::{Detectors, Thresh
 
 use crate::kind::{AdmissionContext, Descriptor, Kind};
 use crate::policy::connection_policy;
-use crate::validation::{CANNOT_BE_EMPTY, check_connection, check_envoy_duration};
+use crate::validation::{CANNOT_BE_EMPTY, FieldChecker, check_root};
 use crate::violation::Violations;
 
 const PERCENT_RANGE: &str = "has to be in [0 - 100] range";
@@ -29,69 +29,52 @@ impl Kind for CircuitBreaker {
     );
 
     fn validate(spec: &Self::Spec, _context: &AdmissionContext<'_>) -> Violations {
-        let mut violations = Violations::new();
-        check_connection(&spec.sources, &spec.destinations, &mut violations);
-        check_conf(spec.conf.as_ref(), &mut violations);
-        violations
+        check_root(|checker| {
+            checker.connection(&spec.sources, &spec.destinations);
+            check_conf(spec.conf.as_ref(), &mut checker.at("conf"));
+        })
     }
 
     fn validate_strict(spec: &Self::Spec, _context: &AdmissionContext<'_>) -> Violations {
-        let mut violations = Violations::new();
-        let Some(conf) = &spec.conf else {
-            return violations;
-        };
-        check_envoy_duration("conf.interval", conf.interval.as_ref(), 1, &mut violations);
-        check_envoy_duration(
-            "conf.baseEjectionTime",
-            conf.base_ejection_time.as_ref(),
-            1,
-            &mut violations,
-        );
-        let factor = conf
-            .detectors
-            .as_ref()
-            .and_then(|detectors| detectors.standard_deviation.as_ref())
-            .and_then(|deviation| deviation.factor);
-        if factor.is_some_and(|factor| !(0.0..=MAX_FACTOR).contains(&factor)) {
-            violations.add(
-                "conf.detectors.standardDeviation.factor",
-                format!("must be from 0 to {MAX_FACTOR}"),
-            );
-        }
-        violations
+        check_root(|checker| checker.optional("conf", spec.conf.as_ref(), check_strict))
     }
 }
 
 /// Applies the rules of policies §4.1.
-fn check_conf(conf: Option<&Conf>, violations: &mut Violations) {
+fn check_conf(conf: Option<&Conf>, checker: &mut FieldChecker<'_>) {
     let detectors = conf.and_then(|conf| conf.detectors.as_ref());
     let thresholds = conf.and_then(|conf| conf.thresholds.as_ref());
     let any_detector = detectors.is_some_and(has_detector);
     let any_threshold = thresholds.is_some_and(has_threshold);
     let Some(conf) = conf.filter(|_| any_detector || any_threshold) else {
-        violations.add(
-            "conf",
-            "must have at least one of the detector or threshold configured",
-        );
-        return;
+        let reason = "must have at least one of the detector or threshold configured";
+        return checker.reject("", reason);
     };
-    if conf
-        .max_ejection_percent
-        .is_some_and(|percent| percent > 100)
-    {
-        violations.add("conf.maxEjectionPercent", PERCENT_RANGE);
+    if conf.max_ejection_percent > Some(100) {
+        checker.reject("maxEjectionPercent", PERCENT_RANGE);
     }
     if detectors.is_some() && !any_detector {
-        violations.add("conf.detectors", CANNOT_BE_EMPTY);
+        checker.reject("detectors", CANNOT_BE_EMPTY);
     }
-    let threshold = detectors
-        .and_then(|detectors| detectors.failure.as_ref())
-        .and_then(|failure| failure.threshold);
-    if threshold.is_some_and(|threshold| threshold > 100) {
-        violations.add("conf.detectors.failure.threshold", PERCENT_RANGE);
+    let threshold = detectors.and_then(|detectors| detectors.failure.as_ref()?.threshold);
+    if threshold > Some(100) {
+        checker.reject("detectors.failure.threshold", PERCENT_RANGE);
     }
     if thresholds.is_some() && !any_threshold {
-        violations.add("conf.thresholds", CANNOT_BE_EMPTY);
+        checker.reject("thresholds", CANNOT_BE_EMPTY);
+    }
+}
+
+fn check_strict(conf: &Conf, checker: &mut FieldChecker<'_>) {
+    checker.envoy_duration("interval", conf.interval, 1);
+    checker.envoy_duration("baseEjectionTime", conf.base_ejection_time, 1);
+    let factor = conf
+        .detectors
+        .as_ref()
+        .and_then(|detectors| detectors.standard_deviation.as_ref()?.factor);
+    if factor.is_some_and(|factor| !(0.0..=MAX_FACTOR).contains(&factor)) {
+        let reason = format!("must be from 0 to {MAX_FACTOR}");
+        checker.reject("detectors.standardDeviation.factor", reason);
     }
 }
 

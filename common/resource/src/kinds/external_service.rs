@@ -7,6 +7,7 @@ mod validate;
 use torii_proto::kuma::mesh::v1alpha1::ExternalService as Spec;
 
 use crate::kind::{AdmissionContext, Descriptor, Kind};
+use crate::validation::check_root;
 use crate::violation::Violations;
 
 /// The `ExternalService` kind.
@@ -24,10 +25,10 @@ impl Kind for ExternalService {
     );
 
     fn validate(spec: &Self::Spec, _context: &AdmissionContext<'_>) -> Violations {
-        validate::check(spec)
+        check_root(|checker| validate::check(spec, checker))
     }
 
     fn validate_strict(spec: &Self::Spec, _context: &AdmissionContext<'_>) -> Violations {
-        validate::check_strict(spec)
+        check_root(|checker| validate::check_strict(spec, checker))
     }
 }

@@ -9,6 +9,7 @@ use torii_proto::kuma::mesh::v1alpha1::FaultInjection as Spec;
 
 use crate::kind::{AdmissionContext, Descriptor, Kind};
 use crate::policy::connection_policy;
+use crate::validation::check_root;
 use crate::violation::Violations;
 
 /// The `FaultInjection` kind.
@@ -34,11 +35,11 @@ impl Kind for FaultInjection {
     );
 
     fn validate(spec: &Self::Spec, _context: &AdmissionContext<'_>) -> Violations {
-        validate::check(spec)
+        check_root(|checker| validate::check(spec, checker))
     }
 
     fn validate_strict(spec: &Self::Spec, _context: &AdmissionContext<'_>) -> Violations {
-        validate::check_strict(spec)
+        check_root(|checker| validate::check_strict(spec, checker))
     }
 }
 

@@ -9,6 +9,7 @@ use torii_proto::kuma::mesh::v1alpha1::HealthCheck as Spec;
 
 use crate::kind::{AdmissionContext, Descriptor, Kind};
 use crate::policy::connection_policy;
+use crate::validation::check_root;
 use crate::violation::Violations;
 
 /// The `HealthCheck` kind.
@@ -26,11 +27,11 @@ impl Kind for HealthCheck {
     );
 
     fn validate(spec: &Self::Spec, _context: &AdmissionContext<'_>) -> Violations {
-        validate::check(spec)
+        check_root(|checker| validate::check(spec, checker))
     }
 
     fn validate_strict(spec: &Self::Spec, _context: &AdmissionContext<'_>) -> Violations {
-        validate_strict::check(spec)
+        check_root(|checker| validate_strict::check(spec, checker))
     }
 }
 

@@ -10,6 +10,7 @@ use torii_proto::kuma::mesh::v1alpha1::ProxyTemplate as Spec;
 use crate::kind::{AdmissionContext, Descriptor, Kind};
 use crate::policy::proxy_policy;
 use crate::tags::{ANY, SERVICE};
+use crate::validation::check_root;
 use crate::violation::Violations;
 
 /// The `ProxyTemplate` kind.
@@ -33,37 +34,31 @@ impl Kind for ProxyTemplate {
     );
 
     fn validate(spec: &Self::Spec, _context: &AdmissionContext<'_>) -> Violations {
-        validate::check(spec)
+        check_root(|checker| validate::check(spec, checker))
     }
 
     fn validate_strict(spec: &Self::Spec, _context: &AdmissionContext<'_>) -> Violations {
-        validate_strict::check(spec)
+        check_root(|checker| validate_strict::check(spec, checker))
     }
 
     fn warnings(spec: &Self::Spec) -> Violations {
-        let mut warnings = Violations::new();
         let mut imports = spec.conf.iter().flat_map(|conf| &conf.imports);
         let selects_any_service = spec.selectors.iter().any(|selector| {
             let service = selector.r#match.get(SERVICE);
             service.is_none_or(|service| service == ANY)
         });
-        if selects_any_service && !imports.any(|import| import == Self::GATEWAY_PROFILE) {
-            warnings.add(
-                "conf.imports",
-                "lacks 'gateway-proxy', so every builtin gateway that the template selects loses its listeners: add that import, or select other services",
-            );
-        }
+        let breaks_gateways =
+            selects_any_service && !imports.any(|import| import == Self::GATEWAY_PROFILE);
         let changes_sidecars = spec.conf.iter().any(|conf| {
             conf.imports.iter().any(|import| import == "default-proxy")
                 && !(conf.modifications.is_empty() && conf.resources.is_empty())
         });
-        if changes_sidecars {
-            warnings.add(
-                "conf",
-                "has no effect on sidecars in Torii zones: ProxyTemplates apply only to builtin gateways",
-            );
-        }
-        warnings
+        check_root(|checker| {
+            let reason = "lacks 'gateway-proxy', so every builtin gateway that the template selects loses its listeners: add that import, or select other services";
+            checker.reject_if(breaks_gateways, "conf.imports", reason);
+            let reason = "has no effect on sidecars in Torii zones: ProxyTemplates apply only to builtin gateways";
+            checker.reject_if(changes_sidecars, "conf", reason);
+        })
     }
 }
 

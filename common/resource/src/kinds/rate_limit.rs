@@ -9,6 +9,7 @@ use torii_proto::kuma::mesh::v1alpha1::RateLimit as Spec;
 use crate::kind::{AdmissionContext, Descriptor, Kind};
 use crate::policy::connection_policy;
 use crate::tags::{ANY, SERVICE};
+use crate::validation::check_root;
 use crate::violation::Violations;
 
 /// The `RateLimit` kind.
@@ -41,11 +42,11 @@ impl Kind for RateLimit {
     );
 
     fn validate(spec: &Self::Spec, _context: &AdmissionContext<'_>) -> Violations {
-        validate::check(spec)
+        check_root(|checker| validate::check(spec, checker))
     }
 
     fn validate_strict(spec: &Self::Spec, _context: &AdmissionContext<'_>) -> Violations {
-        validate::check_strict(spec)
+        check_root(|checker| validate::check_strict(spec, checker))
     }
 }
 

@@ -1,13 +1,12 @@
 //! Timeout: connect, request, stream and idle timeouts.
 
-use prost_types::Duration;
 use torii_proto::kuma::mesh::v1alpha1::Timeout as Spec;
 use torii_proto::kuma::mesh::v1alpha1::timeout::Conf;
 use torii_proto::kuma::mesh::v1alpha1::timeout::conf::{Grpc, Http, Tcp};
 
 use crate::kind::{AdmissionContext, Descriptor, Kind};
 use crate::policy::connection_policy;
-use crate::validation::{CANNOT_BE_EMPTY, check_connection, check_envoy_duration, is_zero};
+use crate::validation::{CANNOT_BE_EMPTY, FieldChecker, check_root};
 use crate::violation::Violations;
 
 /// The `Timeout` kind.
@@ -21,90 +20,51 @@ impl Kind for Timeout {
         Descriptor::policy("Timeout", "timeouts", &[], "kuma.mesh.v1alpha1.Timeout");
 
     fn validate(spec: &Self::Spec, _context: &AdmissionContext<'_>) -> Violations {
-        let mut violations = Violations::new();
-        check_connection(&spec.sources, &spec.destinations, &mut violations);
-        match &spec.conf {
-            None => violations.add("conf", CANNOT_BE_EMPTY),
-            Some(conf) => check_conf(conf, &mut violations),
-        }
-        violations
+        check_root(|checker| {
+            checker.connection(&spec.sources, &spec.destinations);
+            checker.required("conf", spec.conf.as_ref(), CANNOT_BE_EMPTY, check_conf);
+        })
     }
 
     /// Envoy rejects a zero connect timeout and any negative duration.
     fn validate_strict(spec: &Self::Spec, _context: &AdmissionContext<'_>) -> Violations {
-        let mut violations = Violations::new();
-        let Some(conf) = &spec.conf else {
-            return violations;
-        };
-        check_envoy_duration(
-            "conf.connectTimeout",
-            conf.connect_timeout.as_ref(),
-            1,
-            &mut violations,
-        );
-        for (field, duration) in other_timeouts(conf) {
-            // Zero disables the timeout.
-            check_envoy_duration(
-                field,
-                duration.filter(|duration| !is_zero(duration)),
-                1,
-                &mut violations,
-            );
-        }
-        violations
+        check_root(|checker| checker.optional("conf", spec.conf.as_ref(), check_strict))
     }
 }
 
 /// More lenient than policies §4.12. Any timeout may be set alone, because the others are inherited
 /// from a more general policy. Zero is allowed, because it is the only way to disable a timeout.
-fn check_conf(conf: &Conf, violations: &mut Violations) {
+fn check_conf(conf: &Conf, checker: &mut FieldChecker<'_>) {
     const NO_TIMEOUT: &str = "at least one timeout in section has to be defined";
-    if conf.tcp.is_some_and(|tcp| tcp == Tcp::default()) {
-        violations.add("conf.tcp.idleTimeout", CANNOT_BE_EMPTY);
+    if conf.tcp == Some(Tcp::default()) {
+        checker.reject("tcp.idleTimeout", CANNOT_BE_EMPTY);
     }
-    if conf.http.is_some_and(|http| http == Http::default()) {
+    if conf.http == Some(Http::default()) {
         let fields = "requestTimeout, idleTimeout, streamIdleTimeout or maxStreamDuration";
-        violations.add("conf.http", format!("{NO_TIMEOUT}: {fields}"));
+        checker.reject("http", format_args!("{NO_TIMEOUT}: {fields}"));
     }
-    if conf.grpc.is_some_and(|grpc| grpc == Grpc::default()) {
+    if conf.grpc == Some(Grpc::default()) {
         let fields = "streamIdleTimeout or maxStreamDuration";
-        violations.add("conf.grpc", format!("{NO_TIMEOUT}: {fields}"));
+        checker.reject("grpc", format_args!("{NO_TIMEOUT}: {fields}"));
     }
 }
 
-/// Returns every duration except the connect timeout, with its field path.
-fn other_timeouts(conf: &Conf) -> [(&'static str, Option<&Duration>); 7] {
-    let (tcp, http, grpc) = (conf.tcp.as_ref(), conf.http.as_ref(), conf.grpc.as_ref());
-    [
-        (
-            "conf.tcp.idleTimeout",
-            tcp.and_then(|tcp| tcp.idle_timeout.as_ref()),
-        ),
-        (
-            "conf.http.requestTimeout",
-            http.and_then(|http| http.request_timeout.as_ref()),
-        ),
-        (
-            "conf.http.idleTimeout",
-            http.and_then(|http| http.idle_timeout.as_ref()),
-        ),
-        (
-            "conf.http.streamIdleTimeout",
-            http.and_then(|http| http.stream_idle_timeout.as_ref()),
-        ),
-        (
-            "conf.http.maxStreamDuration",
-            http.and_then(|http| http.max_stream_duration.as_ref()),
-        ),
-        (
-            "conf.grpc.streamIdleTimeout",
-            grpc.and_then(|grpc| grpc.stream_idle_timeout.as_ref()),
-        ),
-        (
-            "conf.grpc.maxStreamDuration",
-            grpc.and_then(|grpc| grpc.max_stream_duration.as_ref()),
-        ),
-    ]
+fn check_strict(conf: &Conf, checker: &mut FieldChecker<'_>) {
+    checker.envoy_duration("connectTimeout", conf.connect_timeout, 1);
+    // Zero disables the other timeouts.
+    checker.optional("tcp", conf.tcp, |tcp, checker| {
+        checker.envoy_duration_or_zero("idleTimeout", tcp.idle_timeout)
+    });
+    checker.optional("http", conf.http, |http, checker| {
+        checker.envoy_duration_or_zero("requestTimeout", http.request_timeout);
+        checker.envoy_duration_or_zero("idleTimeout", http.idle_timeout);
+        checker.envoy_duration_or_zero("streamIdleTimeout", http.stream_idle_timeout);
+        checker.envoy_duration_or_zero("maxStreamDuration", http.max_stream_duration);
+    });
+    checker.optional("grpc", conf.grpc, |grpc, checker| {
+        checker.envoy_duration_or_zero("streamIdleTimeout", grpc.stream_idle_timeout);
+        checker.envoy_duration_or_zero("maxStreamDuration", grpc.max_stream_duration);
+    });
 }
 
 connection_policy!(Timeout applies_to Listener, Client);

@@ -5,7 +5,7 @@ use torii_proto::kuma::mesh::v1alpha1::TrafficLog as Spec;
 
 use crate::kind::{AdmissionContext, Descriptor, Kind};
 use crate::policy::connection_policy;
-use crate::validation::check_connection;
+use crate::validation::check_root;
 use crate::violation::Violations;
 
 /// The `TrafficLog` kind.
@@ -24,9 +24,7 @@ impl Kind for TrafficLog {
 
     /// Validates only the selectors. An unknown backend disables logging (policies §4.10).
     fn validate(spec: &Self::Spec, _context: &AdmissionContext<'_>) -> Violations {
-        let mut violations = Violations::new();
-        check_connection(&spec.sources, &spec.destinations, &mut violations);
-        violations
+        check_root(|checker| checker.connection(&spec.sources, &spec.destinations))
     }
 }
 

@@ -6,7 +6,7 @@ use torii_proto::kuma::mesh::v1alpha1::TrafficPermission as Spec;
 use crate::kind::{AdmissionContext, Descriptor, Kind};
 use crate::policy::{self, Policy, connection_policy};
 use crate::tags::{MESH, Tags};
-use crate::validation::check_connection_any_tags;
+use crate::validation::check_root;
 use crate::violation::Violations;
 
 /// The `TrafficPermission` kind.
@@ -25,9 +25,7 @@ impl Kind for TrafficPermission {
 
     /// Sources and destinations may use any tags (policies §1.3).
     fn validate(spec: &Self::Spec, _context: &AdmissionContext<'_>) -> Violations {
-        let mut violations = Violations::new();
-        check_connection_any_tags(&spec.sources, &spec.destinations, &mut violations);
-        violations
+        check_root(|checker| checker.connection_any_tags(&spec.sources, &spec.destinations))
     }
 }
 

@@ -11,6 +11,7 @@ use torii_proto::kuma::mesh::v1alpha1::TrafficRoute as Spec;
 
 use crate::kind::{AdmissionContext, Descriptor, Kind};
 use crate::policy::connection_policy;
+use crate::validation::check_root;
 use crate::violation::Violations;
 
 /// The `TrafficRoute` kind.
@@ -28,11 +29,11 @@ impl Kind for TrafficRoute {
     );
 
     fn validate(spec: &Self::Spec, _context: &AdmissionContext<'_>) -> Violations {
-        validate::check(spec)
+        check_root(|checker| validate::check(spec, checker))
     }
 
     fn validate_strict(spec: &Self::Spec, _context: &AdmissionContext<'_>) -> Violations {
-        validate_strict::check(spec)
+        check_root(|checker| validate_strict::check(spec, checker))
     }
 }
 

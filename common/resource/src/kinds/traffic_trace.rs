@@ -4,7 +4,7 @@ use torii_proto::kuma::mesh::v1alpha1::TrafficTrace as Spec;
 
 use crate::kind::{AdmissionContext, Descriptor, Kind};
 use crate::policy::proxy_policy;
-use crate::validation::{TagRules, check_selector_list};
+use crate::validation::{TagRules, check_root};
 use crate::violation::Violations;
 
 /// The `TrafficTrace` kind.
@@ -23,14 +23,7 @@ impl Kind for TrafficTrace {
 
     /// Validates only the selectors. An unknown backend disables tracing (policies §4.11).
     fn validate(spec: &Self::Spec, _context: &AdmissionContext<'_>) -> Violations {
-        let mut violations = Violations::new();
-        check_selector_list(
-            "selectors",
-            &spec.selectors,
-            TagRules::SELECTOR,
-            &mut violations,
-        );
-        violations
+        check_root(|checker| checker.selectors("selectors", &spec.selectors, TagRules::SELECTOR))
     }
 }
 

@@ -15,6 +15,7 @@ use torii_proto::kuma::mesh::v1alpha1::virtual_outbound::conf::TemplateParameter
 use crate::kind::{AdmissionContext, Descriptor, Kind};
 use crate::policy::proxy_policy;
 use crate::tags::{TagRank, Tags, match_rank};
+use crate::validation::check_root;
 use crate::violation::Violations;
 use template::Rendered;
 
@@ -33,7 +34,7 @@ impl Kind for VirtualOutbound {
     );
 
     fn validate(spec: &Self::Spec, _context: &AdmissionContext<'_>) -> Violations {
-        validate::check(spec)
+        check_root(|checker| validate::check(spec, checker))
     }
 }
 

@@ -73,81 +73,15 @@ pub(crate) fn check_positive_duration(
     }
 }
 
-/// Rejects a duration that is missing, zero or out of range.
-pub(crate) fn check_required_duration(
-    path: impl Into<String>,
-    duration: Option<&Duration>,
-    violations: &mut Violations,
-) {
-    if duration.is_none() {
-        violations.add(path, CANNOT_BE_EMPTY);
-    } else {
-        check_positive_duration(path, duration, violations);
-    }
+/// Returns whether the duration is zero, or outside the range of `google.protobuf.Duration`.
+pub(crate) fn is_zero_or_out_of_range(duration: Duration) -> bool {
+    const MAX_SECONDS: u64 = 315_576_000_000;
+    is_zero(&duration) || duration.seconds.unsigned_abs() > MAX_SECONDS
 }
 
 /// Returns whether the duration is zero.
 pub(crate) fn is_zero(duration: &Duration) -> bool {
     duration.seconds == 0 && duration.nanos == 0
-}
-
-/// Rejects a duration that is negative, longer than Envoy's maximum of 292 years, or shorter than
-/// `min_ms` milliseconds. Envoy truncates to milliseconds, so anything below 1 ms becomes zero.
-pub(crate) fn check_envoy_duration(
-    path: impl Into<String>,
-    duration: Option<&Duration>,
-    min_ms: u32,
-    violations: &mut Violations,
-) {
-    /// Range of a signed 64-bit count of nanoseconds.
-    const MAX_SECONDS: i64 = i64::MAX / 1_000_000_000;
-    let Some(duration) = duration else {
-        return;
-    };
-    let nanos = i128::from(duration.seconds) * 1_000_000_000 + i128::from(duration.nanos);
-    if duration.seconds < 0 || duration.nanos < 0 {
-        violations.add(path, "must not be negative");
-    } else if duration.seconds >= MAX_SECONDS {
-        violations.add(path, "is too long for Envoy: use at most 290 years");
-    } else if nanos < i128::from(min_ms) * 1_000_000 {
-        violations.add(path, format!("must be at least {min_ms}ms"));
-    }
-}
-
-/// Rejects a percentage that is missing or out of range.
-pub(crate) fn check_percentage(
-    path: impl Into<String>,
-    value: Option<f64>,
-    violations: &mut Violations,
-) {
-    match value {
-        None => violations.add(path, CANNOT_BE_EMPTY),
-        Some(value) if !(0.0..=100.0).contains(&value) => {
-            violations.add(path, "has to be in [0.0 - 100.0] range");
-        }
-        Some(_) => {}
-    }
-}
-
-/// Rejects a header that Envoy cannot add (gateway-xds §11.2). Another rule reports empty names.
-pub(crate) fn check_envoy_header(
-    name_field: impl Into<String>,
-    name: &str,
-    value_field: impl Into<String>,
-    value: &str,
-    violations: &mut Violations,
-) {
-    if name.starts_with(':') || name.eq_ignore_ascii_case("host") {
-        violations.add(name_field, format!("{name:?} cannot be added"));
-    } else if !name.is_empty() && !is_header_name(name) {
-        violations.add(
-            name_field,
-            "must be an HTTP header name: letters, digits and !#$%&'*+-.^_`|~",
-        );
-    }
-    if value.bytes().any(|b| matches!(b, b'\r' | b'\n' | 0)) {
-        violations.add(value_field, "must not contain line breaks or NUL bytes");
-    }
 }
 
 /// Returns whether `name` is an HTTP token (RFC 9110 §5.6.2).
@@ -179,6 +113,62 @@ impl FieldChecker<'_> {
     /// Checks a port with the message of Kuma's protobuf kinds.
     pub(crate) fn port(&mut self, field: &str, port: u32) {
         self.reject_if(!port_in_range(port), field, PORT_RANGE);
+    }
+
+    /// Rejects an empty string.
+    pub(crate) fn non_empty(&mut self, field: &str, text: &str) {
+        self.reject_if(text.is_empty(), field, CANNOT_BE_EMPTY);
+    }
+
+    /// Rejects a duration that is zero or out of range. As in Kuma, a negative one is accepted.
+    pub(crate) fn nonzero_duration(&mut self, field: &str, duration: Option<Duration>) {
+        let is_invalid = duration.is_some_and(is_zero_or_out_of_range);
+        self.reject_if(is_invalid, field, "must have a positive value");
+    }
+
+    /// Rejects a duration that is missing, zero or out of range.
+    pub(crate) fn required_duration(&mut self, field: &str, duration: Option<Duration>) {
+        self.reject_if(duration.is_none(), field, CANNOT_BE_EMPTY);
+        self.nonzero_duration(field, duration);
+    }
+
+    /// Rejects a duration that is negative, longer than Envoy's maximum of 292 years, or shorter
+    /// than `min_ms` milliseconds. Envoy truncates to milliseconds, so anything below 1 ms becomes
+    /// zero.
+    pub(crate) fn envoy_duration(&mut self, field: &str, duration: Option<Duration>, min_ms: u32) {
+        /// Range of a signed 64-bit count of nanoseconds.
+        const MAX_SECONDS: i64 = i64::MAX / 1_000_000_000;
+        let Some(duration) = duration else {
+            return;
+        };
+        let nanos = i128::from(duration.seconds) * 1_000_000_000 + i128::from(duration.nanos);
+        if duration.seconds < 0 || duration.nanos < 0 {
+            self.reject(field, "must not be negative");
+        } else if duration.seconds >= MAX_SECONDS {
+            self.reject(field, "is too long for Envoy: use at most 290 years");
+        } else if nanos < i128::from(min_ms) * 1_000_000 {
+            self.reject(field, format_args!("must be at least {min_ms}ms"));
+        }
+    }
+
+    /// Accepts zero, and any other duration of at least 1 ms that Envoy accepts.
+    pub(crate) fn envoy_duration_or_zero(&mut self, field: &str, duration: Option<Duration>) {
+        self.envoy_duration(field, duration.filter(|duration| !is_zero(duration)), 1);
+    }
+
+    /// Rejects a percentage that is missing or out of range.
+    pub(crate) fn required_percentage(&mut self, field: &str, value: Option<f64>) {
+        self.reject_if(value.is_none(), field, CANNOT_BE_EMPTY);
+        let is_invalid = value.is_some_and(|value| !(0.0..=100.0).contains(&value));
+        self.reject_if(is_invalid, field, "has to be in [0.0 - 100.0] range");
+    }
+
+    /// Rejects weights whose sum does not fit in Envoy's 32 bits.
+    pub(crate) fn weight_sum(&mut self, field: &str, mut weights: impl Iterator<Item = u32>) {
+        if weights.try_fold(0, u32::checked_add).is_none() {
+            let reason = format!("the sum of the weights must be at most {}", u32::MAX);
+            self.reject(field, reason);
+        }
     }
 
     /// Rejects a pattern that Envoy cannot compile.

@@ -2,6 +2,7 @@
 
 use torii_proto::kuma::mesh::v1alpha1::Selector;
 
+use super::FieldChecker;
 use crate::tags::{ANY, PROTOCOL, SERVICE, Tags};
 use crate::violation::Violations;
 
@@ -170,32 +171,6 @@ pub(crate) fn check_each_selector(
     }
 }
 
-/// Checks the selectors of most source/destination policies: sources need a service, and
-/// destinations may have only a service.
-pub(crate) fn check_connection(
-    sources: &[Selector],
-    destinations: &[Selector],
-    violations: &mut Violations,
-) {
-    check_selector_list("sources", sources, TagRules::SERVICE_SELECTOR, violations);
-    check_selector_list(
-        "destinations",
-        destinations,
-        TagRules::ONLY_SERVICE,
-        violations,
-    );
-}
-
-/// Checks sources and destinations that may have any tags (policies §1.3).
-pub(crate) fn check_connection_any_tags(
-    sources: &[Selector],
-    destinations: &[Selector],
-    violations: &mut Violations,
-) {
-    check_selector_list("sources", sources, TagRules::SELECTOR, violations);
-    check_selector_list("destinations", destinations, TagRules::SELECTOR, violations);
-}
-
 /// Rejects an unknown `kuma.io/protocol`, ignoring case. Another rule reports an empty value.
 pub(crate) fn check_protocol(path: &str, tags: &Tags, violations: &mut Violations) {
     if let Some(protocol) = tags.get(PROTOCOL)
@@ -209,6 +184,117 @@ pub(crate) fn check_protocol(path: &str, tags: &Tags, violations: &mut Violation
                 PROTOCOLS.join(", ")
             ),
         );
+    }
+}
+
+impl FieldChecker<'_> {
+    /// Checks a tag map.
+    pub(crate) fn tags(&mut self, field: &str, tags: &Tags, rules: TagRules<'_>) {
+        let mut checker = self.at(field);
+        check_whole_map(tags, rules, &mut checker);
+        for (key, value) in tags {
+            checker.reject_if(key.is_empty(), "", "tag name must be non-empty");
+            check_tag(key, value, rules, &mut checker.at_key("", key));
+        }
+        if rules.require_service && !tags.contains_key(SERVICE) {
+            checker.reject("", format_args!("mandatory tag {SERVICE:?} is missing"));
+        }
+    }
+
+    /// Rejects an unknown `kuma.io/protocol` in a tag map, ignoring case. Another rule reports an
+    /// empty value.
+    pub(crate) fn protocol_tag(&mut self, field: &str, tags: &Tags) {
+        if let Some(protocol) = tags.get(PROTOCOL)
+            && !protocol.is_empty()
+            && !PROTOCOLS
+                .iter()
+                .any(|known| known.eq_ignore_ascii_case(protocol))
+        {
+            let allowed = PROTOCOLS.join(", ");
+            let reason = format!(
+                "tag {PROTOCOL:?} has an invalid value {protocol:?}. Allowed values: {allowed}"
+            );
+            self.at_key(field, PROTOCOL).reject("", reason);
+        }
+    }
+
+    /// Checks a list of selectors that must not be empty.
+    pub(crate) fn selectors(&mut self, field: &str, selectors: &[Selector], rules: TagRules<'_>) {
+        let reason = "must have at least one element";
+        self.reject_if(selectors.is_empty(), field, reason);
+        self.each_selector(field, selectors, rules);
+    }
+
+    /// Checks a list of selectors that may be empty.
+    pub(crate) fn each_selector(
+        &mut self,
+        field: &str,
+        selectors: &[Selector],
+        rules: TagRules<'_>,
+    ) {
+        self.each(field, selectors, |selector, checker| {
+            checker.tags("match", &selector.r#match, rules)
+        });
+    }
+
+    /// Checks the selectors of most source/destination policies: sources need a service, and
+    /// destinations may have only a service.
+    pub(crate) fn connection(&mut self, sources: &[Selector], destinations: &[Selector]) {
+        self.selectors("sources", sources, TagRules::SERVICE_SELECTOR);
+        self.selectors("destinations", destinations, TagRules::ONLY_SERVICE);
+    }
+
+    /// Checks sources and destinations that may have any tags (policies §1.3).
+    pub(crate) fn connection_any_tags(&mut self, sources: &[Selector], destinations: &[Selector]) {
+        self.selectors("sources", sources, TagRules::SELECTOR);
+        self.selectors("destinations", destinations, TagRules::SELECTOR);
+    }
+}
+
+/// Applies the map-level rules that are reported before the per-key rules.
+fn check_whole_map(tags: &Tags, rules: TagRules<'_>, checker: &mut FieldChecker<'_>) {
+    if rules.require_non_empty && tags.is_empty() {
+        checker.reject("", "must have at least one tag");
+    }
+    if rules.only_service && !(tags.len() == 1 && tags.contains_key(SERVICE)) {
+        let reason = format!("must consist of exactly one tag {SERVICE:?}");
+        checker.reject("", reason);
+    }
+    if rules.allowed_protocols.is_empty() {
+        return;
+    }
+    match tags.get(PROTOCOL) {
+        None => checker.reject("", "protocol must be specified"),
+        Some(value) if !rules.allowed_protocols.contains(&value.as_str()) => {
+            let allowed = rules.allowed_protocols.join(", ");
+            let reason = format!("must be one of the [{allowed}]");
+            checker.at_key("", PROTOCOL).reject("", reason);
+        }
+        Some(_) => {}
+    }
+}
+
+fn check_tag(key: &str, value: &str, rules: TagRules<'_>, checker: &mut FieldChecker<'_>) {
+    if !key.is_empty() && !is_tag_name(key) {
+        let reason = "tag name must consist of alphanumeric characters, dots, dashes, slashes, colons and underscores";
+        checker.reject("", reason);
+    }
+    if rules.reserved_keys.contains(&key) {
+        checker.reject("", format_args!("tag name must not be {key:?}"));
+    }
+    if rules.only_service && key != SERVICE {
+        checker.reject("", format_args!("tag {key:?} is not allowed"));
+    }
+    if value.is_empty() {
+        checker.reject("", "tag value must be non-empty");
+    } else if rules.is_selector {
+        let reason = "tag value must consist of alphanumeric characters, dots, dashes, slashes, colons and underscores or be \"*\"";
+        checker.reject_if(value != ANY && !is_tag_name(value), "", reason);
+    } else {
+        // A Gateway is named as `NAMESPACE/NAME`.
+        let has_invalid_slash = value.contains('/') && key != crate::gateway_api::GATEWAY_TAG;
+        let reason = "tag value must consist of alphanumeric characters, dots, dashes, colons and underscores";
+        checker.reject_if(has_invalid_slash || !is_tag_name(value), "", reason);
     }
 }
 

@@ -7,8 +7,7 @@ use torii_proto::kuma::mesh::v1alpha1::proxy_template::modifications::Type;
 use torii_proto::kuma::mesh::v1alpha1::proxy_template::{Conf, Modifications};
 
 use crate::format::envoy;
-use crate::validation::{CANNOT_BE_EMPTY, TagRules, check_each_selector};
-use crate::violation::Violations;
+use crate::validation::{CANNOT_BE_EMPTY, FieldChecker, TagRules};
 
 /// Profiles that a template may import.
 const PROFILES: [&str; 4] = [
@@ -106,95 +105,62 @@ impl<'a> ModificationView<'a> {
     }
 }
 
-pub(super) fn check(spec: &Spec) -> Violations {
-    let mut violations = Violations::new();
-    check_each_selector(
-        "selectors",
-        &spec.selectors,
-        TagRules::SERVICE_SELECTOR,
-        &mut violations,
-    );
-    if let Some(conf) = &spec.conf {
-        check_conf(conf, &mut violations);
-    }
-    violations
+pub(super) fn check(spec: &Spec, checker: &mut FieldChecker<'_>) {
+    checker.each_selector("selectors", &spec.selectors, TagRules::SERVICE_SELECTOR);
+    checker.optional("conf", spec.conf.as_ref(), check_conf);
 }
 
-fn check_conf(conf: &Conf, violations: &mut Violations) {
-    for (index, import) in conf.imports.iter().enumerate() {
-        let field = format!("conf.imports[{index}]");
+fn check_conf(conf: &Conf, checker: &mut FieldChecker<'_>) {
+    checker.each("imports", &conf.imports, |import, checker| {
         if import.is_empty() {
-            violations.add(field, CANNOT_BE_EMPTY);
+            checker.reject("", CANNOT_BE_EMPTY);
         } else if !PROFILES.contains(&import.as_str()) {
-            violations.add(
-                field,
-                format!(
-                    "profile not found. Available profiles: {}",
-                    PROFILES.join(",")
-                ),
-            );
+            let available = PROFILES.join(",");
+            let reason = format!("profile not found. Available profiles: {available}");
+            checker.reject("", reason);
         }
-    }
-    for (index, resource) in conf.resources.iter().enumerate() {
-        let path = format!("conf.resources[{index}]");
-        for (field, value) in [("name", &resource.name), ("version", &resource.version)] {
-            if value.is_empty() {
-                violations.add(format!("{path}.{field}"), CANNOT_BE_EMPTY);
-            }
-        }
-        check_document(format!("{path}.resource"), &resource.resource, violations);
-    }
-    for (index, modification) in conf.modifications.iter().enumerate() {
+    });
+    checker.each("resources", &conf.resources, |resource, checker| {
+        checker.non_empty("name", &resource.name);
+        checker.non_empty("version", &resource.version);
+        check_document(&resource.resource, &mut checker.at("resource"));
+    });
+    checker.each("modifications", &conf.modifications, |entry, checker| {
         // Only strict validation rejects a modification without a member.
-        if let Some(view) = ModificationView::from_modification(modification) {
-            let path = format!("conf.modifications[{index}].{}", view.member);
-            check_modification(&path, &view, violations);
+        if let Some(view) = ModificationView::from_modification(entry) {
+            check_modification(&view, &mut checker.at(view.member));
         }
-    }
+    });
 }
 
-fn check_modification(path: &str, view: &ModificationView<'_>, violations: &mut Violations) {
+fn check_modification(view: &ModificationView<'_>, checker: &mut FieldChecker<'_>) {
     match view.operation {
         "add" if view.member == "virtualHost" && !view.match_name.is_empty() => {
-            violations.add(format!("{path}.match.name"), "cannot be defined");
+            checker.reject("match.name", "cannot be defined");
         }
         "add" if !view.is_filter && view.member != "virtualHost" && view.has_match => {
-            violations.add(format!("{path}.match"), "cannot be defined");
+            checker.reject("match", "cannot be defined");
         }
         "addBefore" | "addAfter" | "patch" if view.is_filter && view.match_name.is_empty() => {
-            violations.add(
-                format!("{path}.match.name"),
-                "cannot be empty. You need to pick a filter",
-            );
+            checker.reject("match.name", "cannot be empty. You need to pick a filter");
         }
         operation if !view.operations().contains(&operation) => {
-            let available: Vec<_> = view
-                .operations()
-                .iter()
-                .map(|operation| format!("{operation:?}"))
-                .collect();
-            violations.add(
-                format!("{path}.operation"),
-                format!(
-                    "invalid operation. Available operations: {}",
-                    available.join(", ")
-                ),
-            );
+            let available = view.operations().join(r#"", ""#);
+            let reason = format!(r#"invalid operation. Available operations: "{available}""#);
+            checker.reject("operation", reason);
         }
         _ => {}
     }
     if view.has_value() {
-        check_document(format!("{path}.value"), view.value, violations);
+        check_document(view.value, &mut checker.at("value"));
     }
 }
 
-fn check_document(field: String, text: &str, violations: &mut Violations) {
+fn check_document(text: &str, checker: &mut FieldChecker<'_>) {
     if text.trim().is_empty() {
-        violations.add(field, CANNOT_BE_EMPTY);
-    } else if let Err(reason) = envoy::parse_document(text) {
-        violations.add(
-            field,
-            format!("native Envoy resource is not valid: {reason}"),
-        );
+        checker.reject("", CANNOT_BE_EMPTY);
+    } else if let Err(cause) = envoy::parse_document(text) {
+        let reason = format!("native Envoy resource is not valid: {cause}");
+        checker.reject("", reason);
     }
 }

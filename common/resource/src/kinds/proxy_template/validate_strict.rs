@@ -5,42 +5,32 @@ use torii_proto::kuma::mesh::v1alpha1::ProxyTemplate as Spec;
 
 use super::validate::ModificationView;
 use crate::format::envoy;
-use crate::violation::Violations;
+use crate::validation::FieldChecker;
 
-pub(super) fn check(spec: &Spec) -> Violations {
-    let mut violations = Violations::new();
+pub(super) fn check(spec: &Spec, checker: &mut FieldChecker<'_>) {
     let Some(conf) = &spec.conf else {
-        return violations;
+        return;
     };
-    for (index, resource) in conf.resources.iter().enumerate() {
-        if envoy::parse_document(&resource.resource).is_err() {
-            continue;
+    let mut checker = checker.at("conf");
+    checker.each("resources", &conf.resources, |resource, checker| {
+        if envoy::parse_document(&resource.resource).is_ok()
+            && let Err(cause) = envoy::parse_resource(&resource.resource)
+        {
+            checker.reject("resource", format_args!("invalid Envoy resource: {cause}"));
         }
-        if let Err(reason) = envoy::parse_resource(&resource.resource) {
-            violations.add(
-                format!("conf.resources[{index}].resource"),
-                format!("invalid Envoy resource: {reason}"),
-            );
-        }
-    }
-    for (index, modification) in conf.modifications.iter().enumerate() {
-        let path = format!("conf.modifications[{index}]");
-        let Some(view) = ModificationView::from_modification(modification) else {
-            violations.add(
-                path,
-                "must have one of cluster, listener, networkFilter, httpFilter, virtualHost",
-            );
-            continue;
+    });
+    checker.each("modifications", &conf.modifications, |entry, checker| {
+        let Some(view) = ModificationView::from_modification(entry) else {
+            let reason =
+                "must have one of cluster, listener, networkFilter, httpFilter, virtualHost";
+            return checker.reject("", reason);
         };
-        if !view.has_value() || envoy::parse_document(view.value).is_err() {
-            continue;
+        if view.has_value()
+            && envoy::parse_document(view.value).is_ok()
+            && let Err(cause) = envoy::parse_message(view.message, view.value)
+        {
+            let reason = format!("invalid {}: {cause}", view.message);
+            checker.at(view.member).reject("value", reason);
         }
-        if let Err(reason) = envoy::parse_message(view.message, view.value) {
-            violations.add(
-                format!("{path}.{}.value", view.member),
-                format!("invalid {}: {reason}", view.message),
-            );
-        }
-    }
-    violations
+    });
 }

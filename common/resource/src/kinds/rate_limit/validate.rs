@@ -5,94 +5,63 @@ use torii_proto::envoy::r#type::v3::StatusCode;
 use torii_proto::kuma::mesh::v1alpha1::RateLimit as Spec;
 use torii_proto::kuma::mesh::v1alpha1::rate_limit::conf::Http;
 
-use crate::validation::{
-    CANNOT_BE_EMPTY, check_connection_any_tags, check_envoy_duration, check_envoy_header,
-};
-use crate::violation::Violations;
+use crate::validation::FieldChecker;
 
 /// Envoy's minimum token bucket fill interval, in milliseconds (gateway-xds §11.2).
 const MIN_INTERVAL_MS: u32 = 50;
 /// Maximum number of headers that Envoy adds to a rate-limited response.
 const MAX_HEADERS: usize = 10;
 
-pub(super) fn check(spec: &Spec) -> Violations {
-    let mut violations = Violations::new();
-    check_connection_any_tags(&spec.sources, &spec.destinations, &mut violations);
+pub(super) fn check(spec: &Spec, checker: &mut FieldChecker<'_>) {
+    checker.connection_any_tags(&spec.sources, &spec.destinations);
     match &spec.conf {
-        None => violations.add("conf", "must have conf"),
-        Some(conf) => {
-            if let Some(http) = &conf.http {
-                check_http(http, &mut violations);
+        None => checker.reject("conf", "must have conf"),
+        Some(conf) => checker.optional("conf.http", conf.http.as_ref(), check_http),
+    }
+}
+
+fn check_http(http: &Http, checker: &mut FieldChecker<'_>) {
+    checker.reject_if(http.requests == 0, "requests", "requests must be set");
+    checker.reject_if(http.interval.is_none(), "interval", "interval must be set");
+    let Some(on_limit) = &http.on_rate_limit else {
+        return;
+    };
+    for (index, header) in on_limit.headers.iter().enumerate() {
+        for (text, reason) in [
+            (&header.key, "key cannot be empty"),
+            (&header.value, "value cannot be empty"),
+        ] {
+            if text.is_empty() {
+                // Kuma's path has `header` instead of `headers`, and quotes the index.
+                checker
+                    .at_key("onRateLimit.header", &index.to_string())
+                    .reject("", reason);
             }
         }
     }
-    violations
 }
 
-fn check_http(http: &Http, violations: &mut Violations) {
-    if http.requests == 0 {
-        violations.add("conf.http.requests", "requests must be set");
-    }
-    if http.interval.is_none() {
-        violations.add("conf.http.interval", "interval must be set");
-    }
-    let headers = http
-        .on_rate_limit
-        .iter()
-        .flat_map(|on_limit| &on_limit.headers);
-    for (index, header) in headers.enumerate() {
-        // Kuma's path uses `header` instead of the JSON name `headers`.
-        let path = format!("conf.http.onRateLimit.header[\"{index}\"]");
-        if header.key.is_empty() {
-            violations.add(path.as_str(), format!("key {CANNOT_BE_EMPTY}"));
-        }
-        if header.value.is_empty() {
-            violations.add(path, format!("value {CANNOT_BE_EMPTY}"));
-        }
-    }
-}
-
-pub(super) fn check_strict(spec: &Spec) -> Violations {
-    let mut violations = Violations::new();
+pub(super) fn check_strict(spec: &Spec, checker: &mut FieldChecker<'_>) {
     let Some(http) = spec.conf.as_ref().and_then(|conf| conf.http.as_ref()) else {
-        return violations;
+        return;
     };
-    check_envoy_duration(
-        "conf.http.interval",
-        http.interval.as_ref(),
-        MIN_INTERVAL_MS,
-        &mut violations,
-    );
+    let mut checker = checker.at("conf.http");
+    checker.envoy_duration("interval", http.interval, MIN_INTERVAL_MS);
     let Some(on_limit) = &http.on_rate_limit else {
-        return violations;
+        return;
     };
+    let mut checker = checker.at("onRateLimit");
     // Zero means unset. It is accepted because Envoy's `StatusCode` defines it as `Empty`.
-    if on_limit
-        .status
-        .is_some_and(|status| !is_envoy_status(status))
-    {
-        violations.add(
-            "conf.http.onRateLimit.status",
-            "must be an HTTP status that Envoy supports, e.g. 429",
-        );
+    if let Some(status) = on_limit.status {
+        let reason = "must be an HTTP status that Envoy supports, e.g. 429";
+        checker.reject_if(!is_envoy_status(status), "status", reason);
     }
-    if on_limit.headers.len() > MAX_HEADERS {
-        violations.add(
-            "conf.http.onRateLimit.headers",
-            format!("must have at most {MAX_HEADERS} headers"),
-        );
-    }
-    for (index, header) in on_limit.headers.iter().enumerate() {
-        let path = format!("conf.http.onRateLimit.headers[{index}]");
-        check_envoy_header(
-            format!("{path}.key"),
-            &header.key,
-            format!("{path}.value"),
-            &header.value,
-            &mut violations,
-        );
-    }
-    violations
+    let reason = format_args!("must have at most {MAX_HEADERS} headers");
+    checker.reject_if(on_limit.headers.len() > MAX_HEADERS, "headers", reason);
+    checker.each("headers", &on_limit.headers, |header, checker| {
+        checker.envoy_header_name("key", &header.key);
+        checker.envoy_header_value("value", &header.value);
+    });
 }
 
 fn is_envoy_status(status: u32) -> bool {

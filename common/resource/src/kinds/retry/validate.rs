@@ -4,70 +4,48 @@
 
 use std::collections::BTreeMap;
 
+use torii_proto::kuma::mesh::v1alpha1::retry::Conf;
 use torii_proto::kuma::mesh::v1alpha1::retry::conf::{BackOff, Grpc, Http, grpc};
 use torii_proto::kuma::mesh::v1alpha1::{HttpMethod, HttpRetryOn, Retry as Spec};
 
-use crate::validation::{
-    CANNOT_BE_EMPTY, check_connection, check_positive_duration, check_required_duration,
-};
-use crate::violation::Violations;
+use crate::validation::{CANNOT_BE_EMPTY, FieldChecker, is_zero_or_out_of_range};
 
-pub(super) fn check(spec: &Spec) -> Violations {
-    let mut violations = Violations::new();
-    check_connection(&spec.sources, &spec.destinations, &mut violations);
-    let Some(conf) = &spec.conf else {
-        violations.add("conf", CANNOT_BE_EMPTY);
-        return violations;
-    };
+pub(super) fn check(spec: &Spec, checker: &mut FieldChecker<'_>) {
+    checker.connection(&spec.sources, &spec.destinations);
+    checker.required("conf", spec.conf.as_ref(), CANNOT_BE_EMPTY, check_conf);
+}
+
+fn check_conf(conf: &Conf, checker: &mut FieldChecker<'_>) {
     if conf.http.is_none() && conf.grpc.is_none() && conf.tcp.is_none() {
-        violations.add("conf", "must have at least one of http, grpc, tcp");
-        return violations;
+        checker.reject("", "must have at least one of http, grpc, tcp");
     }
-    if let Some(http) = &conf.http {
-        check_http(http, &mut violations);
-    }
-    if let Some(grpc) = &conf.grpc {
-        check_grpc(grpc, &mut violations);
-    }
+    checker.optional("http", conf.http.as_ref(), check_http);
+    checker.optional("grpc", conf.grpc.as_ref(), check_grpc);
     if let Some(tcp) = &conf.tcp
         && tcp.max_connect_attempts == 0
     {
-        violations.add("conf.tcp.maxConnectAttempts", "has to be greater than 0");
+        checker.reject("tcp.maxConnectAttempts", "has to be greater than 0");
     }
-    violations
 }
 
-fn check_http(http: &Http, violations: &mut Violations) {
-    if *http == Http::default() {
-        violations.add("conf.http", CANNOT_BE_EMPTY);
-        return;
-    }
-    check_back_off("conf.http", http.back_off.as_ref(), violations);
-    for (index, method) in http.retriable_methods.iter().enumerate() {
-        if *method == i32::from(HttpMethod::None) {
-            violations.add(
-                format!("conf.http.retriableMethods[{index}]"),
-                CANNOT_BE_EMPTY,
-            );
-        }
-    }
-    for (index, condition) in http.retry_on.iter().enumerate() {
+fn check_http(http: &Http, checker: &mut FieldChecker<'_>) {
+    checker.reject_if(*http == Http::default(), "", CANNOT_BE_EMPTY);
+    checker.optional("backOff", http.back_off.as_ref(), check_back_off);
+    let methods = &http.retriable_methods;
+    checker.each("retriableMethods", methods, |method, checker| {
+        checker.reject_if(*method == i32::from(HttpMethod::None), "", CANNOT_BE_EMPTY)
+    });
+    checker.each("retryOn", &http.retry_on, |condition, checker| {
         if *condition == i32::from(HttpRetryOn::RetriableStatusCodes)
             && http.retriable_status_codes.is_empty()
         {
-            violations.add(
-                format!("conf.http.retryOn[{index}]"),
-                "cannot be used without retriableStatusCodes",
-            );
+            checker.reject("", "cannot be used without retriableStatusCodes");
         }
-    }
+    });
 }
 
-fn check_grpc(grpc: &Grpc, violations: &mut Violations) {
-    if *grpc == Grpc::default() {
-        violations.add("conf.grpc", CANNOT_BE_EMPTY);
-        return;
-    }
+fn check_grpc(grpc: &Grpc, checker: &mut FieldChecker<'_>) {
+    checker.reject_if(*grpc == Grpc::default(), "", CANNOT_BE_EMPTY);
     let mut positions: BTreeMap<i32, Vec<String>> = BTreeMap::new();
     for (index, condition) in grpc.retry_on.iter().enumerate() {
         positions
@@ -91,27 +69,15 @@ fn check_grpc(grpc: &Grpc, violations: &mut Violations) {
         .collect();
     repeated.sort();
     for reason in repeated {
-        violations.add("conf.grpc.retryOn", reason);
+        checker.reject("retryOn", reason);
     }
-    check_back_off("conf.grpc", grpc.back_off.as_ref(), violations);
+    checker.optional("backOff", grpc.back_off.as_ref(), check_back_off);
 }
 
-fn check_back_off(path: &str, back_off: Option<&BackOff>, violations: &mut Violations) {
-    let Some(back_off) = back_off else {
-        return;
-    };
-    let mut base_violations = Violations::new();
-    check_required_duration(
-        format!("{path}.backOff.baseInterval"),
-        back_off.base_interval.as_ref(),
-        &mut base_violations,
-    );
-    if base_violations.is_empty() {
-        check_positive_duration(
-            format!("{path}.backOff.maxInterval"),
-            back_off.max_interval.as_ref(),
-            violations,
-        );
+/// `maxInterval` is checked only if `baseInterval` is valid.
+fn check_back_off(back_off: &BackOff, checker: &mut FieldChecker<'_>) {
+    checker.required_duration("baseInterval", back_off.base_interval);
+    if !back_off.base_interval.is_none_or(is_zero_or_out_of_range) {
+        checker.nonzero_duration("maxInterval", back_off.max_interval);
     }
-    violations.extend(base_violations);
 }

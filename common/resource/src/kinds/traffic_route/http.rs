@@ -9,20 +9,19 @@ use torii_proto::kuma::mesh::v1alpha1::traffic_route::http::modify::{
 use torii_proto::kuma::mesh::v1alpha1::traffic_route::http::{Match, Modify};
 
 use super::validate::check_target;
-use crate::validation::CANNOT_BE_EMPTY;
-use crate::violation::Violations;
+use crate::validation::FieldChecker;
 
-pub(super) fn check(path: &str, http: &Http, violations: &mut Violations) {
-    check_match(&format!("{path}.match"), http.r#match.as_ref(), violations);
+pub(super) fn check(http: &Http, checker: &mut FieldChecker<'_>) {
+    let http_match = http
+        .r#match
+        .as_ref()
+        .filter(|http_match| **http_match != Match::default());
+    let reason = "must be present and contain at least one of: \"method\", \"path\" or \"headers\"";
+    checker.required("match", http_match, reason, check_match);
     if let Some(modify) = &http.modify {
-        check_modify(
-            &format!("{path}.modify"),
-            modify,
-            has_prefix(http.r#match.as_ref()),
-            violations,
-        );
+        check_modify(modify, has_prefix(http_match), &mut checker.at("modify"));
     }
-    check_target(path, &http.split, &http.destination, violations);
+    check_target(&http.split, &http.destination, checker);
 }
 
 fn has_prefix(http_match: Option<&Match>) -> bool {
@@ -33,125 +32,79 @@ fn has_prefix(http_match: Option<&Match>) -> bool {
     )
 }
 
-fn check_match(path: &str, http_match: Option<&Match>, violations: &mut Violations) {
-    let Some(http_match) = http_match.filter(|http_match| **http_match != Match::default()) else {
-        violations.add(
-            path,
-            "must be present and contain at least one of: \"method\", \"path\" or \"headers\"",
-        );
-        return;
-    };
-    for (field, matcher) in [("method", &http_match.method), ("path", &http_match.path)] {
-        if let Some(matcher) = matcher {
-            check_matcher(&format!("{path}.{field}"), matcher, violations);
-        }
-    }
+fn check_match(http_match: &Match, checker: &mut FieldChecker<'_>) {
+    checker.optional("method", http_match.method.as_ref(), check_matcher);
+    checker.optional("path", http_match.path.as_ref(), check_matcher);
     for (name, matcher) in &http_match.headers {
-        if name.is_empty() {
-            violations.add(format!("{path}.headers"), "header name cannot be empty");
-        }
-        check_matcher(&format!("{path}.headers[{name:?}]"), matcher, violations);
+        checker.reject_if(name.is_empty(), "headers", "header name cannot be empty");
+        check_matcher(matcher, &mut checker.at_key("headers", name));
     }
 }
 
-fn check_matcher(path: &str, matcher: &StringMatcher, violations: &mut Violations) {
+fn check_matcher(matcher: &StringMatcher, checker: &mut FieldChecker<'_>) {
     match &matcher.matcher_type {
-        None => violations.add(path, "must have one of prefix, exact, regex"),
-        Some(MatcherType::Prefix(text)) => {
-            require_non_empty(format!("{path}.prefix"), text, violations)
-        }
-        Some(MatcherType::Regex(text)) => {
-            require_non_empty(format!("{path}.regex"), text, violations)
-        }
+        None => checker.reject("", "must have one of prefix, exact, regex"),
+        Some(MatcherType::Prefix(text)) => checker.non_empty("prefix", text),
+        Some(MatcherType::Regex(text)) => checker.non_empty("regex", text),
         Some(MatcherType::Exact(_)) => {}
     }
 }
 
-fn check_modify(path: &str, modify: &Modify, has_prefix: bool, violations: &mut Violations) {
-    if let Some(value) = &modify.path {
-        check_path(&format!("{path}.path"), value, has_prefix, violations);
+fn check_modify(modify: &Modify, has_prefix: bool, checker: &mut FieldChecker<'_>) {
+    if let Some(path) = &modify.path {
+        check_path(path, has_prefix, &mut checker.at("path"));
     }
-    if let Some(value) = &modify.host {
-        check_host(&format!("{path}.host"), value, violations);
-    }
+    checker.optional("host", modify.host.as_ref(), check_host);
     for (field, headers) in [
         ("requestHeaders", &modify.request_headers),
         ("responseHeaders", &modify.response_headers),
     ] {
-        if let Some(headers) = headers {
-            check_headers(&format!("{path}.{field}"), headers, violations);
-        }
+        checker.optional(field, headers.as_ref(), check_headers);
     }
 }
 
-fn check_path(path: &str, value: &Path, has_prefix: bool, violations: &mut Violations) {
+fn check_path(value: &Path, has_prefix: bool, checker: &mut FieldChecker<'_>) {
     match &value.r#type {
-        None => violations.add(path, "must have one of rewritePrefix, regex"),
+        None => checker.reject("", "must have one of rewritePrefix, regex"),
         Some(path::Type::RewritePrefix(text)) => {
-            let field = format!("{path}.rewritePrefix");
-            require_non_empty(field.clone(), text, violations);
-            if !has_prefix {
-                violations.add(
-                    field,
-                    "can only be set when .http.match.path.prefix is not empty",
-                );
-            }
+            checker.non_empty("rewritePrefix", text);
+            let reason = "can only be set when .http.match.path.prefix is not empty";
+            checker.reject_if(!has_prefix, "rewritePrefix", reason);
         }
-        Some(path::Type::Regex(regex)) => {
-            check_regex(&format!("{path}.regex"), regex, violations);
-        }
+        Some(path::Type::Regex(regex)) => check_regex(regex, &mut checker.at("regex")),
     }
 }
 
-fn check_host(path: &str, value: &Host, violations: &mut Violations) {
+fn check_host(value: &Host, checker: &mut FieldChecker<'_>) {
     match &value.r#type {
-        None => violations.add(path, "must have one of value, fromPath"),
-        Some(host::Type::Value(text)) => {
-            require_non_empty(format!("{path}.value"), text, violations)
-        }
-        Some(host::Type::FromPath(regex)) => {
-            check_regex(&format!("{path}.fromPath"), regex, violations);
-        }
+        None => checker.reject("", "must have one of value, fromPath"),
+        Some(host::Type::Value(text)) => checker.non_empty("value", text),
+        Some(host::Type::FromPath(regex)) => check_regex(regex, &mut checker.at("fromPath")),
     }
 }
 
-fn check_regex(path: &str, regex: &RegexReplace, violations: &mut Violations) {
-    require_non_empty(format!("{path}.pattern"), &regex.pattern, violations);
-    require_non_empty(
-        format!("{path}.substitution"),
-        &regex.substitution,
-        violations,
-    );
+fn check_regex(regex: &RegexReplace, checker: &mut FieldChecker<'_>) {
+    checker.non_empty("pattern", &regex.pattern);
+    checker.non_empty("substitution", &regex.substitution);
 }
 
-fn check_headers(path: &str, headers: &Headers, violations: &mut Violations) {
-    for (index, header) in headers.add.iter().enumerate() {
-        let path = format!("{path}.add[{index}]");
-        check_name(format!("{path}.name"), &header.name, violations);
-        require_non_empty(format!("{path}.value"), &header.value, violations);
-    }
-    for (index, header) in headers.remove.iter().enumerate() {
-        check_name(
-            format!("{path}.remove[{index}].name"),
-            &header.name,
-            violations,
-        );
-    }
+fn check_headers(headers: &Headers, checker: &mut FieldChecker<'_>) {
+    checker.each("add", &headers.add, |header, checker| {
+        check_name(&header.name, checker);
+        checker.non_empty("value", &header.value);
+    });
+    checker.each("remove", &headers.remove, |header, checker| {
+        check_name(&header.name, checker)
+    });
 }
 
-fn check_name(field: String, name: &str, violations: &mut Violations) {
-    if name.is_empty() {
-        violations.add(field, CANNOT_BE_EMPTY);
-    } else if name.starts_with(':') || name == "host" || name == "Host" {
-        violations.add(
-            field,
-            "host header and HTTP/2 pseudo-headers are not allowed to be modified",
-        );
-    }
+fn check_name(name: &str, checker: &mut FieldChecker<'_>) {
+    checker.non_empty("name", name);
+    let reason = "host header and HTTP/2 pseudo-headers are not allowed to be modified";
+    checker.reject_if(is_reserved_header(name), "name", reason);
 }
 
-fn require_non_empty(field: String, value: &str, violations: &mut Violations) {
-    if value.is_empty() {
-        violations.add(field, CANNOT_BE_EMPTY);
-    }
+/// Returns whether `name` is a pseudo-header or one of the usual spellings of `Host`.
+pub(super) fn is_reserved_header(name: &str) -> bool {
+    name.starts_with(':') || name == "host" || name == "Host"
 }

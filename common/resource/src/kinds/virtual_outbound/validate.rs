@@ -9,47 +9,34 @@ use torii_proto::kuma::mesh::v1alpha1::virtual_outbound::Conf;
 use super::template::{self, Rendered};
 use crate::tags::SERVICE;
 use crate::validation::{
-    CANNOT_BE_EMPTY, TagRules, check_selector_list, is_host, is_ip, is_tag_name, port_in_range,
+    CANNOT_BE_EMPTY, FieldChecker, TagRules, is_host, is_ip, is_tag_name, port_in_range,
 };
-use crate::violation::Violations;
 
-pub(super) fn check(spec: &Spec) -> Violations {
-    let mut violations = Violations::new();
-    check_selector_list(
-        "selectors",
-        &spec.selectors,
-        TagRules::SELECTOR,
-        &mut violations,
-    );
-    match &spec.conf {
-        None => violations.add("conf", CANNOT_BE_EMPTY),
-        Some(conf) => check_conf(conf, &mut violations),
-    }
-    violations
+pub(super) fn check(spec: &Spec, checker: &mut FieldChecker<'_>) {
+    checker.selectors("selectors", &spec.selectors, TagRules::SELECTOR);
+    checker.required("conf", spec.conf.as_ref(), CANNOT_BE_EMPTY, check_conf);
 }
 
-fn check_conf(conf: &Conf, violations: &mut Violations) {
-    check_parameters(conf, violations);
+fn check_conf(conf: &Conf, checker: &mut FieldChecker<'_>) {
+    check_parameters(conf, checker);
     let names: BTreeSet<&str> = conf
         .parameters
         .iter()
         .map(|parameter| parameter.name.as_str())
         .collect();
     check_template(
-        "conf.host",
         &conf.host,
         render_sample(&conf.host, &names, "dummy"),
         |text| is_host(text) && !is_ip(text),
         "must render to a DNS name",
-        violations,
+        &mut checker.at("host"),
     );
     check_template(
-        "conf.port",
         &conf.port,
         render_sample(&conf.port, &names, "1"),
         |text| text.parse().is_ok_and(port_in_range),
         "must render to a port from 1 to 65535",
-        violations,
+        &mut checker.at("port"),
     );
 }
 
@@ -71,57 +58,38 @@ fn render_sample(template: &str, parameters: &BTreeSet<&str>, value: &str) -> Re
     }
 }
 
-fn check_parameters(conf: &Conf, violations: &mut Violations) {
+fn check_parameters(conf: &Conf, checker: &mut FieldChecker<'_>) {
     let mut seen = BTreeSet::new();
-    for (index, parameter) in conf.parameters.iter().enumerate() {
-        let path = format!("conf.parameters[{index}]");
-        if !seen.insert(parameter.name.as_str()) {
-            violations.add(
-                format!("{path}.name"),
-                format!("name {:?} is already used", parameter.name),
-            );
+    checker.each("parameters", &conf.parameters, |parameter, checker| {
+        let (name, tag_key) = (&parameter.name, &parameter.tag_key);
+        if !seen.insert(name) {
+            checker.reject("name", format_args!("name {name:?} is already used"));
         }
-        if !template::is_name(&parameter.name) {
-            violations.add(format!("{path}.name"), "must be letters and digits");
+        if !template::is_name(name) {
+            checker.reject("name", "must be letters and digits");
         }
-        let tag = if parameter.tag_key.is_empty() {
-            &parameter.name
-        } else {
-            &parameter.tag_key
-        };
-        if !is_tag_name(tag) {
-            violations.add(
-                format!("{path}.tagKey"),
-                "must consist of alphanumeric characters, dots, dashes, slashes, colons and underscores",
-            );
-        }
-    }
-    if !conf
-        .parameters
-        .iter()
-        .any(|parameter| parameter.tag_key == SERVICE)
-    {
-        violations.add(
-            "conf.parameters",
-            format!("must contain a parameter with tagKey {SERVICE}"),
-        );
-    }
+        let tag = if tag_key.is_empty() { name } else { tag_key };
+        let reason = "must consist of alphanumeric characters, dots, dashes, slashes, colons and underscores";
+        checker.reject_if(!is_tag_name(tag), "tagKey", reason);
+    });
+    let has_service = conf.parameters.iter().any(|entry| entry.tag_key == SERVICE);
+    let reason = format_args!("must contain a parameter with tagKey {SERVICE}");
+    checker.reject_if(!has_service, "parameters", reason);
 }
 
 fn check_template(
-    field: &str,
     template: &str,
     rendered: Rendered,
     is_valid: impl Fn(&str) -> bool,
     reason: &str,
-    violations: &mut Violations,
+    checker: &mut FieldChecker<'_>,
 ) {
     match rendered {
-        _ if template.is_empty() => violations.add(field, CANNOT_BE_EMPTY),
+        _ if template.is_empty() => checker.reject("", CANNOT_BE_EMPTY),
         Rendered::Text(text) if !is_valid(&text) => {
-            violations.add(field, format!("{reason}, but renders to {text:?}"));
+            checker.reject("", format!("{reason}, but renders to {text:?}"));
         }
         Rendered::Text(_) | Rendered::Unsupported => {}
-        Rendered::Invalid(reason) => violations.add(field, reason),
+        Rendered::Invalid(reason) => checker.reject("", reason),
     }
 }
