@@ -15,7 +15,8 @@ use crate::format::proto_struct;
 use crate::kinds::Secret;
 use crate::meta::ResourceKey;
 use crate::validation::{
-    CANNOT_BE_EMPTY, is_lower_dns_name, is_simple_duration, parse_simple_duration,
+    CANNOT_BE_EMPTY, FieldChecker, check_root, is_lower_dns_name, is_simple_duration,
+    parse_simple_duration,
 };
 use crate::violation::Violations;
 
@@ -107,41 +108,27 @@ pub fn parse_backend(
     index: usize,
     backend: &CertificateAuthorityBackend,
 ) -> Result<CaBackend, Violations> {
-    let path = format!("mtls.backends[{index}]");
-    let mut violations = Violations::new();
-    let parsed = match backend.r#type.as_str() {
-        BUILTIN => parse_builtin(mesh, &path, backend, &mut violations),
-        PROVIDED => parse_provided(mesh, &path, backend, &mut violations),
-        _ => {
-            // The message recorded from Kuma's Mesh manager.
-            let reason = "could not find installed plugin for this type";
-            violations.add(format!("{path}.type"), reason);
-            None
-        }
-    };
+    let mut parsed = None;
+    let violations = check_root(|checker| {
+        parsed = read_backend(mesh, backend, &mut checker.at_index("mtls.backends", index));
+    });
     parsed.filter(|_| violations.is_empty()).ok_or(violations)
 }
 
 /// Validates the CA backends of a Mesh, except for checks that need certificates.
-pub(crate) fn check(mesh: &str, spec: &Spec) -> Violations {
-    let mut violations = Violations::new();
+pub(crate) fn check(mesh: &str, spec: &Spec, checker: &mut FieldChecker<'_>) {
     let Some(mtls) = spec.mtls.as_ref().filter(|mtls| !mtls.skip_validation) else {
-        return violations;
+        return;
     };
     for (index, backend) in mtls.backends.iter().enumerate() {
-        if let Err(errors) = parse_backend(mesh, index, backend) {
-            violations.extend(errors);
-        }
+        read_backend(mesh, backend, &mut checker.at_index("mtls.backends", index));
         // Another rule reports malformed durations.
         let lifetime = rotation_expiration(backend).filter(|text| is_simple_duration(text));
         if lifetime.is_some_and(|text| parse_validity(text).is_none()) {
-            violations.add(
-                "mtls.dpcert.rotation.expiration",
-                "must be longer than 0 and at most 100y",
-            );
+            let reason = "must be longer than 0 and at most 100y";
+            checker.reject("mtls.dpcert.rotation.expiration", reason);
         }
     }
-    violations
 }
 
 /// Returns the keys of the Secrets that `backend` references. Returns none if the backend is
@@ -169,22 +156,35 @@ fn rotation_expiration(backend: &CertificateAuthorityBackend) -> Option<&str> {
     Some(&rotation.expiration)
 }
 
+/// The result is usable only if no violation was added.
+fn read_backend(
+    mesh: &str,
+    backend: &CertificateAuthorityBackend,
+    checker: &mut FieldChecker<'_>,
+) -> Option<CaBackend> {
+    match backend.r#type.as_str() {
+        BUILTIN => parse_builtin(mesh, backend, &mut checker.at("conf")),
+        PROVIDED => parse_provided(mesh, backend, &mut checker.at("conf")),
+        _ => {
+            // The message recorded from Kuma's Mesh manager.
+            checker.reject("type", "could not find installed plugin for this type");
+            None
+        }
+    }
+}
+
 fn parse_builtin(
     mesh: &str,
-    path: &str,
     backend: &CertificateAuthorityBackend,
-    violations: &mut Violations,
+    checker: &mut FieldChecker<'_>,
 ) -> Option<CaBackend> {
-    let path = format!("{path}.conf");
     let name = |suffix: &str| format!("{mesh}.ca-builtin-{suffix}-{}", backend.name);
     if !is_lower_dns_name(&name("cert")) {
-        violations.add(
-            format!("{path}.mtls.backends.name"),
-            format!(
-                "the certificate's Secret name {:?} must be a lowercase DNS name of at most 255 characters",
-                name("cert")
-            ),
+        let reason = format!(
+            "the certificate's Secret name {:?} must be a lowercase DNS name of at most 255 characters",
+            name("cert")
         );
+        checker.reject("mtls.backends.name", reason);
     }
     let settings = proto_struct::get_object(backend.conf.as_ref(), "caCert").and_then(|ca| {
         let bits = proto_struct::get_u32(ca, "RSAbits");
@@ -195,27 +195,22 @@ fn parse_builtin(
     let (bits, expiration) = match settings {
         Ok(settings) => settings,
         Err(reason) => {
-            violations.add(path, reason);
+            checker.reject("", reason);
             return None;
         }
     };
     let bits = if bits == 0 { DEFAULT_BITS } else { bits };
     if !SUPPORTED_BITS.contains(&bits) {
-        violations.add(
-            format!("{path}.caCert.RSAbits"),
-            "must be 2048, 3072 or 4096",
-        );
+        checker.reject("caCert.RSAbits", "must be 2048, 3072 or 4096");
     }
     let validity = match expiration {
         "" => Some(DEFAULT_CA_VALIDITY),
-        text => parse_simple_duration(text)
-            .filter(|validity| !validity.is_zero() && *validity <= MAX_VALIDITY),
+        text => parse_validity(text),
     };
     if validity.is_none() {
-        violations.add(
-            format!("{path}.caCert.expiration"),
-            "must be a number followed by y, w, d, h, m, s or ms, longer than 0 and at most 100y",
-        );
+        let reason =
+            "must be a number followed by y, w, d, h, m, s or ms, longer than 0 and at most 100y";
+        checker.reject("caCert.expiration", reason);
     }
     let source = |suffix| CaDataSource::Secret(ResourceKey::of::<Secret>(mesh, &name(suffix)));
     Some(CaBackend {
@@ -230,25 +225,18 @@ fn parse_builtin(
 
 fn parse_provided(
     mesh: &str,
-    path: &str,
     backend: &CertificateAuthorityBackend,
-    violations: &mut Violations,
+    checker: &mut FieldChecker<'_>,
 ) -> Option<CaBackend> {
     let mut read = |name: &str| {
-        let path = format!("{path}.conf.{name}");
-        match proto_struct::get_object(backend.conf.as_ref(), name) {
-            Ok(Some(object)) => parse_data_source(mesh, object)
-                .map_err(|(field, reason)| violations.add(format!("{path}{field}"), reason))
-                .ok(),
-            Ok(None) => {
-                violations.add(path, "has to be defined");
-                None
-            }
-            Err(reason) => {
-                violations.add(path, reason);
-                None
-            }
-        }
+        let source = match proto_struct::get_object(backend.conf.as_ref(), name) {
+            Ok(Some(object)) => parse_data_source(mesh, object),
+            Ok(None) => Err(("", "has to be defined".to_owned())),
+            Err(reason) => Err(("", reason)),
+        };
+        source
+            .map_err(|(field, reason)| checker.at(name).reject(field, reason))
+            .ok()
     };
     let (certificate, key) = (read("cert"), read("key"));
     Some(CaBackend {
@@ -264,7 +252,7 @@ fn parse_data_source(mesh: &str, object: &Struct) -> Result<CaDataSource, (&'sta
     let has = |field: &str| object.fields.contains_key(field);
     if has("secret") {
         return match text("secret")? {
-            "" => Err((".secret", CANNOT_BE_EMPTY.to_owned())),
+            "" => Err(("secret", CANNOT_BE_EMPTY.to_owned())),
             name => Ok(CaDataSource::Secret(ResourceKey::of::<Secret>(mesh, name))),
         };
     }
@@ -276,9 +264,9 @@ fn parse_data_source(mesh: &str, object: &Struct) -> Result<CaDataSource, (&'sta
     if has("inline") {
         let encoded: String = text("inline")?.split_whitespace().collect();
         return match STANDARD.decode(encoded) {
-            Ok(data) if data.is_empty() => Err((".inline", CANNOT_BE_EMPTY.to_owned())),
+            Ok(data) if data.is_empty() => Err(("inline", CANNOT_BE_EMPTY.to_owned())),
             Ok(data) => Ok(CaDataSource::Inline(data)),
-            Err(_) => Err((".inline", "must be base64".to_owned())),
+            Err(_) => Err(("inline", "must be base64".to_owned())),
         };
     }
     if has("file") {
@@ -286,7 +274,7 @@ fn parse_data_source(mesh: &str, object: &Struct) -> Result<CaDataSource, (&'sta
         // hosts.
         let reason =
             "file sources are not supported: put the certificate or key in a Secret, or inline it";
-        return Err((".file", reason.to_owned()));
+        return Err(("file", reason.to_owned()));
     }
     let reason = "data source has to be chosen. Available sources: secret, file, inline";
     Err(("", reason.to_owned()))

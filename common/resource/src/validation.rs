@@ -8,19 +8,14 @@ mod tags;
 
 pub(crate) use checker::{FieldChecker, check_at, check_root, check_spec};
 pub(crate) use host::{
-    address_error, advertised_address_error, check_admin_port, check_optional_address,
-    hostname_error, is_host, is_host_port, is_ip, is_lower_dns_name, is_url_path,
-    listen_address_warnings, overlaps_admin_address, require_address, split_host_port,
-    url_with_port_error,
+    address_error, advertised_address_error, hostname_error, is_host, is_host_port, is_ip,
+    is_lower_dns_name, is_url_path, overlaps_admin_address, split_host_port, url_with_port_error,
 };
 pub(crate) use scalar::{
-    MAX_HEADER_NAME_BYTES, check_port, check_positive_duration, is_header_name,
-    is_lower_header_name, is_registered_status, is_simple_duration, is_zero,
-    is_zero_or_out_of_range, parse_simple_duration, port_in_range,
+    MAX_HEADER_NAME_BYTES, is_header_name, is_lower_header_name, is_registered_status,
+    is_simple_duration, is_zero, is_zero_or_out_of_range, parse_simple_duration, port_in_range,
 };
-pub(crate) use tags::{
-    PROTOCOLS, TagRules, check_protocol, check_selectors, check_tags, is_tag_name,
-};
+pub(crate) use tags::{PROTOCOLS, TagRules, is_tag_name};
 
 /// The reason for a missing value in a protobuf kind.
 pub(crate) const CANNOT_BE_EMPTY: &str = "cannot be empty";

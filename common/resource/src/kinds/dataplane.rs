@@ -15,7 +15,7 @@ use crate::kind::{
 };
 use crate::meta::label;
 use crate::tags::{self, Tags};
-use crate::validation::{address_error, listen_address_warnings};
+use crate::validation::check_root;
 use crate::violation::Violations;
 
 /// The `Dataplane` kind.
@@ -85,28 +85,17 @@ impl Kind for Dataplane {
     }
 
     fn validate(spec: &Self::Spec, _context: &AdmissionContext<'_>) -> Violations {
-        validate::check(spec)
+        check_root(|checker| validate::check(spec, checker))
     }
 
     fn validate_strict(spec: &Self::Spec, _context: &AdmissionContext<'_>) -> Violations {
-        let mut violations = Violations::new();
-        let Some(networking) = &spec.networking else {
-            return violations;
-        };
-        if !networking.advertised_address.is_empty()
-            && let Some(reason) = address_error(&networking.advertised_address)
-        {
-            violations.add("networking.advertisedAddress", reason);
-        }
-        if let Some(redirection) = &networking.transparent_proxying {
-            validate::check_redirection(redirection, &mut violations);
-        }
-        if let Some(gateway) = &networking.gateway
-            && GatewayType::try_from(gateway.r#type).is_err()
-        {
-            violations.add("networking.gateway.type", "must be BUILTIN or DELEGATED");
-        }
-        violations
+        check_root(|checker| {
+            checker.optional(
+                "networking",
+                spec.networking.as_ref(),
+                validate::check_strict,
+            )
+        })
     }
 
     fn warnings(spec: &Self::Spec) -> Violations {
@@ -117,7 +106,8 @@ impl Kind for Dataplane {
                 || inbounds.any(|inbound| inbound.address.is_empty())
         };
         let networking = spec.networking.as_ref().filter(listens_on_address);
-        listen_address_warnings(networking.map_or("", |networking| &networking.address))
+        let address = networking.map_or("", |networking| &networking.address);
+        check_root(|checker| checker.listen_address("networking.address", address))
     }
 
     fn computed_labels(spec: &Self::Spec) -> ComputedLabels {

@@ -9,6 +9,7 @@ use torii_proto::kuma::mesh::v1alpha1::Mesh as Spec;
 
 use crate::kind::{Access, AdmissionContext, Descriptor, Kind, Scope, SyncFlags};
 use crate::mesh_ca;
+use crate::validation::check_root;
 use crate::violation::Violations;
 
 pub(crate) use validate::check_metrics_backend;
@@ -47,11 +48,11 @@ impl Kind for Mesh {
     }
 
     fn validate(spec: &Self::Spec, _context: &AdmissionContext<'_>) -> Violations {
-        validate::check(spec)
+        check_root(|checker| validate::check(spec, checker))
     }
 
     /// Applies the second stage of Kuma's validation, except for checks that need certificates.
     fn validate_strict(spec: &Self::Spec, context: &AdmissionContext<'_>) -> Violations {
-        mesh_ca::check(context.name, spec)
+        check_root(|checker| mesh_ca::check(context.name, spec, checker))
     }
 }

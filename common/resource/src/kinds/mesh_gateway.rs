@@ -8,6 +8,7 @@ mod validate_strict;
 use torii_proto::kuma::mesh::v1alpha1::MeshGateway as Spec;
 
 use crate::kind::{Access, AdmissionContext, Descriptor, Kind, Scope, SyncFlags};
+use crate::validation::check_root;
 use crate::violation::Violations;
 
 /// The `MeshGateway` kind.
@@ -31,10 +32,10 @@ impl Kind for MeshGateway {
     };
 
     fn validate(spec: &Self::Spec, _context: &AdmissionContext<'_>) -> Violations {
-        validate::check(spec)
+        check_root(|checker| validate::check(spec, checker))
     }
 
     fn validate_strict(spec: &Self::Spec, _context: &AdmissionContext<'_>) -> Violations {
-        validate_strict::check(spec)
+        check_root(|checker| validate_strict::check(spec, checker))
     }
 }

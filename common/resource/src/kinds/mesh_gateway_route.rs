@@ -11,6 +11,7 @@ mod validate_strict;
 use torii_proto::kuma::mesh::v1alpha1::MeshGatewayRoute as Spec;
 
 use crate::kind::{Access, AdmissionContext, Descriptor, Kind, Scope, SyncFlags};
+use crate::validation::check_root;
 use crate::violation::Violations;
 
 /// The `MeshGatewayRoute` kind.
@@ -34,14 +35,14 @@ impl Kind for MeshGatewayRoute {
     };
 
     fn validate(spec: &Self::Spec, _context: &AdmissionContext<'_>) -> Violations {
-        validate::check(spec)
+        check_root(|checker| validate::check(spec, checker))
     }
 
     fn validate_strict(spec: &Self::Spec, _context: &AdmissionContext<'_>) -> Violations {
-        validate_strict::check(spec)
+        check_root(|checker| validate_strict::check(spec, checker))
     }
 
     fn warnings(spec: &Self::Spec) -> Violations {
-        shadowed::check(spec)
+        check_root(|checker| shadowed::check(spec, checker))
     }
 }

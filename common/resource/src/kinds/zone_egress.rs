@@ -4,9 +4,7 @@ use torii_proto::kuma::mesh::v1alpha1::ZoneEgress as Spec;
 
 use crate::kind::{Access, AdmissionContext, ComputedLabels, Descriptor, Kind, Scope, SyncFlags};
 use crate::meta::label;
-use crate::validation::{
-    check_admin_port, check_optional_address, check_port, listen_address_warnings, require_address,
-};
+use crate::validation::{check_at, check_root};
 use crate::violation::Violations;
 
 /// The `ZoneEgress` kind.
@@ -32,33 +30,33 @@ impl Kind for ZoneEgress {
     /// Applies the rules of resources §3.6. The repeated path segment (`address.address`) matches
     /// Kuma.
     fn validate(spec: &Self::Spec, _context: &AdmissionContext<'_>) -> Violations {
-        let mut violations = Violations::new();
         let networking = spec.networking.clone().unwrap_or_default();
-        check_admin_port(
-            networking.admin.as_ref(),
-            &networking.address,
-            networking.port,
-            &mut violations,
-        );
-        check_optional_address("networking.address", &networking.address, &mut violations);
-        check_port("networking.port", networking.port, &mut violations);
-        violations
+        check_at("networking", |checker| {
+            let (address, port) = (&networking.address, networking.port);
+            checker.admin_port(networking.admin.as_ref(), address, port);
+            checker.optional_address("address", address);
+            checker.port("port", port);
+        })
     }
 
     /// Requires an address, because Envoy rejects an endpoint without one.
     fn validate_strict(spec: &Self::Spec, _context: &AdmissionContext<'_>) -> Violations {
-        let networking = spec.networking.as_ref();
-        require_address(networking.map(|networking| networking.address.as_str()))
+        check_root(|checker| checker.non_empty("networking.address", address(spec)))
     }
 
     fn warnings(spec: &Self::Spec) -> Violations {
-        let networking = spec.networking.as_ref();
-        listen_address_warnings(networking.map_or("", |networking| &networking.address))
+        check_root(|checker| checker.listen_address("networking.address", address(spec)))
     }
 
     fn computed_labels(_spec: &Self::Spec) -> ComputedLabels {
         vec![(label::PROXY_TYPE, "zoneegress".to_owned())]
     }
+}
+
+fn address(spec: &Spec) -> &str {
+    spec.networking
+        .as_ref()
+        .map_or("", |networking| &networking.address)
 }
 
 #[cfg(test)]

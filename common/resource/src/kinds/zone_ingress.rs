@@ -8,7 +8,7 @@ use torii_proto::kuma::mesh::v1alpha1::ZoneIngress as Spec;
 
 use crate::kind::{Access, AdmissionContext, ComputedLabels, Descriptor, Kind, Scope, SyncFlags};
 use crate::meta::label;
-use crate::validation::{advertised_address_error, listen_address_warnings, require_address};
+use crate::validation::{advertised_address_error, check_at, check_root};
 use crate::violation::Violations;
 
 /// The `ZoneIngress` kind.
@@ -32,29 +32,32 @@ impl Kind for ZoneIngress {
     };
 
     fn validate(spec: &Self::Spec, _context: &AdmissionContext<'_>) -> Violations {
-        validate::check(spec)
+        check_root(|checker| validate::check(spec, checker))
     }
 
     /// Requires dialable addresses. Otherwise, Envoy rejects the endpoint or cannot connect to it.
     fn validate_strict(spec: &Self::Spec, _context: &AdmissionContext<'_>) -> Violations {
-        let networking = spec.networking.as_ref();
-        let mut violations =
-            require_address(networking.map(|networking| networking.address.as_str()));
-        let error = networking.and_then(|networking| {
-            advertised_address_error(&networking.advertised_address, &networking.address)
-        });
-        if let Some(reason) = error {
-            violations.add("networking.advertisedAddress", reason);
-        }
-        violations
+        check_at("networking", |checker| {
+            checker.non_empty("address", address(spec));
+            if let Some(networking) = &spec.networking {
+                let error =
+                    advertised_address_error(&networking.advertised_address, &networking.address);
+                checker.reject_if_some("advertisedAddress", error);
+            }
+        })
     }
 
     fn warnings(spec: &Self::Spec) -> Violations {
-        let networking = spec.networking.as_ref();
-        listen_address_warnings(networking.map_or("", |networking| &networking.address))
+        check_root(|checker| checker.listen_address("networking.address", address(spec)))
     }
 
     fn computed_labels(_spec: &Self::Spec) -> ComputedLabels {
         vec![(label::PROXY_TYPE, "zoneingress".to_owned())]
     }
+}
+
+fn address(spec: &Spec) -> &str {
+    spec.networking
+        .as_ref()
+        .map_or("", |networking| &networking.address)
 }

@@ -4,9 +4,8 @@ use std::net::{IpAddr, Ipv4Addr};
 
 use torii_proto::kuma::mesh::v1alpha1::EnvoyAdmin;
 
-use super::CANNOT_BE_EMPTY;
+use super::{CANNOT_BE_EMPTY, FieldChecker};
 use crate::name::is_subdomain;
-use crate::violation::Violations;
 
 /// Maximum hostname length that Kuma 2.13 accepts.
 const MAX_HOSTNAME_BYTES: usize = 253;
@@ -86,53 +85,36 @@ pub(crate) fn advertised_address_error(text: &str, listen_address: &str) -> Opti
     }
 }
 
-/// Validates a proxy address if it is set, reporting at Kuma's field path (resources §3.6).
-pub(crate) fn check_optional_address(path: &str, text: &str, violations: &mut Violations) {
-    if !text.is_empty()
-        && let Some(reason) = address_error(text)
-    {
-        violations.add(format!("{path}.address"), reason);
+/// The checks of a proxy's `networking`.
+impl FieldChecker<'_> {
+    /// Checks an address of a zone proxy if it is set. Kuma's path has an extra segment
+    /// (resources §3.6).
+    pub(crate) fn optional_address(&mut self, field: &str, text: &str) {
+        if !text.is_empty() {
+            self.at(field)
+                .reject_if_some("address", address_error(text));
+        }
     }
-}
 
-/// Requires an address on a zone proxy, because Envoy rejects an endpoint without one. Kuma does
-/// not check this.
-pub(crate) fn require_address(address: Option<&str>) -> Violations {
-    let mut violations = Violations::new();
-    if address.is_none_or(str::is_empty) {
-        violations.add("networking.address", CANNOT_BE_EMPTY);
-    }
-    violations
-}
-
-/// Warns if `networking.address` is a hostname, on which Envoy cannot listen. Kuma accepts it, and
-/// it works as the address of an endpoint that has no proxy.
-pub(crate) fn listen_address_warnings(address: &str) -> Violations {
-    let mut warnings = Violations::new();
-    if !is_ip(address) && is_dns_name(address) {
-        warnings.add(
-            "networking.address",
-            format!(
+    /// Warns if the address is a hostname, on which Envoy cannot listen. Kuma accepts it, and it
+    /// works as the address of an endpoint that has no proxy.
+    pub(crate) fn listen_address(&mut self, field: &str, address: &str) {
+        if !is_ip(address) && is_dns_name(address) {
+            let reason = format!(
                 "a proxy cannot listen on the hostname {address:?} and will accept no connections: use an IP address of its host"
-            ),
-        );
+            );
+            self.reject(field, reason);
+        }
     }
-    warnings
-}
 
-/// Rejects an admin port that conflicts with the port on which a zone proxy listens
-/// (resources §3.6).
-pub(crate) fn check_admin_port(
-    admin: Option<&EnvoyAdmin>,
-    address: &str,
-    port: u32,
-    violations: &mut Violations,
-) {
-    if admin.is_some_and(|admin| admin.port == port) && overlaps_admin_address(address) {
-        violations.add(
-            "networking.admin.port",
-            "must differ from networking.port, because both listen on the same address",
-        );
+    /// Rejects an admin port that conflicts with the port on which a zone proxy listens
+    /// (resources §3.6).
+    pub(crate) fn admin_port(&mut self, admin: Option<&EnvoyAdmin>, address: &str, port: u32) {
+        if admin.is_some_and(|admin| admin.port == port) && overlaps_admin_address(address) {
+            let reason =
+                "must differ from networking.port, because both listen on the same address";
+            self.reject("admin.port", reason);
+        }
     }
 }
 

@@ -1,4 +1,4 @@
-//! Validators for ports, durations and header names (resources §3.2).
+//! Checks of ports, durations, percentages, patterns and headers (resources §3.2).
 
 use std::time;
 
@@ -6,7 +6,6 @@ use prost_types::Duration;
 
 use super::{CANNOT_BE_EMPTY, FieldChecker, MUST_BE_A_HEADER_NAME};
 use crate::re2;
-use crate::violation::Violations;
 
 /// Maximum length of a header name in Kuma's schemas.
 pub(crate) const MAX_HEADER_NAME_BYTES: usize = 256;
@@ -15,13 +14,6 @@ const PORT_RANGE: &str = "port must be in the range [1, 65535]";
 /// Returns whether the port is from 1 to 65535.
 pub(crate) fn port_in_range(port: u32) -> bool {
     (1..=65_535).contains(&port)
-}
-
-/// Adds a violation if the port is out of range.
-pub(crate) fn check_port(path: impl Into<String>, port: u32, violations: &mut Violations) {
-    if !port_in_range(port) {
-        violations.add(path, PORT_RANGE);
-    }
 }
 
 /// Parses `0`, or a number with one of the units y, w, d, h, m, s, ms. A year has 365 days. Returns
@@ -56,21 +48,6 @@ fn split_simple(text: &str) -> Option<(&str, &str)> {
     let (number, unit) = text.split_at_checked(digits)?;
     let is_unit = ["y", "w", "d", "h", "m", "s", "ms"].contains(&unit);
     (digits > 0 && is_unit).then_some((number, unit))
-}
-
-/// Rejects a duration that is zero or out of range. As in Kuma, a negative one is accepted.
-pub(crate) fn check_positive_duration(
-    path: impl Into<String>,
-    duration: Option<&Duration>,
-    violations: &mut Violations,
-) {
-    /// Range of `google.protobuf.Duration`.
-    const MAX_SECONDS: u64 = 315_576_000_000;
-    if duration
-        .is_some_and(|d| (d.seconds == 0 && d.nanos == 0) || d.seconds.unsigned_abs() > MAX_SECONDS)
-    {
-        violations.add(path, "must have a positive value");
-    }
 }
 
 /// Returns whether the duration is zero, or outside the range of `google.protobuf.Duration`.

@@ -4,7 +4,6 @@ use torii_proto::kuma::mesh::v1alpha1::Selector;
 
 use super::FieldChecker;
 use crate::tags::{ANY, PROTOCOL, SERVICE, Tags};
-use crate::violation::Violations;
 
 /// The protocols that a service may declare.
 pub(crate) const PROTOCOLS: [&str; 5] = ["grpc", "http", "http2", "kafka", "tcp"];
@@ -51,140 +50,6 @@ impl TagRules<'static> {
         is_selector: false,
         ..Self::SERVICE_SELECTOR
     };
-}
-
-/// Checks one tag map at `path`.
-pub(crate) fn check_tags(
-    path: &str,
-    tags: &Tags,
-    rules: TagRules<'_>,
-    violations: &mut Violations,
-) {
-    if rules.require_non_empty && tags.is_empty() {
-        violations.add(path, "must have at least one tag");
-    }
-    check_map(path, tags, rules, violations);
-    for (key, value) in tags {
-        let at_key = || format!("{path}[{key:?}]");
-        if key.is_empty() {
-            violations.add(path, "tag name must be non-empty");
-        } else if !is_tag_name(key) {
-            violations.add(
-                at_key(),
-                "tag name must consist of alphanumeric characters, dots, dashes, slashes, colons and underscores",
-            );
-        }
-        if rules.reserved_keys.contains(&key.as_str()) {
-            violations.add(at_key(), format!("tag name must not be {key:?}"));
-        }
-        if rules.only_service && key != SERVICE {
-            violations.add(at_key(), format!("tag {key:?} is not allowed"));
-        }
-        if value.is_empty() {
-            violations.add(at_key(), "tag value must be non-empty");
-        } else if rules.is_selector {
-            if value != ANY
-                && !value
-                    .bytes()
-                    .all(|b| is_tag_byte(b) || matches!(b, b'_' | b'/'))
-            {
-                violations.add(
-                    at_key(),
-                    "tag value must consist of alphanumeric characters, dots, dashes, slashes, colons and underscores \
-                     or be \"*\"",
-                );
-            }
-        } else if !value.bytes().all(|b| {
-            // A Gateway is named as `NAMESPACE/NAME`.
-            is_tag_byte(b) || b == b'_' || b == b'/' && key == crate::gateway_api::GATEWAY_TAG
-        }) {
-            violations.add(
-                at_key(),
-                "tag value must consist of alphanumeric characters, dots, dashes, colons and underscores",
-            );
-        }
-    }
-    if rules.require_service && !tags.contains_key(SERVICE) {
-        violations.add(path, format!("mandatory tag {SERVICE:?} is missing"));
-    }
-}
-
-/// Applies the map-level rules, which are reported before the per-key rules.
-fn check_map(path: &str, tags: &Tags, rules: TagRules<'_>, violations: &mut Violations) {
-    if rules.only_service && !(tags.len() == 1 && tags.contains_key(SERVICE)) {
-        violations.add(path, format!("must consist of exactly one tag {SERVICE:?}"));
-    }
-    if rules.allowed_protocols.is_empty() {
-        return;
-    }
-    match tags.get(PROTOCOL) {
-        None => violations.add(path, "protocol must be specified"),
-        Some(value) if !rules.allowed_protocols.contains(&value.as_str()) => violations.add(
-            format!("{path}[{PROTOCOL:?}]"),
-            format!(
-                "must be one of the [{}]",
-                rules.allowed_protocols.join(", ")
-            ),
-        ),
-        Some(_) => {}
-    }
-}
-
-/// Checks the selectors of a gateway resource. There must be at least one, and each needs a
-/// service.
-pub(crate) fn check_selectors(selectors: &[Selector], violations: &mut Violations) {
-    check_selector_list(
-        "selectors",
-        selectors,
-        TagRules::SERVICE_SELECTOR,
-        violations,
-    );
-}
-
-/// Checks a list of selectors that must not be empty.
-pub(crate) fn check_selector_list(
-    path: &str,
-    selectors: &[Selector],
-    rules: TagRules<'_>,
-    violations: &mut Violations,
-) {
-    if selectors.is_empty() {
-        violations.add(path, "must have at least one element");
-    }
-    check_each_selector(path, selectors, rules, violations);
-}
-
-/// Checks a list of selectors that may be empty.
-pub(crate) fn check_each_selector(
-    path: &str,
-    selectors: &[Selector],
-    rules: TagRules<'_>,
-    violations: &mut Violations,
-) {
-    for (index, selector) in selectors.iter().enumerate() {
-        check_tags(
-            &format!("{path}[{index}].match"),
-            &selector.r#match,
-            rules,
-            violations,
-        );
-    }
-}
-
-/// Rejects an unknown `kuma.io/protocol`, ignoring case. Another rule reports an empty value.
-pub(crate) fn check_protocol(path: &str, tags: &Tags, violations: &mut Violations) {
-    if let Some(protocol) = tags.get(PROTOCOL)
-        && !protocol.is_empty()
-        && !PROTOCOLS.contains(&protocol.to_ascii_lowercase().as_str())
-    {
-        violations.add(
-            format!("{path}[{PROTOCOL:?}]"),
-            format!(
-                "tag {PROTOCOL:?} has an invalid value {protocol:?}. Allowed values: {}",
-                PROTOCOLS.join(", ")
-            ),
-        );
-    }
 }
 
 impl FieldChecker<'_> {
@@ -303,9 +168,5 @@ pub(crate) fn is_tag_name(text: &str) -> bool {
     !text.is_empty()
         && text
             .bytes()
-            .all(|b| is_tag_byte(b) || matches!(b, b'_' | b'/'))
-}
-
-fn is_tag_byte(byte: u8) -> bool {
-    byte.is_ascii_alphanumeric() || matches!(byte, b'.' | b'-' | b':')
+            .all(|b| b.is_ascii_alphanumeric() || b".-:_/".contains(&b))
 }

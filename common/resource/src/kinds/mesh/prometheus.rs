@@ -9,7 +9,7 @@ use torii_proto::kuma::mesh::v1alpha1::MetricsBackend;
 use crate::format::proto_struct;
 use crate::re2;
 use crate::tags::SERVICE;
-use crate::violation::Violations;
+use crate::validation::FieldChecker;
 
 /// The only type of metrics backend.
 pub(super) const TYPE: &str = "prometheus";
@@ -62,7 +62,7 @@ fn parse_conf(conf: Option<&Struct>) -> Result<Conf<'_>, String> {
     })
 }
 
-pub(super) fn check(path: &str, backend: &MetricsBackend, violations: &mut Violations) {
+pub(super) fn check(backend: &MetricsBackend, checker: &mut FieldChecker<'_>) {
     let conf = backend.conf.as_ref();
     let (parsed, aggregate, envoy) = match (
         parse_conf(conf),
@@ -71,8 +71,7 @@ pub(super) fn check(path: &str, backend: &MetricsBackend, violations: &mut Viola
     ) {
         (Ok(parsed), Ok(aggregate), Ok(envoy)) => (parsed, aggregate, envoy),
         (Err(reason), ..) | (_, Err(reason), _) | (.., Err(reason)) => {
-            violations.add(path, reason);
-            return;
+            return checker.reject("", reason);
         }
     };
     let consistent = match (parsed.skip_mtls, parsed.tls_mode) {
@@ -80,35 +79,24 @@ pub(super) fn check(path: &str, backend: &MetricsBackend, violations: &mut Viola
         _ => true,
     };
     if !consistent {
-        violations.add(
-            path,
-            "skipMTLS and tls configuration cannot be defined together",
-        );
-        return;
+        let reason = "skipMTLS and tls configuration cannot be defined together";
+        return checker.reject("", reason);
     }
-    match proto_struct::get_str(envoy, "filterRegex") {
-        Err(reason) => {
-            violations.add(path, format!("envoy.{reason}"));
-            return;
-        }
-        Ok(pattern) => {
-            if let Err(reason) = re2::check(pattern) {
-                violations.add(
-                    format!("{path}.envoy.filterRegex"),
-                    format!("invalid regex: {reason}"),
-                );
-                return;
-            }
-        }
+    let pattern = match proto_struct::get_str(envoy, "filterRegex") {
+        Ok(pattern) => pattern,
+        Err(reason) => return checker.reject("", format_args!("envoy.{reason}")),
+    };
+    if let Err(cause) = re2::check(pattern) {
+        return checker.reject("envoy.filterRegex", format_args!("invalid regex: {cause}"));
     }
     let mut seen = BTreeSet::new();
     for (index, entry) in aggregate.iter().enumerate() {
         match proto_struct::get_str(Some(entry), "name") {
-            Err(reason) => violations.add(path, format!("aggregate[{index}].{reason}")),
-            Ok(name) if !seen.insert(name) => violations.add(
-                format!("{path}.aggregate[{index}].name"),
-                "must be unique: another entry has the same name",
-            ),
+            Err(reason) => checker.reject("", format_args!("aggregate[{index}].{reason}")),
+            Ok(name) if !seen.insert(name) => {
+                let reason = "must be unique: another entry has the same name";
+                checker.at_index("aggregate", index).reject("name", reason);
+            }
             Ok(_) => {}
         }
     }

@@ -9,10 +9,7 @@ use torii_proto::kuma::mesh::v1alpha1::mesh_gateway::listener::Protocol;
 use torii_proto::kuma::mesh::v1alpha1::mesh_gateway::tls::Mode;
 
 use crate::tags;
-use crate::validation::{
-    CANNOT_BE_EMPTY, TagRules, check_port, check_selectors, check_tags, hostname_error,
-};
-use crate::violation::Violations;
+use crate::validation::{CANNOT_BE_EMPTY, FieldChecker, TagRules, hostname_error};
 
 /// Maximum number of certificates per listener: one per key type.
 const MAX_CERTIFICATES: usize = 2;
@@ -32,104 +29,74 @@ const GATEWAY_TAG_RULES: TagRules<'static> = TagRules {
     allowed_protocols: &[],
 };
 
-pub(super) fn check(spec: &Spec) -> Violations {
-    let mut violations = Violations::new();
-    check_selectors(&spec.selectors, &mut violations);
+pub(super) fn check(spec: &Spec, checker: &mut FieldChecker<'_>) {
+    checker.selectors("selectors", &spec.selectors, TagRules::SERVICE_SELECTOR);
     let listeners = spec
         .conf
         .as_ref()
         .map_or(&[][..], |conf| conf.listeners.as_slice());
     if listeners.iter().any(|listener| listener.cross_mesh) {
         for index in 1..spec.selectors.len() {
-            violations.add(
-                format!("selectors[{index}]"),
-                "there can be at most one selector",
-            );
+            let reason = "there can be at most one selector";
+            checker.at_index("selectors", index).reject("", reason);
         }
     }
-    check_tags("tags", &spec.tags, GATEWAY_TAG_RULES, &mut violations);
+    checker.tags("tags", &spec.tags, GATEWAY_TAG_RULES);
     if spec.conf.is_none() {
-        violations.add("conf", CANNOT_BE_EMPTY);
-        return violations;
+        return checker.reject("conf", CANNOT_BE_EMPTY);
     }
-    if listeners.is_empty() {
-        violations.add("conf.listeners", CANNOT_BE_EMPTY);
-    }
-    for (index, listener) in listeners.iter().enumerate() {
-        check_listener(&listener_path(index), listener, &mut violations);
-    }
-    check_ports(listeners, &mut violations);
-    violations
+    let mut checker = checker.at("conf.listeners");
+    checker.reject_if(listeners.is_empty(), "", CANNOT_BE_EMPTY);
+    checker.each("", listeners, check_listener);
+    check_ports(listeners, &mut checker);
 }
 
-/// Returns the field path of a listener.
-pub(super) fn listener_path(index: usize) -> String {
-    format!("conf.listeners[{index}]")
-}
-
-fn check_listener(path: &str, listener: &Listener, violations: &mut Violations) {
-    if !listener.hostname.is_empty()
-        && let Some(reason) = hostname_error(&listener.hostname)
-    {
-        violations.add(format!("{path}.hostname"), reason);
+fn check_listener(listener: &Listener, checker: &mut FieldChecker<'_>) {
+    if !listener.hostname.is_empty() {
+        checker.reject_if_some("hostname", hostname_error(&listener.hostname));
     }
-    check_port(format!("{path}.port"), listener.port, violations);
+    checker.port("port", listener.port);
     let https = listener.protocol == i32::from(Protocol::Https);
     if listener.protocol == i32::from(Protocol::None) {
-        violations.add(format!("{path}.protocol"), CANNOT_BE_EMPTY);
+        checker.reject("protocol", CANNOT_BE_EMPTY);
     } else if https && listener.cross_mesh {
-        violations.add(
-            format!("{path}.protocol"),
-            "protocol is not supported with crossMesh",
-        );
+        checker.reject("protocol", "protocol is not supported with crossMesh");
     } else if https {
         match &listener.tls {
-            None => violations.add(format!("{path}.tls"), CANNOT_BE_EMPTY),
+            None => checker.reject("tls", CANNOT_BE_EMPTY),
             Some(tls) if tls.mode == i32::from(Mode::Passthrough) => {
-                violations.add(
-                    format!("{path}.tls.mode"),
-                    "mode is not supported on HTTPS listeners",
-                );
+                checker.reject("tls.mode", "mode is not supported on HTTPS listeners");
             }
             Some(_) => {}
         }
     }
-    check_tls(path, listener, violations);
-    check_tags(
-        &format!("{path}.tags"),
-        &listener.tags,
-        GATEWAY_TAG_RULES,
-        violations,
-    );
+    check_tls(listener, &mut checker.at("tls"));
+    checker.tags("tags", &listener.tags, GATEWAY_TAG_RULES);
 }
 
-fn check_tls(path: &str, listener: &Listener, violations: &mut Violations) {
+fn check_tls(listener: &Listener, checker: &mut FieldChecker<'_>) {
     let Some(tls) = &listener.tls else {
         return;
     };
     if listener.cross_mesh {
-        if tls.mode != i32::from(Mode::None) || !tls.certificates.is_empty() {
-            violations.add(format!("{path}.tls"), "must be empty with crossMesh");
-        }
-        return;
+        let is_set = tls.mode != i32::from(Mode::None) || !tls.certificates.is_empty();
+        return checker.reject_if(is_set, "", "must be empty with crossMesh");
     }
     match Mode::try_from(tls.mode) {
-        Ok(Mode::None) => violations.add(format!("{path}.tls.mode"), CANNOT_BE_EMPTY),
-        Ok(Mode::Terminate) if tls.certificates.is_empty() => violations.add(
-            format!("{path}.tls.certificates"),
-            "cannot be empty in TLS termination mode",
-        ),
-        Ok(Mode::Terminate) if tls.certificates.len() > MAX_CERTIFICATES => violations.add(
-            format!("{path}.tls.certificates"),
-            "cannot have more than 2 certificates",
-        ),
+        Ok(Mode::None) => checker.reject("mode", CANNOT_BE_EMPTY),
+        Ok(Mode::Terminate) if tls.certificates.is_empty() => {
+            checker.reject("certificates", "cannot be empty in TLS termination mode");
+        }
+        Ok(Mode::Terminate) if tls.certificates.len() > MAX_CERTIFICATES => {
+            checker.reject("certificates", "cannot have more than 2 certificates");
+        }
         Ok(Mode::Terminate | Mode::Passthrough) | Err(_) => {}
     }
 }
 
 /// Listeners on the same port must have the same protocol and connection limit, and distinct
 /// hostnames. A conflict is reported for each listener.
-fn check_ports(listeners: &[Listener], violations: &mut Violations) {
+fn check_ports(listeners: &[Listener], checker: &mut FieldChecker<'_>) {
     let mut ports: BTreeMap<u32, Vec<(usize, &Listener)>> = BTreeMap::new();
     for (index, listener) in listeners.iter().enumerate() {
         ports
@@ -148,27 +115,18 @@ fn check_ports(listeners: &[Listener], violations: &mut Violations) {
             .filter(|limit| *limit != 0)
             .collect();
         for (index, listener) in group {
-            if protocols.len() > 1 {
-                violations.add(
-                    listener_path(*index),
-                    "protocol conflicts with other listeners on this port",
-                );
-            }
+            let mut checker = checker.at_index("", *index);
+            let reason = "protocol conflicts with other listeners on this port";
+            checker.reject_if(protocols.len() > 1, "", reason);
             let same_hostname_count = group
                 .iter()
                 .filter(|(_, other)| effective_hostname(other) == effective_hostname(listener))
                 .count();
-            if same_hostname_count > 1 {
-                violations.add(
-                    listener_path(*index),
-                    "multiple listeners for hostname on this port",
-                );
-            }
+            let reason = "multiple listeners for hostname on this port";
+            checker.reject_if(same_hostname_count > 1, "", reason);
             if limits.len() > 1 && connection_limit(listener) != 0 {
-                violations.add(
-                    format!("{}.resources.connectionLimit", listener_path(*index)),
-                    "conflicting values for this port",
-                );
+                let reason = "conflicting values for this port";
+                checker.reject("resources.connectionLimit", reason);
             }
         }
     }

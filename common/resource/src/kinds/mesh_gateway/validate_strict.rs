@@ -12,57 +12,37 @@ use torii_proto::kuma::mesh::v1alpha1::mesh_gateway::tls::Mode;
 use torii_proto::kuma::system::v1alpha1::DataSource;
 use torii_proto::kuma::system::v1alpha1::data_source::Type;
 
-use super::validate::listener_path;
-use crate::validation::CANNOT_BE_EMPTY;
-use crate::violation::Violations;
+use crate::validation::FieldChecker;
 
 /// Suffixes of PEM block labels.
 const CERTIFICATE: &str = "CERTIFICATE";
 const PRIVATE_KEY: &str = "PRIVATE KEY";
 
-pub(super) fn check(spec: &Spec) -> Violations {
-    let mut violations = Violations::new();
-    let listeners = spec
-        .conf
-        .as_ref()
-        .map_or(&[][..], |conf| conf.listeners.as_slice());
+pub(super) fn check(spec: &Spec, checker: &mut FieldChecker<'_>) {
+    let Some(conf) = &spec.conf else {
+        return;
+    };
     // Whether the first listener on each port is cross-mesh. Kuma applies that setting to the whole
     // port.
     let mut cross_mesh: BTreeMap<u32, bool> = BTreeMap::new();
-    for (index, listener) in listeners.iter().enumerate() {
-        check_listener(&listener_path(index), listener, &mut violations);
-        if *cross_mesh
-            .entry(listener.port)
-            .or_insert(listener.cross_mesh)
-            != listener.cross_mesh
-        {
-            violations.add(
-                format!("{}.crossMesh", listener_path(index)),
-                "must be the same for all listeners on this port: use a separate port for the crossMesh listener",
-            );
-        }
-    }
-    violations
+    checker.each("conf.listeners", &conf.listeners, |listener, checker| {
+        check_listener(listener, checker);
+        let first = *cross_mesh.entry(listener.port).or_insert(listener.cross_mesh);
+        let reason = "must be the same for all listeners on this port: use a separate port for the crossMesh listener";
+        checker.reject_if(first != listener.cross_mesh, "crossMesh", reason);
+    });
 }
 
-fn check_listener(path: &str, listener: &Listener, violations: &mut Violations) {
+fn check_listener(listener: &Listener, checker: &mut FieldChecker<'_>) {
     match Protocol::try_from(listener.protocol) {
         Ok(Protocol::Tcp | Protocol::Tls) if listener.cross_mesh => {
-            violations.add(
-                format!("{path}.protocol"),
-                "only HTTP is supported with crossMesh",
-            );
+            checker.reject("protocol", "only HTTP is supported with crossMesh");
         }
         Ok(Protocol::Tls) if listener.tls.is_none() => {
-            violations.add(
-                format!("{path}.tls"),
-                format!("{CANNOT_BE_EMPTY} with protocol TLS: set mode TERMINATE or PASSTHROUGH"),
-            );
+            let reason = "cannot be empty with protocol TLS: set mode TERMINATE or PASSTHROUGH";
+            checker.reject("tls", reason);
         }
-        Err(_) => violations.add(
-            format!("{path}.protocol"),
-            "must be one of HTTP, HTTPS, TCP, TLS",
-        ),
+        Err(_) => checker.reject("protocol", "must be one of HTTP, HTTPS, TCP, TLS"),
         Ok(_) => {}
     }
     let Some(tls) = listener.tls.as_ref().filter(|_| !listener.cross_mesh) else {
@@ -70,72 +50,46 @@ fn check_listener(path: &str, listener: &Listener, violations: &mut Violations) 
     };
     match Mode::try_from(tls.mode) {
         Ok(Mode::Terminate) => {
-            for (index, certificate) in tls.certificates.iter().enumerate() {
-                check_certificate(
-                    &format!("{path}.tls.certificates[{index}]"),
-                    certificate,
-                    violations,
-                );
-            }
-            check_duplicates(
-                &format!("{path}.tls.certificates"),
-                &tls.certificates,
-                violations,
-            );
+            let mut checker = checker.at("tls.certificates");
+            checker.each("", &tls.certificates, check_certificate);
+            check_duplicates(&tls.certificates, &mut checker);
         }
         Ok(Mode::None | Mode::Passthrough) => {}
-        Err(_) => violations.add(
-            format!("{path}.tls.mode"),
-            "must be TERMINATE or PASSTHROUGH",
-        ),
+        Err(_) => checker.reject("tls.mode", "must be TERMINATE or PASSTHROUGH"),
     }
 }
 
 /// Envoy accepts one certificate per key type, so a duplicate makes it reject the listener.
-fn check_duplicates(path: &str, certificates: &[DataSource], violations: &mut Violations) {
-    for (index, certificate) in certificates.iter().enumerate().skip(1) {
-        if certificate.r#type.is_some()
-            && certificates
-                .iter()
-                .take(index)
-                .any(|earlier| earlier == certificate)
-        {
-            violations.add(
-                format!("{path}[{index}]"),
-                "must differ from the other certificates: use one per key type (RSA and ECDSA)",
-            );
+fn check_duplicates(certificates: &[DataSource], checker: &mut FieldChecker<'_>) {
+    for (index, certificate) in certificates.iter().enumerate() {
+        if certificate.r#type.is_some() && certificates[..index].contains(certificate) {
+            let reason =
+                "must differ from the other certificates: use one per key type (RSA and ECDSA)";
+            checker.at_index("", index).reject("", reason);
         }
     }
 }
 
-fn check_certificate(path: &str, source: &DataSource, violations: &mut Violations) {
+fn check_certificate(source: &DataSource, checker: &mut FieldChecker<'_>) {
     match &source.r#type {
-        None => violations.add(path, "must have one of secret, inline, inlineString"),
-        Some(Type::Secret(name)) if name.is_empty() => {
-            violations.add(format!("{path}.secret"), CANNOT_BE_EMPTY)
-        }
-        Some(Type::Secret(_)) => {}
-        Some(Type::File(_)) => violations.add(
-            format!("{path}.file"),
+        None => checker.reject("", "must have one of secret, inline, inlineString"),
+        Some(Type::Secret(name)) => checker.non_empty("secret", name),
+        Some(Type::File(_)) => checker.reject(
+            "file",
             "file sources are not supported for listener certificates: put the certificate and key in a Secret",
         ),
-        Some(Type::Inline(pem)) => check_pem(format!("{path}.inline"), pem, violations),
-        Some(Type::InlineString(pem)) => {
-            check_pem(format!("{path}.inlineString"), pem.as_bytes(), violations)
-        }
+        Some(Type::Inline(pem)) => check_pem(pem, &mut checker.at("inline")),
+        Some(Type::InlineString(pem)) => check_pem(pem.as_bytes(), &mut checker.at("inlineString")),
     }
 }
 
 /// Checks for the required PEM blocks and rejects all others (gateway-xds §7.1). Whether the key
 /// matches the certificate is checked when they are loaded.
-fn check_pem(path: String, pem: &[u8], violations: &mut Violations) {
+fn check_pem(pem: &[u8], checker: &mut FieldChecker<'_>) {
     let text = String::from_utf8_lossy(pem);
     let labels = match pem_labels(&text) {
         Ok(labels) => labels,
-        Err(reason) => {
-            violations.add(path, reason);
-            return;
-        }
+        Err(reason) => return checker.reject("", reason),
     };
     let count = |suffix: &str| {
         labels
@@ -145,15 +99,12 @@ fn check_pem(path: String, pem: &[u8], violations: &mut Violations) {
     };
     let (certificates, keys) = (count(CERTIFICATE), count(PRIVATE_KEY));
     if certificates == 0 || keys != 1 {
-        violations.add(
-            path,
-            "must be PEM with at least one certificate (leaf first) and exactly one private key",
-        );
+        let reason =
+            "must be PEM with at least one certificate (leaf first) and exactly one private key";
+        checker.reject("", reason);
     } else if certificates + keys < labels.len() {
-        violations.add(
-            path,
-            "must contain only certificates and one private key: remove other PEM blocks such as EC PARAMETERS",
-        );
+        let reason = "must contain only certificates and one private key: remove other PEM blocks such as EC PARAMETERS";
+        checker.reject("", reason);
     }
 }
 

@@ -5,9 +5,12 @@ use torii_proto::kuma::mesh::v1alpha1::mesh_gateway_route::http_route::filter::{
     HeaderFilter, header_filter,
 };
 
-use super::validate_strict::MAX_VALUE_BYTES;
-use crate::validation::{CANNOT_BE_EMPTY, is_header_name};
-use crate::violation::Violations;
+use crate::validation::{CANNOT_BE_EMPTY, FieldChecker, MUST_BE_A_HEADER_NAME, is_header_name};
+
+/// Maximum length that Envoy accepts for a header name, header value or path, in bytes.
+pub(super) const MAX_VALUE_BYTES: usize = 16_384;
+/// The names that rewrite the upstream host. Envoy rejects any other spelling.
+pub(super) const HOST_HEADERS: [&str; 3] = [":authority", "Host", "host"];
 
 /// Whether a filter modifies request or response headers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -16,86 +19,45 @@ pub(super) enum Direction {
     Response,
 }
 
-pub(super) fn check(
-    path: &str,
-    headers: &HeaderFilter,
-    direction: Direction,
-    violations: &mut Violations,
-) {
-    let request = direction == Direction::Request;
-    check_edits(
-        &format!("{path}.set"),
-        &headers.set,
-        direction,
-        request,
-        violations,
-    );
-    check_edits(
-        &format!("{path}.add"),
-        &headers.add,
-        direction,
-        false,
-        violations,
-    );
-    for (index, name) in headers.remove.iter().enumerate() {
-        check_name(
-            format!("{path}.remove[{index}]"),
-            name,
-            direction,
-            violations,
-        );
-    }
+pub(super) fn check(headers: &HeaderFilter, direction: Direction, checker: &mut FieldChecker<'_>) {
+    checker.each("set", &headers.set, |header, checker| {
+        check_edit(header, direction, direction == Direction::Request, checker)
+    });
+    checker.each("add", &headers.add, |header, checker| {
+        check_edit(header, direction, false, checker)
+    });
+    checker.each("remove", &headers.remove, |name, checker| {
+        check_name(name, direction, checker)
+    });
 }
 
-fn check_edits(
-    path: &str,
-    headers: &[header_filter::Header],
+fn check_edit(
+    header: &header_filter::Header,
     direction: Direction,
     host_allowed: bool,
-    violations: &mut Violations,
+    checker: &mut FieldChecker<'_>,
 ) {
-    for (index, header) in headers.iter().enumerate() {
-        // These three names rewrite the upstream host. Envoy rejects any other spelling.
-        let host = host_allowed && [":authority", "Host", "host"].contains(&header.name.as_str());
-        if !host {
-            check_name(
-                format!("{path}[{index}].name"),
-                &header.name,
-                direction,
-                violations,
-            );
-        }
-        if header.value.bytes().any(|b| matches!(b, b'\r' | b'\n' | 0)) {
-            violations.add(
-                format!("{path}[{index}].value"),
-                "must not contain line breaks or NUL bytes",
-            );
-        } else if header.value.len() > MAX_VALUE_BYTES {
-            violations.add(
-                format!("{path}[{index}].value"),
-                "must be at most 16384 bytes",
-            );
-        }
+    if !(host_allowed && HOST_HEADERS.contains(&header.name.as_str())) {
+        check_name(&header.name, direction, &mut checker.at("name"));
+    }
+    if header.value.contains(['\r', '\n', '\0']) {
+        checker.reject("value", "must not contain line breaks or NUL bytes");
+    } else if header.value.len() > MAX_VALUE_BYTES {
+        checker.reject("value", "must be at most 16384 bytes");
     }
 }
 
 /// Kuma's rules already reject empty request header names.
-fn check_name(field: String, name: &str, direction: Direction, violations: &mut Violations) {
+fn check_name(name: &str, direction: Direction, checker: &mut FieldChecker<'_>) {
     if name.is_empty() {
-        if direction == Direction::Response {
-            violations.add(field, CANNOT_BE_EMPTY);
-        }
+        checker.reject_if(direction == Direction::Response, "", CANNOT_BE_EMPTY);
     } else if name.starts_with(':') || name.eq_ignore_ascii_case("host") {
-        violations.add(
-            field,
-            format!("{name:?} cannot be modified here: use request_header.set with the name host"),
-        );
+        let reason =
+            format!("{name:?} cannot be modified here: use request_header.set with the name host");
+        checker.reject("", reason);
     } else if name.len() > MAX_VALUE_BYTES {
-        violations.add(field, "must be at most 16384 bytes");
+        checker.reject("", "must be at most 16384 bytes");
     } else if !is_header_name(name) {
-        violations.add(
-            field,
-            "must be an HTTP header name: letters, digits and !#$%&'*+-.^_`|~",
-        );
+        checker.reject("", MUST_BE_A_HEADER_NAME);
     }
 }

@@ -4,14 +4,13 @@
 use torii_proto::kuma::mesh::v1alpha1::MeshGatewayRoute as Spec;
 use torii_proto::kuma::mesh::v1alpha1::mesh_gateway_route::conf::Route;
 
-use super::validate::rule_path;
+use super::validate::HTTP_RULES;
 use crate::http_match::{HttpMatch, MatchRank, find_shadowed, unsatisfiable_reason};
-use crate::violation::Violations;
+use crate::validation::FieldChecker;
 
-pub(super) fn check(spec: &Spec) -> Violations {
-    let mut violations = Violations::new();
+pub(super) fn check(spec: &Spec, checker: &mut FieldChecker<'_>) {
     let Some(Route::Http(http)) = spec.conf.as_ref().and_then(|conf| conf.route.as_ref()) else {
-        return violations;
+        return;
     };
     let rules = http.rules.iter().enumerate();
     let mut matches: Vec<_> = rules
@@ -20,10 +19,15 @@ pub(super) fn check(spec: &Spec) -> Violations {
             matches.map(move |(j, route_match)| (HttpMatch::from(route_match), i, j))
         })
         .collect();
-    let field = |i: usize, j: usize| format!("{}.matches[{j}]", rule_path(i));
+    let mut warn = |rule: usize, position: usize, reason: String| {
+        checker
+            .at_index(HTTP_RULES, rule)
+            .at_index("matches", position)
+            .reject("", reason);
+    };
     for (route_match, i, j) in &matches {
         if let Some(reason) = unsatisfiable_reason(route_match) {
-            violations.add(field(*i, *j), format!("can never match: {reason}"));
+            warn(*i, *j, format!("can never match: {reason}"));
         }
     }
     matches.sort_by(|left, right| left.0.rank().cmp(&right.0.rank()));
@@ -36,11 +40,9 @@ pub(super) fn check(spec: &Spec) -> Violations {
         let (_, earlier_rule, earlier_match) = matches[earlier];
         let explanation = ranks[later].explain_order(&ranks[earlier]);
         let reason = format!(
-            "can never match: it is shadowed by {}, which takes precedence: {}",
-            field(earlier_rule, earlier_match),
+            "can never match: it is shadowed by {HTTP_RULES}[{earlier_rule}].matches[{earlier_match}], which takes precedence: {}",
             explanation.unwrap_or("equal matches keep their document order")
         );
-        violations.add(field(i, j), reason);
+        warn(i, j, reason);
     }
-    violations
 }

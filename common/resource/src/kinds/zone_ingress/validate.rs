@@ -4,57 +4,30 @@
 use torii_proto::kuma::mesh::v1alpha1::ZoneIngress as Spec;
 use torii_proto::kuma::mesh::v1alpha1::zone_ingress::Networking;
 
-use crate::validation::{
-    TagRules, check_admin_port, check_optional_address, check_port, check_tags,
-};
-use crate::violation::Violations;
+use crate::validation::{FieldChecker, TagRules};
 
-pub(super) fn check(spec: &Spec) -> Violations {
-    let mut violations = Violations::new();
+pub(super) fn check(spec: &Spec, checker: &mut FieldChecker<'_>) {
     let networking = spec.networking.clone().unwrap_or_default();
-    check_networking(&networking, &mut violations);
-    for (index, service) in spec.available_services.iter().enumerate() {
-        check_tags(
-            &format!("availableService[{index}].tags"),
-            &service.tags,
-            TagRules::SERVICE_TAGS,
-            &mut violations,
-        );
-    }
-    violations
+    check_networking(&networking, &mut checker.at("networking"));
+    let services = &spec.available_services;
+    checker.each("availableService", services, |service, checker| {
+        checker.tags("tags", &service.tags, TagRules::SERVICE_TAGS)
+    });
 }
 
-fn check_networking(networking: &Networking, violations: &mut Violations) {
-    check_admin_port(
-        networking.admin.as_ref(),
-        &networking.address,
-        networking.port,
-        violations,
-    );
+fn check_networking(networking: &Networking, checker: &mut FieldChecker<'_>) {
+    let (address, port) = (&networking.address, networking.port);
+    checker.admin_port(networking.admin.as_ref(), address, port);
     if networking.advertised_address.is_empty() && networking.advertised_port != 0 {
-        violations.add(
-            "networking.advertisedAddress",
-            "has to be defined with advertisedPort",
-        );
+        checker.reject("advertisedAddress", "has to be defined with advertisedPort");
     }
     if !networking.advertised_address.is_empty() && networking.advertised_port == 0 {
-        violations.add(
-            "networking.advertisedPort",
-            "has to be defined with advertisedAddress",
-        );
+        checker.reject("advertisedPort", "has to be defined with advertisedAddress");
     }
-    check_optional_address("networking.address", &networking.address, violations);
-    check_optional_address(
-        "networking.advertisedAddress",
-        &networking.advertised_address,
-        violations,
-    );
-    check_port("networking.port", networking.port, violations);
+    checker.optional_address("address", address);
+    checker.optional_address("advertisedAddress", &networking.advertised_address);
+    checker.port("port", port);
     if networking.advertised_port != 0 {
-        check_port(
-            "networking.advertisedPort",
-            networking.advertised_port,
-            violations,
-        );
+        checker.port("advertisedPort", networking.advertised_port);
     }
 }
