@@ -1,5 +1,5 @@
 //! Checks that parser cost is linear in the input size for any input. Measures allocated bytes
-//! instead of time, because they are deterministic.
+//! instead of time where possible, because they are deterministic.
 
 #![allow(clippy::panic, reason = "test helpers")]
 
@@ -9,7 +9,7 @@ use proptest::prelude::*;
 use torii_resource::format::universal::{from_request, parse};
 use torii_resource::format::{FormatError, ParseMode, ReadOptions, parse_documents};
 use torii_resource::kinds::{MeshGateway, ProxyTemplate};
-use torii_resource::{Mode, ResourceKey, admit, re2};
+use torii_resource::{AdmissionContext, Mode, ResourceKey, admit, re2, registry};
 
 use torii_complexity::{Bounds, filled, numbered};
 
@@ -291,6 +291,80 @@ fn regex_validation_cost_is_linear() {
             .map(|checked| checked.map_or_else(|reason| reason.len(), |()| 0))
             .fold(whole, usize::max)
     });
+}
+
+/// Returns the encoded spec of a resource with these fields.
+fn encoded_spec(kind: &str, fields: &str) -> Vec<u8> {
+    let text = format!(r#"{{"type":"{kind}","mesh":"default","name":"a",{fields}}}"#);
+    let documents = parse(&text, "x").unwrap_or_else(|error| panic!("{error}"));
+    documents[0].resource.spec.to_vec()
+}
+
+/// Asserts that validation takes linear time. Comparing all pairs of a list allocates nothing.
+fn assert_linear_validation(kind: &str, shapes: &[torii_complexity::Shape<Vec<u8>>]) {
+    let entry = registry::by_name(kind).unwrap_or_else(|| panic!("unknown kind {kind}"));
+    let context = AdmissionContext {
+        mode: &Mode::Global,
+        mesh: "default",
+        name: "a",
+        create: true,
+    };
+    let bounds = Bounds {
+        length: 32 * 1024,
+        peak_per_byte: MAX_PEAK_PER_BYTE,
+        allocated_per_byte: MAX_ALLOCATED_PER_BYTE,
+        max_error_bytes: MAX_ERROR_BYTES,
+        measure_time: true,
+    };
+    bounds.assert_linear(kind, shapes, |spec| {
+        let validated = entry
+            .validate(spec, &context)
+            .unwrap_or_else(|error| panic!("{error}"));
+        validated.violations.to_string().len()
+    });
+}
+
+#[test]
+#[ignore = "run by `make test-complexity`"]
+fn gateway_validation_time_is_linear() {
+    fn gateway(listeners: &str) -> Vec<u8> {
+        encoded_spec(
+            "MeshGateway",
+            &format!(r#""conf":{{"listeners":[{listeners}]}}"#),
+        )
+    }
+    fn listeners_on_one_port(length: usize) -> Vec<u8> {
+        let listeners = numbered(length, |n| format!(r#"{{"hostname":"h{n}"}},"#));
+        gateway(&format!("{listeners}{{}}"))
+    }
+    fn certificates(length: usize) -> Vec<u8> {
+        let sources = numbered(length, |n| format!(r#"{{"secret":"s{n}"}},"#));
+        gateway(&format!(
+            r#"{{"tls":{{"mode":"TERMINATE","certificates":[{sources}{{}}]}}}}"#
+        ))
+    }
+    assert_linear_validation(
+        "MeshGateway",
+        &[
+            ("listeners on one port", listeners_on_one_port),
+            ("certificates", certificates),
+        ],
+    );
+}
+
+#[test]
+#[ignore = "run by `make test-complexity`"]
+fn route_validation_time_is_linear() {
+    fn gateway_route(length: usize) -> Vec<u8> {
+        let matches = filled(r#"{"path":{"value":"/"}},"#, length);
+        let filters = filled(r#"{"rewrite":{"replacePrefixMatch":"/"}},"#, length);
+        let rule = format!(r#"{{"matches":[{matches}{{}}],"filters":[{filters}{{}}]}}"#);
+        encoded_spec(
+            "MeshGatewayRoute",
+            &format!(r#""conf":{{"http":{{"rules":[{rule}]}}}}"#),
+        )
+    }
+    assert_linear_validation("MeshGatewayRoute", &[("prefix rewrites", gateway_route)]);
 }
 
 /// Generates repeated syntax fragments, to find inputs that the fixed shapes miss.

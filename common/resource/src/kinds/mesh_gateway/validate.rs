@@ -114,16 +114,17 @@ fn check_ports(listeners: &[Listener], checker: &mut FieldChecker<'_>) {
             .map(|(_, listener)| connection_limit(listener))
             .filter(|limit| *limit != 0)
             .collect();
+        let mut hostnames: BTreeMap<&str, usize> = BTreeMap::new();
+        for (_, listener) in group {
+            *hostnames.entry(effective_hostname(listener)).or_default() += 1;
+        }
         for (index, listener) in group {
             let mut checker = checker.at_index("", *index);
             let reason = "protocol conflicts with other listeners on this port";
             checker.reject_if(protocols.len() > 1, "", reason);
-            let same_hostname_count = group
-                .iter()
-                .filter(|(_, other)| effective_hostname(other) == effective_hostname(listener))
-                .count();
+            let is_repeated = hostnames.get(effective_hostname(listener)) > Some(&1);
             let reason = "multiple listeners for hostname on this port";
-            checker.reject_if(same_hostname_count > 1, "", reason);
+            checker.reject_if(is_repeated, "", reason);
             if limits.len() > 1 && connection_limit(listener) != 0 {
                 let reason = "conflicting values for this port";
                 checker.reject("resources.connectionLimit", reason);

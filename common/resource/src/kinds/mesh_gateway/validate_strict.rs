@@ -1,10 +1,11 @@
 //! Rejects MeshGateways that Kuma accepts but cannot serve (resources §3.12, gateway-xds §1.2
 //! "Gaps").
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use prost::Message as _;
 use torii_proto::kuma::mesh::v1alpha1::MeshGateway as Spec;
 use torii_proto::kuma::mesh::v1alpha1::mesh_gateway::Listener;
 use torii_proto::kuma::mesh::v1alpha1::mesh_gateway::listener::Protocol;
@@ -61,13 +62,17 @@ fn check_listener(listener: &Listener, checker: &mut FieldChecker<'_>) {
 
 /// Envoy accepts one certificate per key type, so a duplicate makes it reject the listener.
 fn check_duplicates(certificates: &[DataSource], checker: &mut FieldChecker<'_>) {
-    for (index, certificate) in certificates.iter().enumerate() {
-        if certificate.r#type.is_some() && certificates[..index].contains(certificate) {
+    if certificates.len() < 2 {
+        return;
+    }
+    let mut seen = BTreeSet::new();
+    checker.each("", certificates, |certificate, checker| {
+        if certificate.r#type.is_some() && !seen.insert(certificate.encode_to_vec()) {
             let reason =
                 "must differ from the other certificates: use one per key type (RSA and ECDSA)";
-            checker.at_index("", index).reject("", reason);
+            checker.reject("", reason);
         }
-    }
+    });
 }
 
 fn check_certificate(source: &DataSource, checker: &mut FieldChecker<'_>) {
