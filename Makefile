@@ -191,7 +191,7 @@ test-complexity = $(CARGO) test -p torii-resource --test resource complexity:: -
 # TORII_CONFORMANCE_SEED=n selects other random requests.
 test-conformance = TORII_CONFORMANCE_GATEWAYS=$(or $(TORII_CONFORMANCE_GATEWAYS),500) \
 	TORII_CONFORMANCE_REQUESTS=$(or $(TORII_CONFORMANCE_REQUESTS),30000) \
-	$(CARGO) test -p torii-render --test conformance -- --include-ignored --nocapture
+	$(CARGO) test -p torii-pipeline --test conformance -- --include-ignored --nocapture
 test-status = $(BUILD) && $(if $(SEED),TORII_STATUS_SEED=$(SEED)) \
 	$(CARGO) test -p torii-system-tests --test status generated_scenarios -- --ignored --nocapture
 test-load = TORII_LOAD_SECONDS=$(or $(TORII_LOAD_SECONDS),60) $(CARGO) test -p torii-cli --test e2e load:: -- --include-ignored --nocapture
@@ -203,7 +203,7 @@ test-openapi = $(if $(EXAMPLES),TORII_OPENAPI_EXAMPLES=$(EXAMPLES)) \
 	$(CARGO) test -p torii-cli --test e2e openapi::control_planes -- --ignored --nocapture
 test-clients = cli/tests/e2e/clients/install.sh && \
 	$(CARGO) test -p torii-cli --test e2e clients::all_clients -- --ignored --nocapture && \
-	$(CARGO) test -p torii-render --test conformance gateway_api::browser -- --ignored
+	$(CARGO) test -p torii-pipeline --test conformance gateway_api::browser -- --ignored
 test-console = $(BUILD) && common/console/browser/run test.js $(OUT)/debug/torii
 test-telemetry = cli/tests/e2e/policies/telemetry/install.sh && \
 	$(CARGO) test -p torii-cli --test e2e -- --include-ignored --nocapture policies::telemetry:: traffic::prometheus::
@@ -216,7 +216,7 @@ test-gateway-api-scale = $(BUILD) && TORII_CLUSTER_PROGRAMS="$$(chaos/kubernetes
 	cargo test -p torii-kube --test real -- --ignored --test-threads=1 gateway_api::scale
 test-kubernetes = $(if $(BIN_DIR),,$(BUILD) -p torii-kube &&) chaos/kubernetes/run $(or $(BIN_DIR),$(OUT)/debug) $(SCENARIOS)
 test-gateway-api-manifests = TORII_GATEWAY_API_SOURCE=$$(chaos/kubernetes/install-gateway-api source) \
-	$(CARGO) test -p torii-render --test conformance gateway_api::manifests -- --ignored
+	$(CARGO) test -p torii-pipeline --test conformance gateway_api::manifests -- --ignored
 # The report and the logs are in target/cluster/gateway-api.
 test-gateway-api = $(if $(BIN_DIR)$(TESTS),,$(test-gateway-api-manifests) &&) \
 	$(if $(BIN_DIR),,$(BUILD) -p torii-kube &&) chaos/kubernetes/conformance/run $(or $(BIN_DIR),$(OUT)/debug) $(TESTS)

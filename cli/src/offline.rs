@@ -19,10 +19,11 @@ use torii_api_types::explain::{ExplainRequest, Explanation, OutboundExplanation,
 use torii_explain::Observations;
 use torii_ir::{self as ir, Diagnostic, Diagnostics};
 use torii_mesh::{GatewayView, Index, ProxyId};
+use torii_pipeline::{
+    GroupRenderer, PerProxyInput, PerProxyRenderer, render_egress, render_ingress, render_sidecar,
+};
 use torii_render::{
-    AgentTelemetry, DEFAULT_SYSTEM_CA, DataplaneFeatures, GroupRenderer, PerProxyInput,
-    PerProxyRenderer, ProxyIdentity, Rendered, XdsSnapshot, render_egress, render_ingress,
-    render_sidecar,
+    AgentTelemetry, DEFAULT_SYSTEM_CA, DataplaneFeatures, ProxyIdentity, Rendered, XdsSnapshot,
 };
 use torii_resource::gateway_api::NamespacedName;
 use torii_resource::{Document, Resource};

@@ -2,7 +2,7 @@
 //! snapshots.
 //!
 //! It renders only proxies that are connected and affected by a batch. `torii-mesh` determines
-//! which those are, and `torii-render` builds their configuration.
+//! which those are, and `torii-pipeline` builds their configuration.
 
 mod disconnected;
 mod handle;
@@ -25,7 +25,7 @@ use tokio_util::sync::CancellationToken;
 use torii_ads::DesiredConfig;
 use torii_kds::Checkpoint;
 use torii_mesh::{AffectedProxies, Index, ProxyId};
-use torii_render::{PerProxyInput, XdsInterner};
+use torii_pipeline::{PerProxyInput, XdsInterner};
 use torii_resource::kinds::{Dataplane, MeshGateway};
 use torii_resource::{Kind as _, Resource, Revision};
 use torii_runtime::clock;

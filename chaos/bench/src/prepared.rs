@@ -4,7 +4,8 @@ use std::error::Error;
 use std::sync::Arc;
 
 use torii_mesh::{Index, ProxyId};
-use torii_render::{XdsSnapshot, render_gateway};
+use torii_pipeline::render_gateway;
+use torii_render::XdsSnapshot;
 use torii_resource::admission::admit;
 use torii_resource::format::universal;
 use torii_resource::{Mode, Resource, Revision, Stamp};

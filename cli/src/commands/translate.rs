@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use clap::Args;
 use torii_ir::Diagnostic;
 use torii_mesh::ProxyId;
-use torii_render::{ConfigDocument, RedactionMode};
+use torii_pipeline::{ConfigDocument, RedactionMode};
 use torii_resource::format::ParseMode;
 use torii_resource::gateway_api::NamespacedName;
 use torii_resource::kinds::Zone;

@@ -1,7 +1,7 @@
 //! Tests offline rendering from documents to xDS resources.
 
 use torii_mesh::ProxyId;
-use torii_render::{ConfigDocument, RedactionMode};
+use torii_pipeline::{ConfigDocument, RedactionMode};
 use torii_resource::ResourceKey;
 use torii_resource::format::universal;
 

@@ -10,8 +10,8 @@ use static_envoy::StaticResources;
 pub(crate) use torii_testing::envoy as found;
 
 /// Stands in for secrets that are not available offline, so that Envoy can load a certificate.
-const CERTIFICATE: &str = include_str!("../../../zone/render/tests/tls/rsa-2048.crt");
-const KEY: &str = include_str!("../../../zone/render/tests/tls/rsa-2048.key");
+const CERTIFICATE: &str = include_str!("../../../zone/pipeline/tests/tls/rsa-2048.crt");
+const KEY: &str = include_str!("../../../zone/pipeline/tests/tls/rsa-2048.key");
 
 /// Returns Envoy's error message if it rejects the configuration or finds a deprecated field.
 pub(crate) fn validation_error(envoy: &Path, mut config: Value) -> Option<String> {

@@ -4,6 +4,7 @@
 
 pub mod cli_reference;
 pub mod delay_relay;
+pub mod envoy_validate;
 mod prerequisites;
 pub mod proc_stats;
 pub mod reference_page;

@@ -46,7 +46,6 @@ mod access_log_pipe;
 mod delta;
 mod dp_features;
 mod frames;
-mod lrs_extension;
 mod message;
 pub mod metrics;
 mod server;
@@ -57,7 +56,6 @@ mod status;
 mod stream;
 
 pub use access_log_pipe::access_log_path;
-pub use lrs_extension::{ExtraEndpointStats, encode_extra_stats};
 pub use message::{
     Acknowledgement, AnsweredConfig, DesiredConfig, ProxyEvent, ProxyProgress, Rejection,
     SessionAction, SessionEvent, SessionRequest, SessionResponse, Timer,

@@ -15,7 +15,7 @@ use tokio_util::task::TaskTracker;
 use tonic::codegen::http::request::Parts;
 use tonic::{Status, Streaming};
 
-use torii_mesh::ProxyId;
+use torii_ir::ProxyId;
 use torii_proto::envoy::config::core::v3::Node;
 use torii_proto::envoy::config::core::v3::node::UserAgentVersionType;
 use torii_proto::envoy::google::protobuf::Struct;

@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use tokio::sync::watch;
 
-use torii_mesh::ProxyId;
+use torii_ir::ProxyId;
 use torii_resource::Revision;
 
 use crate::message::{AnsweredConfig, ProxyEvent, ProxyProgress, Rejection};

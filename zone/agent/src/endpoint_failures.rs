@@ -13,7 +13,7 @@ use std::time::Duration;
 use prost::Message as _;
 use serde::Deserialize;
 use tokio::time::Instant;
-use torii_ads::{ExtraEndpointStats, encode_extra_stats};
+use torii_api_types::lrs_extension::{ExtraEndpointStats, encode_extra_stats};
 use torii_ir::name::service_of_cluster;
 use torii_proto::envoy::service::load_stats::v3::LoadStatsRequest;
 

@@ -30,6 +30,7 @@ mod outbound;
 mod passthrough;
 mod patch;
 mod permission;
+mod proxy_id;
 mod retry;
 mod route;
 mod route_order;
@@ -41,6 +42,7 @@ mod traffic;
 mod value;
 
 pub use torii_resource::http_match::{HeaderMatch, HttpMatch, PathMatch, QueryMatch, ValueMatch};
+pub use torii_resource::kinds::mesh_tls::{MeshTlsVersion, MeshTlsVersions};
 
 pub use access::{AccessRule, AccessRules, ClientCondition, SpiffeIdPattern};
 pub use balancing::{Affinity, HashInput, HashKey, Localities, RequestHash};
@@ -67,6 +69,7 @@ pub use patch::{
     FilterOperation, Patch, PatchTarget, Patches, ResourceOperation, ResourceSelector,
 };
 pub use permission::{AllowedClients, ClientMatch};
+pub use proxy_id::ProxyId;
 pub use retry::{HostSelection, RateLimitedBackOff, ResetHeader, RetryOptions};
 pub use route::{
     Action, Backend, BackendEdits, ExactHosts, FailedRule, Fallback, Forward, HostRewrite, Mirror,

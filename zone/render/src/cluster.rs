@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use bytes::Bytes;
 use prost::Message as _;
 
-use torii_ir::{self as ir, Detection, DiagnosticLocation, Diagnostics, ExternalEndpoint, Protocol, Upstream};
+use torii_ir::{self as ir, Detection, ExternalEndpoint, Protocol, Upstream};
 use torii_proto::envoy::config::cluster::v3::{Cluster, UpstreamConnectionOptions};
 use torii_proto::envoy::config::cluster::v3::cluster::{
     ClusterDiscoveryType, DiscoveryType, DnsLookupFamily, EdsClusterConfig, LbPolicy,
@@ -18,8 +18,6 @@ use torii_proto::envoy::extensions::upstreams::http::v3::http_protocol_options::
 use torii_proto::envoy::extensions::upstreams::http::v3::http_protocol_options::{
     ExplicitHttpConfig, UpstreamProtocolOptions,
 };
-use torii_resource::Kind as _;
-use torii_resource::kinds::ExternalService;
 
 use crate::policy::{circuit_breaker, health_check, load_balancer, panic_threshold};
 use crate::resource::XdsResource;
@@ -27,10 +25,10 @@ use crate::tls::{context, service};
 use crate::{endpoint, http, stats, unsent, wire};
 
 /// Buffer limit of a downstream or upstream connection, in bytes.
-pub(crate) const BUFFER_LIMIT: u32 = 32_768;
+pub const BUFFER_LIMIT: u32 = 32_768;
 /// HTTP/2 flow control window of a downstream or upstream stream, in bytes. Allows 10 MB/s at a
 /// round-trip time of 100 ms.
-pub(crate) const STREAM_WINDOW: u32 = 1_048_576;
+pub const STREAM_WINDOW: u32 = 1_048_576;
 /// Maximum concurrent requests on one upstream HTTP/2 connection. Additional requests open another
 /// connection.
 const MAX_CONCURRENT_STREAMS: u32 = 100;
@@ -48,7 +46,7 @@ const LOAD_ASSIGNMENT: u32 = 33;
 
 /// Renders a cluster. One in the mesh or of a Service gets its endpoints over EDS, under the same name.
 /// `system_ca` is the path of the trust store on the proxy's host.
-pub(crate) fn render(name: &str, cluster: &ir::Cluster, system_ca: &str) -> XdsResource {
+pub fn render(name: &str, cluster: &ir::Cluster, system_ca: &str) -> XdsResource {
     let message = base_cluster(name, cluster);
     match &cluster.upstream {
         Upstream::Mesh { tls, .. } => with_mesh_tls(with_eds(message), tls.as_ref()),
@@ -85,7 +83,7 @@ fn with_eds(cluster: Cluster) -> Cluster {
 
 /// Renders a cluster in the mesh that connects to the address that the application connected to.
 /// All pods of a service can therefore share it.
-pub(crate) fn render_original_dst(name: &str, cluster: &ir::Cluster) -> XdsResource {
+pub fn render_original_dst(name: &str, cluster: &ir::Cluster) -> XdsResource {
     let discovery = ClusterDiscoveryType::Type(DiscoveryType::OriginalDst as i32);
     let message = Cluster {
         cluster_discovery_type: Some(discovery),
@@ -104,39 +102,6 @@ fn with_mesh_tls(mut cluster: Cluster, tls: Option<&ir::MeshTls>) -> XdsResource
     let (socket, secrets) = tls.map(|tls| (tls.socket, tls.secrets)).unzip();
     cluster.transport_socket = socket;
     XdsResource::new(&cluster.name, &cluster).with_secrets(secrets.unwrap_or_default())
-}
-
-/// Like [`render`], for a proxy that may have no trust store. Reports an error and returns `None` if
-/// the cluster needs one.
-pub(crate) fn render_for_proxy(
-    name: &str,
-    cluster: &ir::Cluster,
-    system_ca: Option<&str>,
-    report: &mut Diagnostics,
-) -> Option<XdsResource> {
-    if let (None, Some(endpoint)) = (system_ca, cluster.system_verified_endpoints().next()) {
-        let location = DiagnosticLocation {
-            xds_name: name,
-            resource: &endpoint.source.resource.key(),
-        };
-        let reason = "requests fail because the proxy has no system trust store to verify the server: set caCert, or install ca-certificates on the proxy's host and restart the proxy";
-        let field = match endpoint.source.resource.kind == ExternalService::DESCRIPTOR.name {
-            true => "networking.tls.caCert",
-            false => "spec.tls.verification.caCert",
-        };
-        report.error(location, field, reason);
-        return None;
-    }
-    if let (None, Some(tls)) = (system_ca, cluster.system_verified_service()) {
-        let location = DiagnosticLocation {
-            xds_name: name,
-            resource: &tls.source.resource.key(),
-        };
-        let reason = "requests fail because the proxy has no system trust store to verify the server: set caCertificateRefs, or install ca-certificates on the proxy's host and restart the proxy";
-        report.error(location, "spec.validation.wellKnownCACertificates", reason);
-        return None;
-    }
-    Some(render(name, cluster, system_ca.unwrap_or_default()))
 }
 
 /// Encodes a cluster with inline endpoints, each with its own TLS settings.
@@ -229,7 +194,7 @@ fn base_cluster(name: &str, cluster: &ir::Cluster) -> Cluster {
 ///
 /// Firewalls and NAT gateways between zones silently drop idle connections, typically after 4 to 10
 /// minutes, and the next request would hang. The same happens if the upstream host has disappeared.
-pub(crate) fn tcp_keepalive() -> UpstreamConnectionOptions {
+pub fn tcp_keepalive() -> UpstreamConnectionOptions {
     UpstreamConnectionOptions {
         tcp_keepalive: Some(TcpKeepalive {
             keepalive_time: wire::uint32(60),

@@ -6,6 +6,9 @@ use std::sync::Arc;
 
 use torii_ir::AgentTelemetry;
 
+/// Name of the RDS resource in which a proxy receives the hostnames.
+pub const DNS_TABLE_ROUTE_CONFIG: &str = "_kuma:dynamicconfig:*";
+
 /// The trust store of Debian and of Torii's images, which is assumed when there is no agent to ask.
 pub const DEFAULT_SYSTEM_CA: &str = "/etc/ssl/certs/ca-certificates.crt";
 

@@ -23,11 +23,9 @@ use crate::resource::{TypeUrl, XdsResource, XdsSnapshot};
 
 use listener::EcdsListener;
 pub(crate) use listener::{rewrite_filters, with_body};
-pub(crate) use rate_limit::{
-    RateLimitFilters, filter_names as rate_limit_filter_names, is_rate_limit_filter,
-};
-pub(crate) use sidecar::split_listener;
-pub use sidecar::split_sidecar_listeners;
+pub use rate_limit::RateLimitFilters;
+pub(crate) use rate_limit::{filter_names as rate_limit_filter_names, is_rate_limit_filter};
+pub use sidecar::{split_listener, split_sidecar_listeners};
 
 /// Converts the route configurations of one gateway group to use the ECDS rate limit filters.
 /// Unchanged route configurations are reused between calls.
@@ -39,11 +37,11 @@ pub struct EcdsRouteTables {
 
 /// The converted listeners of one proxy, each with the listener that it was converted from.
 #[derive(Debug, Default)]
-pub(crate) struct EcdsListeners(BTreeMap<Arc<str>, (Arc<XdsResource>, EcdsListener)>);
+pub struct EcdsListeners(BTreeMap<Arc<str>, (Arc<XdsResource>, EcdsListener)>);
 
 impl EcdsRouteTables {
     /// Returns the ECDS form of `snapshot`.
-    pub(crate) fn convert(
+    pub fn convert(
         &mut self,
         snapshot: &XdsSnapshot,
         rate_limits: &Arc<RateLimitFilters>,

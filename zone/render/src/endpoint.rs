@@ -31,7 +31,7 @@ const METADATA: u32 = 3;
 const FILTER_METADATA: u32 = 1;
 
 /// Encodes the metadata of an endpoint, which is its tags without the service tag.
-pub(crate) fn encode_metadata(endpoint: &Endpoint) -> Vec<u8> {
+pub fn encode_metadata(endpoint: &Endpoint) -> Vec<u8> {
     let tags = endpoint.tags.iter().filter(|(key, _)| *key != SERVICE);
     let fields: BTreeMap<&str, Kind> = tags
         .map(|(key, value)| (key, Kind::StringValue(value.to_owned())))
@@ -43,7 +43,7 @@ pub(crate) fn encode_metadata(endpoint: &Endpoint) -> Vec<u8> {
 /// address and port.
 ///
 /// Without addresses, the assignment contains only the cluster name and Envoy responds with 503.
-pub(crate) fn render(cluster: &str, endpoints: &Endpoints) -> XdsResource {
+pub fn render(cluster: &str, endpoints: &Endpoints) -> XdsResource {
     let mut groups: BTreeMap<LocalityKey<'_>, Vec<&Endpoint>> = BTreeMap::new();
     for address in &endpoints.endpoints {
         let key = LocalityKey::of(address, endpoints);

@@ -10,7 +10,7 @@ use torii_proto::envoy::r#type::v3::fractional_percent::DenominatorType;
     clippy::cast_sign_loss,
     reason = "the percentage is between 0 and 100"
 )]
-pub(crate) fn from_percentage(percentage: Percentage) -> FractionalPercent {
+pub fn from_percentage(percentage: Percentage) -> FractionalPercent {
     let percentage = percentage.get();
     let scaled = |factor: f64, denominator: DenominatorType| FractionalPercent {
         numerator: (percentage * factor).round() as u32,

@@ -3,12 +3,12 @@
 //! These modules read only the IR. They decide nothing about what is served, and they cannot fail.
 
 mod action;
-pub(crate) mod filter_chain;
+pub mod filter_chain;
 mod host_tables;
 mod listener;
-pub(crate) mod redirect;
+pub mod redirect;
 pub(crate) mod route;
-pub(crate) mod route_match;
+pub mod route_match;
 mod route_table;
 mod runtime;
 mod tags;

@@ -5,7 +5,7 @@ use torii_proto::envoy::config::core::v3::header_value_option::HeaderAppendActio
 use torii_proto::envoy::config::core::v3::{HeaderValue, HeaderValueOption};
 
 /// Renders edits in order.
-pub(crate) fn options(edits: &[HeaderEdit]) -> Vec<HeaderValueOption> {
+pub fn options(edits: &[HeaderEdit]) -> Vec<HeaderValueOption> {
     let options = edits.iter().map(|edit| {
         let action = match edit.action() {
             HeaderAction::Set => HeaderAppendAction::OverwriteIfExistsOrAdd,
@@ -18,7 +18,7 @@ pub(crate) fn options(edits: &[HeaderEdit]) -> Vec<HeaderValueOption> {
 }
 
 /// Builds a header to set or add. `value` is a format string.
-pub(crate) fn option(key: &str, value: &str, action: HeaderAppendAction) -> HeaderValueOption {
+pub fn option(key: &str, value: &str, action: HeaderAppendAction) -> HeaderValueOption {
     HeaderValueOption {
         header: Some(HeaderValue {
             key: key.to_owned(),

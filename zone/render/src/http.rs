@@ -12,14 +12,14 @@ use crate::wire;
 /// Maximum number of headers in a request to a sidecar or in an upstream response. Envoy's default
 /// of 100 is too low for responses with many cookies, and gateways add request headers of their
 /// own.
-pub(crate) const MAX_HEADER_COUNT: u32 = 1_000;
+pub const MAX_HEADER_COUNT: u32 = 1_000;
 /// Maximum total header size in KiB. Higher than the limit of any application, so that the
 /// application is the one that rejects oversized headers.
-pub(crate) const MAX_HEADERS_KIB: u32 = 1_024;
+pub const MAX_HEADERS_KIB: u32 = 1_024;
 
 /// Returns HTTP/1 options that also accept HTTP/1.0. `host` is the default for HTTP/1.0 requests
 /// without a Host header.
-pub(crate) fn http1_options(host: String) -> Http1ProtocolOptions {
+pub fn http1_options(host: String) -> Http1ProtocolOptions {
     Http1ProtocolOptions {
         accept_http_10: true,
         default_host_for_http_10: host,
@@ -34,7 +34,7 @@ pub(crate) fn http1_options(host: String) -> Http1ProtocolOptions {
 }
 
 /// Formats an IP address as a Host header value, with brackets for IPv6.
-pub(crate) fn address_as_host(address: &str) -> String {
+pub fn address_as_host(address: &str) -> String {
     if address.contains(':') {
         format!("[{address}]")
     } else {
@@ -43,7 +43,7 @@ pub(crate) fn address_as_host(address: &str) -> String {
 }
 
 /// Returns options for upstream connections. `max_connection` applies unless a policy sets it.
-pub(crate) fn upstream_options(
+pub fn upstream_options(
     timeouts: &Timeouts,
     max_connection: Option<Duration>,
 ) -> HttpProtocolOptions {

@@ -1,19 +1,16 @@
 //! Renders the IR's policy nodes as Envoy messages, with one module per policy. The caller decides
 //! where the messages are placed.
 
-pub(crate) mod access_log;
-pub(crate) mod circuit_breaker;
-pub(crate) mod collector;
-pub(crate) mod cors;
-pub(crate) mod fault_injection;
-pub(crate) mod health_check;
-pub(crate) mod load_balancer;
-pub(crate) mod metrics;
-pub(crate) mod panic_threshold;
-pub(crate) mod permission;
-pub(crate) mod rate_limit;
-pub(crate) mod retry;
-pub(crate) mod tracing;
-
-#[cfg(test)]
-mod tests;
+pub mod access_log;
+pub mod circuit_breaker;
+pub mod collector;
+pub mod cors;
+pub mod fault_injection;
+pub mod health_check;
+pub mod load_balancer;
+pub mod metrics;
+pub mod panic_threshold;
+pub mod permission;
+pub mod rate_limit;
+pub mod retry;
+pub mod tracing;

@@ -308,7 +308,7 @@ impl XdsSnapshot {
     }
 
     /// Inserts a resource unless an equal one is already present, which then keeps its `Arc`.
-    pub(crate) fn upsert(&mut self, type_url: TypeUrl, resource: impl Into<Arc<XdsResource>>) {
+    pub fn upsert(&mut self, type_url: TypeUrl, resource: impl Into<Arc<XdsResource>>) {
         let resource = resource.into();
         if self.get(type_url, &resource.name) != Some(&resource) {
             self.insert(type_url, resource);
@@ -316,7 +316,7 @@ impl XdsSnapshot {
     }
 
     /// Returns a snapshot in which each resource is replaced by `transform`.
-    pub(crate) fn map(
+    pub fn map(
         &self,
         mut transform: impl FnMut(TypeUrl, &Arc<XdsResource>) -> Arc<XdsResource>,
     ) -> Self {
@@ -337,13 +337,13 @@ impl XdsSnapshot {
     }
 
     /// Replaces all resources of one type with those of `other`.
-    pub(crate) fn copy_type_from(&mut self, type_url: TypeUrl, other: &Self) {
+    pub fn copy_type_from(&mut self, type_url: TypeUrl, other: &Self) {
         self.types[type_url.index()] = other.types[type_url.index()].clone();
     }
 
     /// Returns whether both snapshots share the same map for a type. `false` does not imply that
     /// the contents differ.
-    pub(crate) fn shares_type(&self, type_url: TypeUrl, other: &Self) -> bool {
+    pub fn shares_type(&self, type_url: TypeUrl, other: &Self) -> bool {
         let (own, other) = (
             &self.types[type_url.index()],
             &other.types[type_url.index()],

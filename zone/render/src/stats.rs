@@ -2,7 +2,7 @@
 
 /// Returns a name for use in stats, replacing everything except ASCII letters, digits, `_` and `-`
 /// with `_`.
-pub(crate) fn name(name: &str) -> String {
+pub fn name(name: &str) -> String {
     name.chars()
         .map(|c| {
             if c.is_ascii_alphanumeric() || c == '_' || c == '-' {

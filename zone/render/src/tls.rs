@@ -2,7 +2,7 @@
 
 pub mod context;
 pub(crate) mod identity;
-pub(crate) mod inspector;
+pub mod inspector;
 pub mod secret;
 pub(crate) mod service;
 

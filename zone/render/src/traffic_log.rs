@@ -15,7 +15,7 @@ const HTTP_RESULT: &str =
 const TCP_RESULT: &str = "tcp\t-\t%RESPONSE_FLAGS%";
 
 /// Makes the rendered `listeners` write one line to `pipe` for each request and TCP connection.
-pub(crate) fn add(listeners: &[ir::Listener], pipe: &str, snapshot: &mut XdsSnapshot) {
+pub fn add(listeners: &[ir::Listener], pipe: &str, snapshot: &mut XdsSnapshot) {
     for listener in listeners {
         let log = |result: &str, route: &str| {
             let line = format!(

@@ -23,14 +23,14 @@ use torii_proto::envoy::extensions::upstreams::http::v3::http_protocol_options::
 use crate::header;
 
 /// The response header that says that the application did not receive the request.
-pub(crate) const HEADER: &str = "x-torii-unsent";
+pub const HEADER: &str = "x-torii-unsent";
 
 /// Envoy's response flag for a failure to connect upstream.
 const CONNECTION_FAILURE_FLAG: &str = "UF";
 
 /// Returns the setting that adds the header at a sidecar. Envoy applies it after the route's header
 /// changes.
-pub(crate) fn local_reply() -> LocalReplyConfig {
+pub fn local_reply() -> LocalReplyConfig {
     let flags = ResponseFlagFilter {
         flags: vec![CONNECTION_FAILURE_FLAG.to_owned()],
     };

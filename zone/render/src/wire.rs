@@ -24,7 +24,7 @@ use torii_proto::envoy::google::protobuf::{Any, Duration, UInt32Value, Value};
 pub(crate) use fields::{fields, rewrite_fields};
 
 /// Appends an encoded message as field `tag`.
-pub(crate) fn append(buffer: &mut Vec<u8>, tag: u32, body: &[u8]) {
+pub fn append(buffer: &mut Vec<u8>, tag: u32, body: &[u8]) {
     append_header(buffer, tag, body.len());
     buffer.extend_from_slice(body);
 }
@@ -36,7 +36,7 @@ pub(crate) fn append_header(buffer: &mut Vec<u8>, tag: u32, length: usize) {
 }
 
 /// Encodes a `google.protobuf.Struct`, whose field 1 is `map<string, Value>`.
-pub(crate) fn encode_struct(fields: &BTreeMap<&str, Kind>) -> Vec<u8> {
+pub fn encode_struct(fields: &BTreeMap<&str, Kind>) -> Vec<u8> {
     let values = fields.iter().map(|(key, kind)| {
         let value = Value {
             kind: Some(kind.clone()),
@@ -47,10 +47,7 @@ pub(crate) fn encode_struct(fields: &BTreeMap<&str, Kind>) -> Vec<u8> {
 }
 
 /// Encodes a `map<string, message>` as field `tag`. The caller must pass the entries in key order.
-pub(crate) fn encode_map<'a>(
-    tag: u32,
-    entries: impl IntoIterator<Item = (&'a str, Vec<u8>)>,
-) -> Vec<u8> {
+pub fn encode_map<'a>(tag: u32, entries: impl IntoIterator<Item = (&'a str, Vec<u8>)>) -> Vec<u8> {
     let mut buffer = Vec::new();
     for (key, value) in entries {
         let mut entry = Vec::with_capacity(key.len() + value.len() + 8);
@@ -62,7 +59,7 @@ pub(crate) fn encode_map<'a>(
 }
 
 /// Packs a message into an `Any`.
-pub(crate) fn any<M: Message + Name>(message: &M) -> Any {
+pub fn any<M: Message + Name>(message: &M) -> Any {
     Any {
         type_url: M::type_url(),
         value: message.encode_to_vec(),
@@ -70,7 +67,7 @@ pub(crate) fn any<M: Message + Name>(message: &M) -> Any {
 }
 
 /// Builds a TCP socket address.
-pub(crate) fn address(host: &str, port: u32) -> Address {
+pub fn address(host: &str, port: u32) -> Address {
     Address {
         address: Some(AddressKind::SocketAddress(SocketAddress {
             address: host.to_owned(),
@@ -81,7 +78,7 @@ pub(crate) fn address(host: &str, port: u32) -> Address {
 }
 
 /// Returns a config source that uses the ADS stream.
-pub(crate) fn ads() -> ConfigSource {
+pub fn ads() -> ConfigSource {
     ConfigSource {
         resource_api_version: ApiVersion::V3 as i32,
         config_source_specifier: Some(
@@ -92,7 +89,7 @@ pub(crate) fn ads() -> ConfigSource {
 }
 
 /// Converts milliseconds to a protobuf `Duration`.
-pub(crate) fn millis(millis: u32) -> Option<Duration> {
+pub fn millis(millis: u32) -> Option<Duration> {
     #[expect(clippy::cast_possible_wrap, reason = "the value is below 1e9")]
     Some(Duration {
         seconds: i64::from(millis / 1000),
@@ -101,18 +98,18 @@ pub(crate) fn millis(millis: u32) -> Option<Duration> {
 }
 
 /// Converts a duration of the IR to a protobuf `Duration`.
-pub(crate) fn duration(duration: torii_ir::Duration) -> Duration {
+pub fn duration(duration: torii_ir::Duration) -> Duration {
     let (seconds, nanos) = duration.seconds_and_nanos();
     Duration { seconds, nanos }
 }
 
 /// Converts an optional timeout.
-pub(crate) fn timeout(time: Option<&torii_ir::Sourced<torii_ir::Duration>>) -> Option<Duration> {
+pub fn timeout(time: Option<&torii_ir::Sourced<torii_ir::Duration>>) -> Option<Duration> {
     time.map(|time| duration(time.value))
 }
 
 /// Wraps a value for an optional `UInt32Value` field.
-pub(crate) fn uint32(value: u32) -> Option<UInt32Value> {
+pub fn uint32(value: u32) -> Option<UInt32Value> {
     Some(UInt32Value { value })
 }
 

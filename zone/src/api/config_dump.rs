@@ -12,8 +12,9 @@ use serde_json::{Value, json};
 use torii_api::Problem;
 use torii_api_types::proxy_config::{EnvoyConfigDump, ProxyConfig, ProxyConfigByType};
 use torii_mesh::ProxyId;
+use torii_pipeline::{ConfigDocument, RedactionMode};
 use torii_proto::torii::status::v1::ConfigForm;
-use torii_render::{ConfigDocument, RedactionMode, TypeUrl, without_unused_scopes};
+use torii_render::{TypeUrl, without_unused_scopes};
 use torii_runtime::blocking_pool;
 
 use crate::api::proxy_query::ProxyQueryHandler;

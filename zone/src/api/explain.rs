@@ -19,7 +19,7 @@ use torii_explain::{
 };
 use torii_ir::Endpoint;
 use torii_mesh::ProxyId;
-use torii_render::render_gateway;
+use torii_pipeline::render_gateway;
 use torii_runtime::{blocking_pool, clock};
 
 use crate::api::proxy_query::ProxyQueryHandler;

@@ -6,9 +6,9 @@ use std::sync::Arc;
 
 use torii_ir::SecretString;
 use torii_mesh::{GatewayGroupView, ProxyId, SidecarView};
+use torii_pipeline::{GroupRenderer, PerProxyInput, PerProxyRenderer, XdsInterner};
 use torii_render::{
-    DataplaneFeatures, EcdsRouteTables, GroupRenderer, PerProxyInput, PerProxyRenderer,
-    ProxyIdentity, Rendered, RouteTrees, ScopedRouteTables, XdsInterner,
+    DataplaneFeatures, EcdsRouteTables, ProxyIdentity, Rendered, RouteTrees, ScopedRouteTables,
 };
 
 use crate::metrics;

@@ -11,7 +11,8 @@ use tokio::sync::{Notify, oneshot, watch};
 
 use torii_ads::DesiredConfig;
 use torii_mesh::ProxyId;
-use torii_render::{DataplaneFeatures, PerProxyRenderer};
+use torii_pipeline::PerProxyRenderer;
+use torii_render::DataplaneFeatures;
 use torii_resource::{Resource, Revision};
 use torii_store::View;
 

@@ -4,7 +4,8 @@
 use std::collections::BTreeSet;
 
 use torii_mesh::ProxyId;
-use torii_render::{PerProxyRenderer, Rendered, render_egress, render_ingress};
+use torii_pipeline::{PerProxyRenderer, render_egress, render_ingress};
+use torii_render::Rendered;
 use torii_store::View;
 
 use super::Engine;

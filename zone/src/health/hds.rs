@@ -1,18 +1,18 @@
 //! The health discovery service (HDS), which implements the `serviceProbe` of inbounds
 //! (control-plane-api §13). A sidecar probes its application, and the zone marks the inbound not
-//! ready if the probe fails. `torii_render` builds the probes and interprets the results.
+//! ready if the probe fails. `torii_pipeline` builds the probes and interprets the results.
 
 use prost::Message as _;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status, Streaming};
 
 use torii_mesh::ProxyId;
+use torii_pipeline::{apply_probe_results, service_probes};
 use torii_proto::envoy::service::health::v3::health_check_request_or_endpoint_health_response::RequestType;
 use torii_proto::envoy::service::health::v3::health_discovery_service_server::HealthDiscoveryService;
 use torii_proto::envoy::service::health::v3::{
     EndpointHealthResponse, HealthCheckRequestOrEndpointHealthResponse, HealthCheckSpecifier,
 };
-use torii_render::{apply_probe_results, service_probes};
 use torii_resource::kinds::Dataplane;
 use torii_store::{Change, Error as StoreError, KeyPrecondition, Op, Proposal, View};
 

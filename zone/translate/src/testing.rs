@@ -6,12 +6,12 @@ use torii_mesh::{GatewayGroupView, Index, ProxyId};
 use torii_resource::format::universal;
 use torii_resource::{Resource, Stamp};
 
-/// Includes a certificate or key. `zone/render/tests/tls/make.sh` generates them.
+/// Includes a certificate or key. `zone/pipeline/tests/tls/make.sh` generates them.
 macro_rules! fixture {
     ($name:literal) => {
         include_str!(concat!(
             env!("CARGO_MANIFEST_DIR"),
-            "/../render/tests/tls/",
+            "/../pipeline/tests/tls/",
             $name
         ))
     };

@@ -23,9 +23,10 @@ use tower::ServiceExt as _;
 
 use torii_ads::{Admission, AdsServer, DesiredConfig, FirstRequest, ProxyStatusTable, ProxyStream};
 use torii_mesh::{Index, ProxyId};
+use torii_pipeline::{GroupRenderer, PerProxyInput, PerProxyRenderer};
 use torii_proto::envoy::config::core::v3::Node;
 use torii_proto::envoy::service::discovery::v3::{DeltaDiscoveryRequest, DeltaDiscoveryResponse};
-use torii_render::{GroupRenderer, PerProxyInput, PerProxyRenderer, TypeUrl};
+use torii_render::TypeUrl;
 use torii_resource::{Resource, Revision};
 
 use crate::scenario;

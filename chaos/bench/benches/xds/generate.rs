@@ -3,7 +3,7 @@
 
 use std::error::Error;
 
-use torii_render::render_gateway;
+use torii_pipeline::render_gateway;
 
 use crate::rounds::{cpu_millis, time_rounds};
 use crate::scenario;

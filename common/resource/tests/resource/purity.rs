@@ -2,13 +2,14 @@
 
 use std::path::Path;
 
-const NO_IO_CRATES: [&str; 8] = [
+const NO_IO_CRATES: [&str; 9] = [
     "common/resource",
     "common/vip",
     "zone/explain",
     "zone/gateway-api",
     "zone/ir",
     "zone/mesh",
+    "zone/pipeline",
     "zone/render",
     "zone/translate",
 ];

@@ -16,7 +16,7 @@ use tonic::transport::Server;
 use torii_ads::{
     Admission, AdsServer, DesiredConfig, FirstRequest, ProxyStatus, ProxyStatusTable, ProxyStream,
 };
-use torii_mesh::ProxyId;
+use torii_ir::ProxyId;
 use torii_resource::Revision;
 
 use crate::backend::{self, Client, HttpResponse};

@@ -10,10 +10,9 @@ use tokio::time::timeout;
 
 use torii_ir::{SecretName, SecretString};
 use torii_mesh::{Index, ProxyId};
+use torii_pipeline::render_sidecar;
 use torii_render::tls::secret;
-use torii_render::{
-    DataplaneFeatures, TypeUrl, XdsResource, XdsSnapshot, render_sidecar, split_sidecar_listeners,
-};
+use torii_render::{DataplaneFeatures, TypeUrl, XdsResource, XdsSnapshot, split_sidecar_listeners};
 use torii_resource::format::universal;
 use torii_resource::{Resource, Stamp};
 
@@ -166,9 +165,9 @@ async fn e2e_server_first_protocol_works_for_plaintext_client_in_permissive_mesh
          type: Dataplane\nmesh: default\nname: client\nnetworking: {{address: {address}, inbound: [{{port: {port}, servicePort: {service_port}, \
          tags: {{kuma.io/service: database, kuma.io/protocol: tcp}}}}]}}\n"
     ));
-    let ca = include_str!("../../../render/tests/tls/rsa-2048.crt");
-    let key = include_str!("../../../render/tests/tls/prime256v1.key");
-    let chain = include_str!("../../../render/tests/tls/prime256v1.crt");
+    let ca = include_str!("../../../pipeline/tests/tls/rsa-2048.crt");
+    let key = include_str!("../../../pipeline/tests/tls/prime256v1.key");
+    let chain = include_str!("../../../pipeline/tests/tls/prime256v1.crt");
     for secret in [
         secret::identity("default", chain, &SecretString::new(key)),
         secret::trust_bundle(&SecretName::ca("default"), ca),

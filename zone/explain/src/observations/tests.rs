@@ -2,7 +2,7 @@ use rcgen::{CertificateParams, KeyPair, date_time_ymd};
 use torii_api_types::explain::{GatewayRequest, RequestOutcome};
 use torii_ir::Endpoint;
 use torii_mesh::{GatewayView, Index};
-use torii_render::render_gateway;
+use torii_pipeline::render_gateway;
 
 use crate::tests::resource;
 use crate::{Observations, explain, explain_observed};

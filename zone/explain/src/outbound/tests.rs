@@ -2,7 +2,8 @@ use torii_api_types::explain::BackendTrace;
 use torii_api_types::explain::GatewayRequest;
 use torii_api_types::explain::{OutboundExplanation, OutboundOutcome, OutboundQuery};
 use torii_mesh::Index;
-use torii_render::{DataplaneFeatures, TypeUrl, render_sidecar};
+use torii_pipeline::render_sidecar;
+use torii_render::{DataplaneFeatures, TypeUrl};
 
 use super::{OutboundContext, OutboundQueryError, explain_outbound};
 use crate::Observations;

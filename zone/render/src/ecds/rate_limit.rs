@@ -37,7 +37,7 @@ const MAX_BUCKETS: u32 = 1_000_000;
 
 /// The RateLimits of a gateway group, each assigned to a filter.
 #[derive(Debug, Default, PartialEq)]
-pub(crate) struct RateLimitFilters {
+pub struct RateLimitFilters {
     /// Filter assignments by policy name.
     assignments: BTreeMap<String, FilterAssignment>,
     /// ECDS resources of all filters.
@@ -56,7 +56,7 @@ struct FilterAssignment {
 impl RateLimitFilters {
     /// Assigns the rate limits of a gateway. They must be ordered oldest first, so that a new one
     /// does not displace an existing one.
-    pub(crate) fn new(limits: &[ir::RateLimit]) -> Self {
+    pub fn new(limits: &[ir::RateLimit]) -> Self {
         let mut filters = [const { Vec::new() }; FILTER_COUNT];
         let mut assignments = BTreeMap::new();
         for limit in limits {

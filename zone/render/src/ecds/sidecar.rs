@@ -50,7 +50,7 @@ pub fn split_sidecar_listeners(snapshot: &XdsSnapshot) -> XdsSnapshot {
 
 /// Splits a listener into the converted listener and its RDS and ECDS resources, whose names start
 /// with the listener's name. Returns `None` if there is nothing to extract.
-pub(crate) fn split_listener(original: &XdsResource) -> Option<Vec<(TypeUrl, Arc<XdsResource>)>> {
+pub fn split_listener(original: &XdsResource) -> Option<Vec<(TypeUrl, Arc<XdsResource>)>> {
     let (mut tcp_proxies, mut route_configs) = (Vec::new(), Vec::new());
     let mut for_draining = Vec::new();
     let body = rewrite_filters(original, |name, config| {

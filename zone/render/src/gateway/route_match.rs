@@ -74,7 +74,7 @@ fn header_matchers(matcher: &HttpMatch) -> Vec<HeaderMatcher> {
 }
 
 /// Builds the matcher of one header.
-pub(crate) fn header_matcher(name: &str, value: &ValueMatch) -> HeaderMatcher {
+pub fn header_matcher(name: &str, value: &ValueMatch) -> HeaderMatcher {
     HeaderMatcher {
         name: name.to_owned(),
         header_match_specifier: Some(match string_matcher(value) {
@@ -86,7 +86,7 @@ pub(crate) fn header_matcher(name: &str, value: &ValueMatch) -> HeaderMatcher {
 }
 
 /// Returns the query matchers in [`rank`] order.
-pub(crate) fn query_matchers(query: &[QueryMatch]) -> Vec<QueryParameterMatcher> {
+pub fn query_matchers(query: &[QueryMatch]) -> Vec<QueryParameterMatcher> {
     let mut queries: Vec<_> = query.iter().collect();
     queries.sort_by_key(|query| rank(&query.value));
     let matchers = queries.into_iter().map(|query| QueryParameterMatcher {
@@ -126,7 +126,7 @@ pub(crate) fn string_matcher(value: &ValueMatch) -> Option<StringMatcher> {
 
 /// Builds a regex matcher. The engine field is omitted because it is deprecated and Envoy has only
 /// one engine.
-pub(crate) fn regex(pattern: &str) -> RegexMatcher {
+pub fn regex(pattern: &str) -> RegexMatcher {
     RegexMatcher {
         regex: pattern.to_owned(),
         ..RegexMatcher::default()

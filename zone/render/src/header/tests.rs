@@ -4,7 +4,7 @@ use serde_json::json;
 
 use torii_ir::format::{PLAIN, escape_value};
 
-use crate::envoy_validate;
+use torii_testing::envoy_validate;
 
 /// Strings that only look like operators. Any of them, unescaped, makes Envoy reject the whole
 /// route configuration.

@@ -36,7 +36,7 @@ use crate::wire;
 const LOG_NAME: &str = "MeshAccessLog";
 
 /// Builds a logger.
-pub(crate) fn logger(log: &ir::AccessLog) -> AccessLog {
+pub fn logger(log: &ir::AccessLog) -> AccessLog {
     let (name, config) = match &log.sink {
         LogSink::File {
             path,
@@ -78,18 +78,18 @@ pub(crate) fn logger(log: &ir::AccessLog) -> AccessLog {
 }
 
 /// Returns the clusters of the collectors that these logs go to.
-pub(crate) fn clusters(logs: &[ir::AccessLog]) -> impl Iterator<Item = Arc<str>> {
+pub fn clusters(logs: &[ir::AccessLog]) -> impl Iterator<Item = Arc<str>> {
     logs.iter().filter_map(ir::AccessLog::cluster).cloned()
 }
 
 /// Returns whether a log depends on the SNI, which only a TLS inspector provides.
-pub(crate) fn reads_server_name(logs: &[ir::AccessLog]) -> bool {
+pub fn reads_server_name(logs: &[ir::AccessLog]) -> bool {
     let mut conditions = logs.iter().flat_map(|log| &log.conditions);
     conditions.any(|condition| matches!(condition, LogCondition::ServerName(_)))
 }
 
 /// Returns the name that the route of an outbound's rule needs for these logs, or an empty string.
-pub(crate) fn required_route_name(logs: &[ir::AccessLog], rule: usize) -> String {
+pub fn required_route_name(logs: &[ir::AccessLog], rule: usize) -> String {
     let mut conditions = logs.iter().flat_map(|log| &log.conditions);
     let is_used = conditions.any(|condition| {
         matches!(condition, LogCondition::Rule(index) | LogCondition::NotRule(index) if *index == rule)
@@ -107,7 +107,7 @@ fn route_name(rule: usize) -> String {
 
 /// Returns the listener with logs in all of its HTTP connection managers and TCP proxies, or `None`
 /// if there are no logs.
-pub(crate) fn with_logs(
+pub fn with_logs(
     resource: &XdsResource,
     http: &[ir::AccessLog],
     tcp: &[ir::AccessLog],
@@ -239,6 +239,3 @@ fn filter(conditions: &[LogCondition]) -> Option<AccessLogFilter> {
         filter_specifier: Some(FilterSpecifier::ExtensionFilter(filter)),
     })
 }
-
-#[cfg(test)]
-mod tests;

@@ -14,7 +14,7 @@ const ALWAYS: u32 = 100;
 const NEVER: u32 = 0;
 
 /// Sets the thresholds and outlier detection of a cluster.
-pub(crate) fn apply(breaker: &ir::CircuitBreaker, cluster: &mut Cluster) {
+pub fn apply(breaker: &ir::CircuitBreaker, cluster: &mut Cluster) {
     cluster.circuit_breakers = Some(breakers(breaker.limits));
     cluster.outlier_detection = Some(outlier_detection(&breaker.outlier_detection));
     panic_threshold::set_default(cluster);
@@ -29,7 +29,7 @@ pub(crate) fn eject_on_errors(count: u32, cluster: &mut Cluster) {
 }
 
 /// Builds the thresholds for the default routing priority, which is the only one in use.
-pub(crate) fn breakers(limits: ir::Limits) -> CircuitBreakers {
+pub fn breakers(limits: ir::Limits) -> CircuitBreakers {
     CircuitBreakers {
         thresholds: vec![Thresholds {
             max_connections: wire::uint32(limits.max_connections),
@@ -135,6 +135,3 @@ fn apply_failure_percentage(
     detection.enforcing_failure_percentage = wire::uint32(ALWAYS);
     detection.enforcing_failure_percentage_local_origin = wire::uint32(ALWAYS);
 }
-
-#[cfg(test)]
-mod tests;

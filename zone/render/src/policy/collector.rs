@@ -43,12 +43,12 @@ const CONNECT_TIMEOUT_MILLIS: u32 = 10_000;
 const EXPORT_TIMEOUT_MILLIS: u32 = 10_000;
 
 /// Renders the cluster of a collector.
-pub(crate) fn render(collector: &ir::Collector) -> XdsResource {
+pub fn render(collector: &ir::Collector) -> XdsResource {
     XdsResource::new(&*collector.cluster, &cluster(collector))
 }
 
 /// Builds the cluster of a collector.
-pub(crate) fn cluster(collector: &ir::Collector) -> Cluster {
+pub fn cluster(collector: &ir::Collector) -> Cluster {
     let is_ip = collector.host.parse::<IpAddr>().is_ok();
     let address = wire::address(&collector.host, collector.port);
     let mut cluster = static_cluster(&collector.cluster, address);

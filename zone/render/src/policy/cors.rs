@@ -10,7 +10,7 @@ use crate::gateway::route_match;
 use crate::wire;
 
 /// Name of the HTTP filter, and the key of its per-route configuration.
-pub(crate) const FILTER: &str = "envoy.filters.http.cors";
+pub const FILTER: &str = "envoy.filters.http.cors";
 
 /// Builds the HTTP filter. It is disabled on routes without CORS rules.
 pub(crate) fn filter() -> HttpFilter {

@@ -14,11 +14,11 @@ use torii_proto::envoy::extensions::filters::network::http_connection_manager::v
 use crate::{fractional_percent, wire};
 
 /// Name of the HTTP filter, and the key of its per-route configuration.
-pub(crate) const FILTER: &str = "envoy.filters.http.fault";
+pub const FILTER: &str = "envoy.filters.http.fault";
 
 /// Returns the name of the filter for the faults at `index`. A filter has only one configuration, so
 /// each entry of a list needs its own.
-pub(crate) fn filter_name(index: usize) -> String {
+pub fn filter_name(index: usize) -> String {
     match index {
         0 => FILTER.to_owned(),
         _ => format!("{FILTER}.{}", index + 1),
@@ -26,7 +26,7 @@ pub(crate) fn filter_name(index: usize) -> String {
 }
 
 /// Builds the HTTP filter, which goes before the router. It is disabled on routes without faults.
-pub(crate) fn filter() -> HttpFilter {
+pub fn filter() -> HttpFilter {
     HttpFilter {
         name: FILTER.to_owned(),
         config_type: Some(ConfigType::TypedConfig(wire::any(&HttpFault::default()))),
@@ -45,7 +45,7 @@ pub(crate) fn extra_filters(count: usize) -> impl Iterator<Item = HttpFilter> {
 }
 
 /// Builds the configuration of the filter, for a route or for a sidecar's inbound.
-pub(crate) fn config(faults: &ir::FaultInjection) -> HttpFault {
+pub fn config(faults: &ir::FaultInjection) -> HttpFault {
     let fraction = |percentage| Some(fractional_percent::from_percentage(percentage));
     HttpFault {
         delay: faults.delay.map(|delay| FaultDelay {
@@ -66,6 +66,3 @@ pub(crate) fn config(faults: &ir::FaultInjection) -> HttpFault {
         ..HttpFault::default()
     }
 }
-
-#[cfg(test)]
-mod tests;

@@ -22,7 +22,7 @@ use crate::{header, wire};
 const FILE_SINK: &str = "envoy.health_check.event_sinks.file";
 
 /// Adds the health check and the panic settings to a cluster that uses `protocol`.
-pub(crate) fn apply(check: &ir::HealthCheck, protocol: Protocol, cluster: &mut Cluster) {
+pub fn apply(check: &ir::HealthCheck, protocol: Protocol, cluster: &mut Cluster) {
     let probe = check.probe.as_ref();
     cluster
         .health_checks
@@ -128,6 +128,3 @@ fn set_fail_on_panic(fail: bool, lb_config: &mut CommonLbConfig) {
         }
     }
 }
-
-#[cfg(test)]
-mod tests;

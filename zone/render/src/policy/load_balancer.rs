@@ -21,7 +21,7 @@ use crate::wire;
 const BIAS_RUNTIME_KEY: &str = "upstream.least_request.active_request_bias";
 
 /// Sets the cluster's load balancing policy.
-pub(crate) fn apply(balancer: &Balancer, cluster: &mut Cluster) {
+pub fn apply(balancer: &Balancer, cluster: &mut Cluster) {
     let (policy, config) = match *balancer {
         Balancer::Random => (LbPolicy::Random, None),
         Balancer::Maglev { table_size } => {
@@ -76,7 +76,7 @@ pub(crate) fn weigh_localities(cluster: &mut Cluster) {
 }
 
 /// Builds the hash policies of a route.
-pub(crate) fn hash_policies(hash: Option<&ir::RequestHash>) -> Vec<HashPolicy> {
+pub fn hash_policies(hash: Option<&ir::RequestHash>) -> Vec<HashPolicy> {
     let keys = hash.into_iter().flat_map(|hash| &hash.keys);
     keys.map(|key| HashPolicy {
         terminal: key.terminal,
@@ -110,6 +110,3 @@ fn hash_input(input: HashInput) -> PolicySpecifier {
         }
     }
 }
-
-#[cfg(test)]
-mod tests;

@@ -45,7 +45,7 @@ const HEADERS_TIMEOUT_MILLIS: u32 = 10_000;
 
 /// Adds the listeners and the cluster of the admin interface. `reuse_port` lets a proxy start while
 /// the one that it replaces still runs.
-pub(crate) fn add(listeners: &[ir::MetricsListener], reuse_port: bool, snapshot: &mut XdsSnapshot) {
+pub fn add(listeners: &[ir::MetricsListener], reuse_port: bool, snapshot: &mut XdsSnapshot) {
     let cluster: Arc<str> = format!("{METRICS_PREFIX}admin").into();
     for node in listeners {
         let admin = collector::static_cluster(&cluster, admin_address(&node.admin));

@@ -29,6 +29,6 @@ pub(super) fn common_lb_config(cluster: &mut Cluster) -> &mut CommonLbConfig {
 }
 
 /// Sets the threshold of a policy, from 0 to 100.
-pub(crate) fn set(percent: f64, cluster: &mut Cluster) {
+pub fn set(percent: f64, cluster: &mut Cluster) {
     common_lb_config(cluster).healthy_panic_threshold = Some(Percent { value: percent });
 }

@@ -19,7 +19,7 @@ use torii_proto::envoy::r#type::matcher::v3::string_matcher::MatchPattern;
 use crate::wire;
 
 /// Name of the HTTP filter, and the key of its per-host configuration.
-pub(crate) const FILTER: &str = "envoy.filters.http.rbac";
+pub const FILTER: &str = "envoy.filters.http.rbac";
 /// Field number of `RBACPerRoute.rbac`.
 const RBAC_FIELD: u32 = 2;
 
@@ -53,7 +53,7 @@ pub(crate) fn config(allowed: &ir::AllowedClients) -> Any {
 }
 
 /// Wraps the configuration of the filter for use in a route configuration.
-pub(crate) fn per_route(rbac: &Rbac) -> Any {
+pub fn per_route(rbac: &Rbac) -> Any {
     let mut value = Vec::new();
     wire::append(&mut value, RBAC_FIELD, &rbac.encode_to_vec());
     Any {
@@ -80,7 +80,7 @@ fn principal(client: &ir::ClientMatch) -> Principal {
 }
 
 /// Builds a principal that matches a URI SAN of the peer's certificate.
-pub(crate) fn uri_principal(uri: MatchPattern) -> Principal {
+pub fn uri_principal(uri: MatchPattern) -> Principal {
     Principal {
         identifier: Some(Identifier::Authenticated(Authenticated {
             principal_name: Some(StringMatcher {

@@ -19,12 +19,12 @@ use torii_proto::envoy::r#type::v3::{FractionalPercent, HttpStatus, TokenBucket}
 use crate::{header, wire};
 
 /// Name of the HTTP filter, and the key of its per-route configuration.
-pub(crate) const FILTER: &str = "envoy.filters.http.local_ratelimit";
+pub const FILTER: &str = "envoy.filters.http.local_ratelimit";
 /// Key for the RateLimit policy's name in a route's metadata, in the filter's namespace.
 pub(crate) const POLICY_KEY: &str = "policy";
 
 /// Builds the HTTP filter. It is disabled except on routes that configure a token bucket.
-pub(crate) fn filter() -> HttpFilter {
+pub fn filter() -> HttpFilter {
     let config = LocalRateLimit {
         stat_prefix: "rate_limit".to_owned(),
         ..LocalRateLimit::default()
@@ -38,7 +38,7 @@ pub(crate) fn filter() -> HttpFilter {
 }
 
 /// Builds the per-route filter configuration.
-pub(crate) fn config(limit: &ir::RateLimit) -> LocalRateLimit {
+pub fn config(limit: &ir::RateLimit) -> LocalRateLimit {
     LocalRateLimit {
         stat_prefix: "rate_limit".to_owned(),
         status: limit.status.map(|code| HttpStatus { code: code.into() }),
@@ -57,7 +57,7 @@ pub(crate) fn config(limit: &ir::RateLimit) -> LocalRateLimit {
 }
 
 /// Builds the network filter that closes connections over the limit.
-pub(crate) fn connection_filter(limit: &ir::ConnectionRate) -> Filter {
+pub fn connection_filter(limit: &ir::ConnectionRate) -> Filter {
     const MESSAGE: &str = "envoy.extensions.filters.network.local_ratelimit.v3.LocalRateLimit";
     let bucket = TokenBucket {
         max_tokens: limit.connections,
@@ -86,6 +86,3 @@ fn always(key: &str) -> RuntimeFractionalPercent {
         runtime_key: key.to_owned(),
     }
 }
-
-#[cfg(test)]
-mod tests;

@@ -50,14 +50,14 @@ const MAX_HOST_SELECTION_ATTEMPTS: i64 = 5;
 ///
 /// A virtual cluster matches those methods, and its name is the condition. The header copies that
 /// name, which costs less per request than a CEL expression (decision 012).
-pub(crate) fn retry_safe_methods(host: &mut VirtualHost) {
+pub fn retry_safe_methods(host: &mut VirtualHost) {
     host.virtual_clusters.extend(safe_method_clusters());
     host.request_headers_to_add
         .push(condition_header(VIRTUAL_CLUSTER_NAME));
 }
 
 /// Makes a virtual host that a patch adds retry safe methods if one of the `existing` hosts does.
-pub(crate) fn inherit_safe_methods(host: &mut VirtualHost, existing: &[VirtualHost]) {
+pub fn inherit_safe_methods(host: &mut VirtualHost, existing: &[VirtualHost]) {
     let options = existing
         .iter()
         .flat_map(|host| &host.request_headers_to_add);
@@ -71,7 +71,7 @@ pub(crate) fn inherit_safe_methods(host: &mut VirtualHost, existing: &[VirtualHo
 /// Replaces the virtual clusters of [`retry_safe_methods`] with a CEL expression if a patch has
 /// changed the list. A request belongs to only one virtual cluster, so the user's would not get
 /// the requests with safe methods, and their names would be read as retry conditions.
-pub(crate) fn release_virtual_clusters(host: &mut VirtualHost) {
+pub fn release_virtual_clusters(host: &mut VirtualHost) {
     let (clusters, header) = (
         safe_method_clusters(),
         condition_header(VIRTUAL_CLUSTER_NAME),
@@ -120,7 +120,7 @@ fn method(name: &str) -> HeaderMatcher {
 
 /// Returns the header that overrides [`retry_safe_methods`] on a route whose policies fully specify
 /// its retries.
-pub(crate) fn override_header() -> HeaderValueOption {
+pub fn override_header() -> HeaderValueOption {
     header::option(
         RETRY_ON_HEADER,
         RETRY_ON_NONE,
@@ -129,7 +129,7 @@ pub(crate) fn override_header() -> HeaderValueOption {
 }
 
 /// Builds the retry policy of a route or virtual host.
-pub(crate) fn policy(retry: &ir::Retry) -> RetryPolicy {
+pub fn policy(retry: &ir::Retry) -> RetryPolicy {
     let options = &retry.options;
     let mut retry_on: Vec<&str> = retry.retry_on.iter().map(String::as_str).collect();
     let unsent = retry_on.contains(&CONNECT_FAILURE).then(unsent::matcher);
@@ -238,6 +238,3 @@ fn previous_priorities(attempts_per_priority: u32) -> RetryPriority {
         })),
     }
 }
-
-#[cfg(test)]
-mod tests;

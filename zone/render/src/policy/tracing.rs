@@ -14,7 +14,7 @@ use crate::policy::collector;
 use crate::wire;
 
 /// Builds the tracing configuration of an HTTP connection manager.
-pub(crate) fn tracing(tracing: &ir::Tracing) -> Tracing {
+pub fn tracing(tracing: &ir::Tracing) -> Tracing {
     let (name, config) = provider(&tracing.provider, &tracing.cluster);
     let percent = |value: Option<f64>| value.map(|value| Percent { value });
     Tracing {
@@ -97,6 +97,3 @@ fn tag(tag: &ir::SpanTag) -> CustomTag {
         r#type: Some(value),
     }
 }
-
-#[cfg(test)]
-mod tests;

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use prost::{Message, Name};
 
-use torii_ir::{self as ir, SecretName};
+use torii_ir::{self as ir, MeshTlsVersion, MeshTlsVersions, SecretName};
 use torii_proto::envoy::config::core::v3::TransportSocket;
 use torii_proto::envoy::config::core::v3::data_source::Specifier;
 use torii_proto::envoy::config::core::v3::transport_socket::ConfigType;
@@ -25,7 +25,6 @@ use torii_proto::envoy::extensions::transport_sockets::tls::v3::{
 use torii_proto::envoy::google::protobuf::BoolValue;
 use torii_proto::envoy::r#type::matcher::v3::StringMatcher;
 use torii_proto::envoy::r#type::matcher::v3::string_matcher::MatchPattern;
-use torii_resource::kinds::mesh_tls::{MeshTlsVersion, MeshTlsVersions};
 
 use crate::tls::secret;
 use crate::wire;
@@ -36,7 +35,7 @@ pub const MESH_ALPN: &str = "kuma";
 /// Timeout of a downstream TLS handshake, equal to the time that Envoy's TLS inspector waits for
 /// the first bytes. Envoy has no default limit, and a TCP proxy holds an upstream connection during
 /// the handshake.
-pub(crate) const HANDSHAKE_TIMEOUT_MILLIS: u32 = 15_000;
+pub const HANDSHAKE_TIMEOUT_MILLIS: u32 = 15_000;
 
 /// A transport socket and the SDS secrets that it references, which become dependencies of the
 /// resource that contains it.
@@ -364,6 +363,3 @@ pub(super) fn socket<M: Message + Name>(
         secrets,
     }
 }
-
-#[cfg(test)]
-mod tests;

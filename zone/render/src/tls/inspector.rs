@@ -7,7 +7,7 @@ use torii_proto::envoy::extensions::filters::listener::tls_inspector::v3::TlsIns
 use crate::wire;
 
 /// Builds the filter. It waits for the client's first bytes, which delays server-first protocols.
-pub(crate) fn tls_inspector() -> ListenerFilter {
+pub fn tls_inspector() -> ListenerFilter {
     ListenerFilter {
         name: "envoy.filters.listener.tls_inspector".to_owned(),
         config_type: Some(ConfigType::TypedConfig(wire::any(&TlsInspector::default()))),

@@ -77,6 +77,3 @@ fn to_resource(name: &SecretName, content: Type) -> XdsResource {
     };
     XdsResource::new(name.as_str(), &secret)
 }
-
-#[cfg(test)]
-mod tests;

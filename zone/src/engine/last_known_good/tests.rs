@@ -6,7 +6,8 @@ use tempfile::TempDir;
 
 use torii_api::resources::system_change;
 use torii_mesh::{Index, ProxyId};
-use torii_render::{Rendered, TypeUrl, render_gateway};
+use torii_pipeline::render_gateway;
+use torii_render::{Rendered, TypeUrl};
 use torii_resource::format::universal;
 use torii_store::{Proposal, Store, StoreConfig, StoreEvent};
 

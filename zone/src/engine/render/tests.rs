@@ -1,7 +1,8 @@
 use std::sync::Arc;
 
 use torii_mesh::{Index, ProxyId};
-use torii_render::{DataplaneFeatures, PerProxyRenderer, TypeUrl, XdsInterner};
+use torii_pipeline::{PerProxyRenderer, XdsInterner};
+use torii_render::{DataplaneFeatures, TypeUrl};
 use torii_resource::format::universal;
 use torii_resource::{Resource, Stamp};
 

@@ -1,7 +1,8 @@
 use std::sync::Arc;
 
 use torii_ads::DesiredConfig;
-use torii_render::{DataplaneFeatures, PerProxyRenderer, XdsSnapshot};
+use torii_pipeline::PerProxyRenderer;
+use torii_render::{DataplaneFeatures, XdsSnapshot};
 use torii_resource::Revision;
 
 use super::{SnapshotCache, SnapshotWatch, StreamAuthorization};

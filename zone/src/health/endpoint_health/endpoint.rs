@@ -4,7 +4,7 @@ use std::fmt::{self, Write as _};
 
 use jiff::{SignedDuration, Timestamp};
 
-use torii_ads::ExtraEndpointStats;
+use torii_api_types::lrs_extension::ExtraEndpointStats;
 
 /// Consecutive connection failures after which an endpoint is unhealthy. A single failure may just
 /// be a restart.

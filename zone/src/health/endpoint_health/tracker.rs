@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use jiff::{SignedDuration, Timestamp};
 
-use torii_ads::ExtraEndpointStats;
+use torii_api_types::lrs_extension::ExtraEndpointStats;
 use torii_ir::name::service_of_cluster;
 use torii_mesh::ProxyId;
 use torii_proto::envoy::config::core::v3::address::Address;

@@ -2,12 +2,12 @@
 
 use super::*;
 
-/// Includes a certificate or key. `zone/render/tests/tls/make.sh` generates them.
+/// Includes a certificate or key. `zone/pipeline/tests/tls/make.sh` generates them.
 macro_rules! fixture {
     ($name:literal) => {
         include_str!(concat!(
             env!("CARGO_MANIFEST_DIR"),
-            "/../render/tests/tls/",
+            "/../pipeline/tests/tls/",
             $name
         ))
     };

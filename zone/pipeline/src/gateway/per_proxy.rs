@@ -1,0 +1,200 @@
+//! Renders the resources that differ between the proxies of a gateway group: listeners, connection
+//! limits and the identity certificate. Then applies the user's patches to the complete snapshot.
+
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use torii_ir::{AgentTelemetry, Diagnostic, Diagnostics};
+use torii_mesh::{GatewayProxy, MissingSecretPolicy};
+use torii_translate::policy::telemetry::ProxyHost;
+use torii_translate::{ProxyTranslator, Translation};
+
+use crate::gateway::SharedResources;
+use crate::sidecar::SidecarRenderer;
+use crate::{patch, system_ca};
+use torii_render::DEFAULT_SYSTEM_CA;
+use torii_render::ProxyIdentity;
+use torii_render::ecds::{EcdsListeners, EcdsRouteTables};
+use torii_render::render_listeners;
+use torii_render::tls::secret;
+use torii_render::traffic_log;
+use torii_render::{Rendered, TypeUrl, XdsResource, XdsSnapshot};
+use torii_render::{ScopedListeners, ScopedRouteTables};
+
+/// The inputs that are specific to one proxy of a group.
+#[derive(Clone, Debug)]
+pub struct PerProxyInput {
+    /// The proxy.
+    pub proxy: Arc<GatewayProxy>,
+    /// The proxy's certificate, or `None` if none has been issued.
+    pub identity: Option<Arc<ProxyIdentity>>,
+    /// Path of the pipe from which the data plane agent reads access logs.
+    pub log_pipe: Option<Arc<str>>,
+    /// Additional listen addresses.
+    pub extra_addresses: Arc<[IpAddr]>,
+    /// Path of the file with the CA certificates that the proxy's host trusts.
+    pub system_ca: Option<Arc<str>>,
+    /// The settings of the data plane agent for metrics and collectors.
+    pub telemetry: AgentTelemetry,
+}
+
+impl PerProxyInput {
+    /// Creates an input without an identity, log pipe or additional addresses, and with the default
+    /// trust store.
+    pub fn new(proxy: Arc<GatewayProxy>) -> Self {
+        Self {
+            proxy,
+            identity: None,
+            log_pipe: None,
+            extra_addresses: Arc::default(),
+            system_ca: Some(DEFAULT_SYSTEM_CA.into()),
+            telemetry: AgentTelemetry::ASSUMED,
+        }
+    }
+}
+
+/// Incrementally combines a group's shared resources with those of one proxy.
+#[derive(Debug, Default)]
+pub struct PerProxyRenderer {
+    last: Option<CachedProxy>,
+    ecds: EcdsListeners,
+    scoped: ScopedListeners,
+    sidecar: SidecarRenderer,
+}
+
+#[derive(Debug)]
+struct CachedProxy {
+    input: PerProxyInput,
+    translator: Arc<ProxyTranslator>,
+    /// The listeners, the runtime layer and the clusters of the telemetry.
+    snapshot: XdsSnapshot,
+    errors: Vec<Diagnostic>,
+    notes: Vec<Diagnostic>,
+    /// The SDS secret with the proxy's certificate.
+    identity: Option<Arc<XdsResource>>,
+}
+
+impl PerProxyRenderer {
+    /// Renders the complete configuration of the proxy.
+    pub fn render(&mut self, shared: &SharedResources, input: &PerProxyInput) -> Rendered {
+        let last = match self.last.take() {
+            Some(last) if last.is_current(shared, input) => last,
+            _ => CachedProxy::new(shared, input),
+        };
+        let Translation {
+            gateway,
+            errors,
+            notes,
+            ..
+        } = &shared.translation;
+        let mut snapshot = shared.snapshot.clone();
+        snapshot.copy_type_from(TypeUrl::Listener, &last.snapshot);
+        snapshot.copy_type_from(TypeUrl::Runtime, &last.snapshot);
+        for cluster in last.snapshot.of_type(TypeUrl::Cluster) {
+            snapshot.upsert(TypeUrl::Cluster, cluster.clone());
+        }
+        if let Some(identity) = last.identity.as_ref().filter(|_| gateway.needs_identity) {
+            snapshot.upsert(TypeUrl::Secret, identity.clone());
+        }
+        let mut report = Diagnostics::default();
+        report.extend_errors(errors);
+        report.extend_notes(notes);
+        report.extend_errors(&last.errors);
+        report.extend_notes(&last.notes);
+        let system_ca = input.system_ca.as_deref();
+        if system_ca != Some(DEFAULT_SYSTEM_CA) {
+            for (name, node) in &shared.system_verified_clusters {
+                match system_ca::render_cluster(name, node, system_ca, &mut report) {
+                    Some(resource) => snapshot.upsert(TypeUrl::Cluster, resource),
+                    None => drop(snapshot.remove(TypeUrl::Cluster, name)),
+                }
+            }
+        }
+        let mut origins = patch::ResourceOrigins::default();
+        for patches in gateway.all_patches() {
+            let generated = snapshot.clone();
+            patch::apply(&mut snapshot, patches, &mut origins, &mut report);
+            patch::report_removed(gateway, patches, (&generated, &snapshot), &mut report);
+        }
+        self.last = Some(last);
+        let (errors, notes) = report.finish();
+        Rendered {
+            resources: snapshot,
+            errors,
+            notes,
+        }
+    }
+
+    /// Converts a rendered snapshot to its ECDS form, in which updates preserve connections and
+    /// rate limit counters. `tables` is the cache of the proxy's group.
+    pub fn convert_to_ecds(
+        &mut self,
+        shared: &SharedResources,
+        snapshot: &XdsSnapshot,
+        tables: &mut EcdsRouteTables,
+    ) -> XdsSnapshot {
+        tables.convert(snapshot, &shared.rate_limits, &mut self.ecds)
+    }
+
+    /// Returns the renderer to use if the proxy is a sidecar.
+    pub fn sidecar(&mut self) -> &mut SidecarRenderer {
+        &mut self.sidecar
+    }
+
+    /// Converts the listeners with many hosts to scoped routes, with one route configuration per
+    /// virtual host. `tables` is the cache of the proxy's group.
+    pub fn convert_to_scoped_routes(
+        &mut self,
+        snapshot: &XdsSnapshot,
+        tables: &mut ScopedRouteTables,
+    ) -> XdsSnapshot {
+        tables.convert(snapshot, &mut self.scoped)
+    }
+}
+
+impl CachedProxy {
+    fn new(shared: &SharedResources, input: &PerProxyInput) -> Self {
+        let mut report = Diagnostics::default();
+        let Translation {
+            gateway, proxies, ..
+        } = &shared.translation;
+        let host = ProxyHost {
+            log_pipe: input.log_pipe.as_deref(),
+            system_ca: input.system_ca.as_deref(),
+            agent: &input.telemetry,
+        };
+        let proxy = proxies.translate(&input.proxy, &input.extra_addresses, host, &mut report);
+        let (errors, notes) = report.finish();
+        let placeholder = || {
+            (shared.view.upstreams.missing_secrets == MissingSecretPolicy::Placeholder)
+                .then(|| Arc::new(ProxyIdentity::placeholder()))
+        };
+        let identity = input.identity.clone().or_else(placeholder);
+        let mut snapshot = render_listeners(gateway, &proxy);
+        if let Some(pipe) = &input.telemetry.traffic_pipe {
+            traffic_log::add(&gateway.listeners, pipe, &mut snapshot);
+        }
+        Self {
+            translator: proxies.clone(),
+            snapshot,
+            errors,
+            notes,
+            identity: identity.map(|identity| {
+                let mesh = &input.proxy.id.mesh;
+                Arc::new(secret::identity(mesh, &identity.chain, &identity.key))
+            }),
+            input: input.clone(),
+        }
+    }
+
+    /// Returns whether this cached state was built from the same inputs.
+    fn is_current(&self, shared: &SharedResources, input: &PerProxyInput) -> bool {
+        Arc::ptr_eq(&self.translator, &shared.translation.proxies)
+            && self.input.proxy == input.proxy
+            && self.input.identity == input.identity
+            && self.input.log_pipe == input.log_pipe
+            && self.input.system_ca == input.system_ca
+            && self.input.telemetry == input.telemetry
+            && self.input.extra_addresses == input.extra_addresses
+    }
+}

@@ -1,0 +1,94 @@
+//! Applies a user's patches to a proxy's Envoy resources (policies §4.5, targetref §4.12).
+//!
+//! Patches run in order, each on the result of the previous ones. A patch that fails is reported
+//! and changes nothing. Envoy messages are decoded only as far as a patch requires.
+
+mod change;
+mod edit;
+mod effect;
+mod filter;
+mod order;
+mod origin;
+mod references;
+mod removed;
+mod resource;
+pub(crate) mod sidecar;
+mod virtual_host;
+
+use torii_ir::{DiagnosticLocation, Diagnostics, Patch, PatchTarget, Patches};
+
+use torii_render::{TypeUrl, XdsSnapshot};
+
+use change::PatchText;
+use edit::SnapshotEditor;
+use effect::Effect;
+pub(crate) use origin::ResourceOrigins;
+pub(crate) use removed::report_removed;
+
+/// Applies the patches to `snapshot`, and reports those that fail or have no effect.
+pub(crate) fn apply(
+    snapshot: &mut XdsSnapshot,
+    patches: &Patches,
+    origins: &mut ResourceOrigins,
+    report: &mut Diagnostics,
+) {
+    if patches.omit_generated {
+        // Keep the runtime layer, because Envoy waits for it at startup (gateway-xds §0.4).
+        let generated = std::mem::take(snapshot);
+        snapshot.copy_type_from(TypeUrl::Runtime, &generated);
+    }
+    let mut edit = SnapshotEditor::new(snapshot, origins);
+    for patch in &patches.patches {
+        apply_reported(&mut edit, patch, report);
+    }
+}
+
+fn apply_reported(edit: &mut SnapshotEditor<'_>, patch: &Patch, report: &mut Diagnostics) {
+    let location = DiagnosticLocation {
+        xds_name: "all resources",
+        resource: &patch.source.resource.key(),
+    };
+    match apply_one(edit, patch).map(Effect::reason) {
+        Err(reason) => report.error(location, &patch.value_field, reason),
+        Ok(Some(reason)) if !patch.for_other_proxies => {
+            report.note(location, &*patch.source.field, reason);
+        }
+        Ok(_) => {}
+    }
+}
+
+fn apply_one(edit: &mut SnapshotEditor<'_>, patch: &Patch) -> Result<Effect, String> {
+    let value = PatchText {
+        text: patch.value.expose(),
+        is_json_patch: patch.is_json_patch,
+    };
+    match &patch.target {
+        PatchTarget::Resource => resource::add_raw(edit, value.text).map(|()| Effect::Changed),
+        PatchTarget::Cluster {
+            clusters,
+            operation,
+        } => resource::change(edit, TypeUrl::Cluster, clusters, *operation, value),
+        PatchTarget::Listener {
+            listeners,
+            operation,
+        } => resource::change(edit, TypeUrl::Listener, listeners, *operation, value),
+        PatchTarget::NetworkFilter {
+            listeners,
+            name,
+            operation,
+        } => filter::network(edit, listeners, name, *operation, value),
+        PatchTarget::HttpFilter {
+            listeners,
+            name,
+            operation,
+        } => filter::http(edit, listeners, name, *operation, value),
+        PatchTarget::VirtualHost {
+            route_configurations,
+            name,
+            operation,
+        } => virtual_host::change(edit, route_configurations, name, *operation, value),
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,221 @@
+//! Rendering state that sidecars share: the outbounds of replicas, and the DNS table of a mesh.
+//!
+//! Both grow with the number of services, so they are rendered once and not once per proxy.
+
+use std::collections::BTreeMap;
+use std::net::{Ipv4Addr, Ipv6Addr};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+
+use prost::Message as _;
+
+use torii_mesh::{ProxyId, SidecarProxy, SidecarView, VipOutbounds};
+use torii_proto::kuma::mesh::v1alpha1::Dataplane;
+use torii_proto::kuma::mesh::v1alpha1::dataplane::Networking;
+use torii_proto::kuma::mesh::v1alpha1::dataplane::networking::Inbound;
+use torii_resource::kinds::TrafficLog;
+use torii_resource::meta::label;
+use torii_resource::targetref::{MatchedPolicies, ResourceIdentity, TargetKind};
+use torii_translate::policy::mesh_access_log;
+use torii_vip::ActiveVipCidrs;
+
+use super::outbounds::IncrementalOutbounds;
+use crate::interner::XdsInterner;
+use crate::sidecar::outbound::dns_table;
+use torii_render::ecds::split_listener;
+use torii_render::{DataplaneFeatures, DnsMode};
+use torii_render::{TypeUrl, XdsResource};
+
+/// State that lives as long as a proxy uses it.
+pub(super) type Shared<T> = Arc<Mutex<T>>;
+
+/// Finds the state that a sidecar can share with others.
+#[derive(Debug, Default)]
+pub(crate) struct SharedSidecarState {
+    outbounds: Registry<(InputKey, AgentPaths, MatchedPolicies), IncrementalOutbounds>,
+    dns_tables: Registry<(InputKey, DnsMode), DnsTable>,
+}
+
+/// The paths of the log pipe and the trust store.
+type AgentPaths = [Option<Arc<str>>; 2];
+
+/// The ID, encoded spec and workload labels of a proxy that is reduced to what a rendering reads,
+/// and whether its host has IPv6.
+type InputKey = (ProxyId, Vec<u8>, [Option<String>; 2], bool);
+
+/// The labels that identify a proxy's workload in its spans.
+const WORKLOAD_LABELS: [&str; 2] = [label::NAMESPACE, label::WORKLOAD];
+
+fn input_key(proxy: &SidecarProxy, features: &DataplaneFeatures) -> InputKey {
+    let labels = WORKLOAD_LABELS.map(|key| proxy.identity.labels.get(key).map(str::to_owned));
+    (
+        proxy.id.clone(),
+        proxy.spec.encode_to_vec(),
+        labels,
+        features.ipv6,
+    )
+}
+
+impl SharedSidecarState {
+    /// Returns the up-to-date outbounds of the proxy and its replicas.
+    pub(super) fn outbounds(
+        &self,
+        view: &SidecarView,
+        features: &DataplaneFeatures,
+        interner: &XdsInterner,
+    ) -> Shared<IncrementalOutbounds> {
+        let mut view = view.clone();
+        let mut logs = (view.outbound.iter()).flat_map(|client| client.policies::<TrafficLog>());
+        // Declared outbounds are reported by Dataplane, and access logs contain the proxy's address.
+        let is_shared = view.proxy.outbounds().is_empty()
+            && logs.next().is_none()
+            && !mesh_access_log::logs_outbounds(&view.matched);
+        drop(logs);
+        if is_shared {
+            view.proxy = Arc::new(replica_template(&view.proxy));
+        }
+        let features = DataplaneFeatures {
+            log_pipe: features.log_pipe.clone().filter(|_| !is_shared),
+            ipv6: features.ipv6,
+            system_ca: features.system_ca.clone(),
+            ..DataplaneFeatures::default()
+        };
+        let paths = [features.log_pipe.clone(), features.system_ca.clone()];
+        // Policies for inbounds or for single replicas must not affect what is shared.
+        let client = view.outbound.as_ref().map(|client| client.matched.clone());
+        view.matched = client.unwrap_or_default();
+        // Replicas agree on mesh-wide policies, and a change to one of these needs no new state.
+        let distinct = view.matched.filter(|policy| {
+            policy.target.kind != TargetKind::Mesh || !policy.is_for_named_services()
+        });
+        let key = (input_key(&view.proxy, &features), paths, distinct);
+        let render = || IncrementalOutbounds::new(view.clone(), features, interner.clone());
+        let shared = self.outbounds.get_or_insert(key, render);
+        lock(&shared).refresh(view);
+        shared
+    }
+
+    /// Returns the up-to-date DNS table of the proxy.
+    pub(super) fn dns_table(
+        &self,
+        view: &SidecarView,
+        features: &DataplaneFeatures,
+        mode: &DnsMode,
+    ) -> Shared<DnsTable> {
+        let networking = Networking {
+            transparent_proxying: view.proxy.transparent_proxying().cloned(),
+            ..Networking::default()
+        };
+        let mode = match mode {
+            // The table is a route configuration, which does not contain the path.
+            DnsMode::Socket(_) => DnsMode::Socket(Arc::default()),
+            DnsMode::Port(port) => DnsMode::Port(*port),
+        };
+        let key = input_key(&unnamed(&view.proxy, networking), features);
+        let hostnames = view.outbound.as_ref().map(|client| &client.hostnames);
+        let hostnames = hostnames.cloned().unwrap_or_default();
+        let render = || DnsTable::new(view, features, &mode, hostnames.clone());
+        let shared = self.dns_tables.get_or_insert((key, mode.clone()), render);
+        let mut table = lock(&shared);
+        if table.vip_cidrs != view.vip_cidrs || table.hostnames.diff(&hostnames).next().is_some() {
+            *table = render();
+        }
+        table.hostnames = hostnames;
+        drop(table);
+        shared
+    }
+}
+
+/// Returns the parts of a proxy that its outbounds depend on, which are equal for replicas.
+fn replica_template(proxy: &SidecarProxy) -> SidecarProxy {
+    let own = proxy.spec.networking.clone().unwrap_or_default();
+    let address = if proxy.local_addresses().loopback {
+        own.address
+    } else if own.address.contains(':') {
+        Ipv6Addr::UNSPECIFIED.to_string()
+    } else {
+        Ipv4Addr::UNSPECIFIED.to_string()
+    };
+    let inbounds = own.inbound.into_iter().map(|inbound| Inbound {
+        tags: inbound.tags,
+        ..Inbound::default()
+    });
+    let networking = Networking {
+        address,
+        advertised_address: String::new(),
+        inbound: inbounds.collect(),
+        ..own
+    };
+    let mut template = unnamed(proxy, networking);
+    let labels = WORKLOAD_LABELS.map(|key| Some((key, proxy.identity.labels.get(key)?)));
+    template.identity.labels = labels.into_iter().flatten().collect();
+    template
+}
+
+fn unnamed(proxy: &SidecarProxy, networking: Networking) -> SidecarProxy {
+    SidecarProxy {
+        id: ProxyId {
+            mesh: proxy.id.mesh.clone(),
+            name: String::new(),
+        },
+        identity: ResourceIdentity::default(),
+        spec: Dataplane {
+            networking: Some(networking),
+            ..Dataplane::default()
+        },
+    }
+}
+
+/// The resource that contains the hostnames, with the inputs that it was rendered from.
+#[derive(Debug)]
+pub(super) struct DnsTable {
+    hostnames: VipOutbounds,
+    vip_cidrs: Arc<ActiveVipCidrs>,
+    pub(super) resource: (TypeUrl, Arc<XdsResource>),
+}
+
+impl DnsTable {
+    fn new(
+        view: &SidecarView,
+        features: &DataplaneFeatures,
+        mode: &DnsMode,
+        hostnames: VipOutbounds,
+    ) -> Self {
+        let listener = dns_table::build(mode, &dns_table::records(view, features));
+        let mut parts = split_listener(&listener).into_iter().flatten();
+        let route = parts.find(|(type_url, _)| *type_url == TypeUrl::Route);
+        Self {
+            hostnames,
+            vip_cidrs: view.vip_cidrs.clone(),
+            resource: route.unwrap_or_else(|| (TypeUrl::Listener, Arc::new(listener))),
+        }
+    }
+}
+
+/// Weak references to shared state.
+#[derive(Debug)]
+struct Registry<K, T>(Mutex<BTreeMap<K, Weak<Mutex<T>>>>);
+
+impl<K, T> Default for Registry<K, T> {
+    fn default() -> Self {
+        Self(Mutex::default())
+    }
+}
+
+impl<K: Ord, T> Registry<K, T> {
+    /// Returns the state for `key`, or new state if no proxy uses any.
+    fn get_or_insert(&self, key: K, new: impl FnOnce() -> T) -> Shared<T> {
+        let mut entries = lock(&self.0);
+        if let Some(shared) = entries.get(&key).and_then(Weak::upgrade) {
+            return shared;
+        }
+        entries.retain(|_, entry| entry.strong_count() > 0);
+        let shared = Arc::new(Mutex::new(new()));
+        entries.insert(key, Arc::downgrade(&shared));
+        shared
+    }
+}
+
+/// Ignores poisoning, because sidecars are rendered on the engine task, whose panic stops the zone.
+pub(super) fn lock<T>(state: &Mutex<T>) -> MutexGuard<'_, T> {
+    state.lock().unwrap_or_else(PoisonError::into_inner)
+}

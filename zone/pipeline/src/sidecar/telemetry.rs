@@ -1,0 +1,125 @@
+//! Renders the parts of a sidecar's MeshAccessLogs, MeshTraces and MeshMetrics that belong to no
+//! inbound or outbound (targetref §4.7-§4.9).
+
+use std::collections::BTreeSet;
+
+use torii_ir::{self as ir, Diagnostics};
+use torii_mesh::SidecarView;
+use torii_resource::policy::PASS_THROUGH;
+use torii_resource::targetref::Destination;
+use torii_translate::policy::mesh_trace::ProxyTracing;
+use torii_translate::policy::telemetry::{ProxyHost, TelemetryProxy};
+use torii_translate::policy::{mesh_access_log, mesh_metric, mesh_proxy_patch};
+
+use crate::sidecar::inbound::model::ServedInbound;
+use crate::sidecar::inbound::rules::InboundPolicies;
+use crate::sidecar::outbound_cache::OutboundCache;
+use torii_render::DataplaneFeatures;
+use torii_render::policy::{access_log, collector, metrics};
+use torii_render::{TypeUrl, XdsSnapshot};
+
+/// The telemetry settings and patches that a sidecar's listeners share.
+pub(crate) struct SidecarTelemetry<'a> {
+    pub(crate) proxy: TelemetryProxy<'a>,
+    tracing: Option<ProxyTracing>,
+    /// The patches of each MeshProxyPatch, in order.
+    pub(crate) patches: Vec<ir::Patches>,
+}
+
+impl<'a> SidecarTelemetry<'a> {
+    pub(crate) fn new(
+        view: &'a SidecarView,
+        features: &'a DataplaneFeatures,
+        report: &mut Diagnostics,
+    ) -> Self {
+        let host = ProxyHost {
+            log_pipe: features.log_pipe.as_deref(),
+            system_ca: features.system_ca.as_deref(),
+            agent: &features.telemetry,
+        };
+        let proxy = TelemetryProxy::of_sidecar(view, host);
+        Self {
+            tracing: ProxyTracing::new(&proxy, &view.matched, report),
+            patches: mesh_proxy_patch::translate(&view.matched, report),
+            proxy,
+        }
+    }
+
+    /// Returns the settings of the MeshTraces, which replace those of a TrafficTrace.
+    pub(crate) fn tracing(&self, direction: &str) -> Option<ir::Tracing> {
+        Some(self.tracing.as_ref()?.for_sidecar(direction))
+    }
+
+    /// Adds the MeshAccessLogs and the MeshTrace to the policies of an inbound.
+    pub(super) fn apply_to_inbound(
+        &self,
+        view: &SidecarView,
+        inbound: &ServedInbound<'_>,
+        rules: &mut InboundPolicies,
+        report: &mut Diagnostics,
+    ) {
+        let is_http = inbound.workload.protocol.is_http();
+        let matched = view.matched_for_inbound(inbound.port);
+        rules.logs = mesh_access_log::inbound(&self.proxy, &matched, is_http, report);
+        if let Some(tracing) = self.tracing("INBOUND").filter(|_| is_http) {
+            rules.tracing = Some(tracing);
+        }
+    }
+
+    /// Adds the logs of passthrough traffic, the metrics ports, and the collectors that any listener
+    /// references.
+    pub(super) fn add_resources(
+        &self,
+        view: &SidecarView,
+        (snapshot, outbounds): (&mut XdsSnapshot, &OutboundCache),
+        report: &mut Diagnostics,
+    ) {
+        if view.matched.is_empty() {
+            return;
+        }
+        self.log_passthrough(view, snapshot, report);
+        let networking = view.proxy.spec.networking.iter();
+        let inbounds = networking.flat_map(|networking| &networking.inbound);
+        let ports: Vec<_> = inbounds.map(|inbound| inbound.port).collect();
+        let listeners = mesh_metric::listeners(&self.proxy, &view.matched, &ports, report);
+        metrics::add(&listeners, false, snapshot);
+
+        let listeners = snapshot.of_type(TypeUrl::Listener);
+        let referenced: BTreeSet<_> = listeners
+            .flat_map(|listener| &listener.clusters)
+            .chain(outbounds.dependencies(TypeUrl::Cluster))
+            .cloned()
+            .collect();
+        let logs = mesh_access_log::collectors(&self.proxy, &view.matched);
+        let traces = self.tracing.iter().map(|tracing| &tracing.collector);
+        for node in logs.iter().chain(traces) {
+            if referenced.contains(&node.cluster) {
+                snapshot.insert(TypeUrl::Cluster, collector::render(node));
+            }
+        }
+    }
+
+    fn log_passthrough(
+        &self,
+        view: &SidecarView,
+        snapshot: &mut XdsSnapshot,
+        report: &mut Diagnostics,
+    ) {
+        let destination = Destination::Tagged {
+            service: PASS_THROUGH,
+            zone: &view.zone,
+        };
+        for name in ["outbound:passthrough:ipv4", "outbound:passthrough:ipv6"] {
+            let Some(listener) = snapshot.get(TypeUrl::Listener, name) else {
+                continue;
+            };
+            let [http, tcp] = [Some(&[][..]), None].map(|rules| {
+                let destination = (destination, "external");
+                mesh_access_log::outbound(&self.proxy, &view.matched, destination, rules, report)
+            });
+            if let Some(listener) = access_log::with_logs(listener, &http, &tcp) {
+                snapshot.insert(TypeUrl::Listener, listener);
+            }
+        }
+    }
+}

@@ -1,0 +1,95 @@
+//! Golden tests of both stages. Each `tests/golden/<case>.yaml` has two snapshots next to it: its IR
+//! in `<case>.ir.snap`, and the xDS resources rendered from that IR in `<case>.snap`.
+//!
+//! The first line of an input lists the sections of the snapshots, for example
+//! `# shows: routes notes`.
+
+use std::fmt::Write as _;
+
+use serde_json::{Map, Value, json};
+
+use torii_pipeline::{ConfigDocument, RedactionMode, render_gateway};
+use torii_render::Rendered;
+
+use crate::ir::translate_to_json;
+use crate::support::{gateway_view, golden_inputs, golden_resources, problem_lines};
+
+fn snapshot_sections(rendered: &Rendered, shows: &str) -> Value {
+    let document =
+        ConfigDocument::from_snapshot(&rendered.resources, RedactionMode::Masked).unwrap();
+    let mut sections = Map::new();
+    for section in shows.split_whitespace() {
+        let value = match section {
+            "clusters" => json!(document.clusters),
+            "endpoints" => json!(document.endpoints),
+            "listeners" => json!(document.listeners),
+            "routes" => json!(document.routes),
+            "secrets" => json!(document.secrets),
+            "runtimes" => json!(document.runtimes),
+            "errors" => json!(problem_lines(&rendered.errors)),
+            "notes" => json!(problem_lines(&rendered.notes)),
+            "uses" => dependencies(rendered),
+            other => panic!("unknown snapshot section {other}"),
+        };
+        sections.insert(section.to_owned(), value);
+    }
+    Value::Object(sections)
+}
+
+/// Returns the parts of the IR that the listed xDS sections are rendered from.
+fn ir_sections(mut ir: Value, shows: &str) -> Value {
+    let pointers = shows.split_whitespace().flat_map(|section| match section {
+        "clusters" => &["/gateway/clusters", "/gateway/collector"][..],
+        "endpoints" => &["/gateway/endpoints"],
+        "listeners" | "runtimes" => &["/gateway/listeners", "/proxy"],
+        "routes" => &["/gateway/routeTables"],
+        "secrets" => &["/gateway/secrets"],
+        _ => &[],
+    });
+    let sections = pointers.chain(&["/gateway/patches"]).filter_map(|pointer| {
+        let value = ir.pointer_mut(pointer)?.take();
+        let name = pointer.rsplit('/').next()?;
+        (!value.is_null()).then(|| (name.to_owned(), value))
+    });
+    Value::Object(sections.collect())
+}
+
+/// Returns the dependencies of each xDS resource.
+fn dependencies(rendered: &Rendered) -> Value {
+    let dependencies = rendered.resources.iter().filter_map(|(_, resource)| {
+        let mut text = String::new();
+        for name in resource
+            .clusters
+            .iter()
+            .chain(&resource.routes)
+            .chain(&resource.secrets)
+        {
+            write!(text, "{name} ").unwrap();
+        }
+        (!text.is_empty()).then(|| (resource.name.clone(), json!(text.trim_end())))
+    });
+    Value::Object(dependencies.collect())
+}
+
+#[test]
+fn ir_and_rendered_config_match_golden_files() {
+    let mut settings = insta::Settings::new();
+    settings.set_snapshot_path("../golden");
+    settings.set_prepend_module_to_snapshot(false);
+    settings.set_omit_expression(true);
+    // Other crates in the workspace may enable the serde_json feature that preserves key order.
+    settings.set_sort_maps(true);
+    for (name, input) in golden_inputs() {
+        let view = gateway_view(&golden_resources(&input), "gw");
+        let rendered = render_gateway(&view);
+        let first = input.lines().next().unwrap();
+        let shows = first
+            .strip_prefix("# shows: ")
+            .unwrap_or_else(|| panic!("{name}: '# shows: …' is missing"));
+        settings.remove_description();
+        let ir = ir_sections(translate_to_json(&view), shows);
+        settings.bind(|| insta::assert_yaml_snapshot!(format!("{name}.ir"), ir));
+        settings.set_description(input.clone());
+        settings.bind(|| insta::assert_yaml_snapshot!(name, snapshot_sections(&rendered, shows)));
+    }
+}

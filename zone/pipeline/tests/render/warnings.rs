@@ -1,0 +1,89 @@
+//! Tests that a zone reports unexpected combinations of gateway resources, and keeps the reports
+//! current.
+
+use torii_mesh::{Index, ProxyId};
+use torii_pipeline::Renderer;
+
+use crate::support::{changes, parse_resources};
+
+const BASE: &str = "type: Mesh
+name: default
+mtls: {enabledBackend: ca, backends: [{name: ca, type: builtin}]}
+---
+type: TrafficPermission
+name: all
+sources: [{match: {kuma.io/service: '*'}}]
+destinations: [{match: {kuma.io/service: '*'}}]
+---
+type: Dataplane
+name: gw
+networking: {address: 10.0.0.1, gateway: {type: BUILTIN, tags: {kuma.io/service: gw}}}
+---
+type: Dataplane
+name: app
+networking: {address: 10.0.0.2, inbound: [{port: 80, tags: {kuma.io/service: app, kuma.io/protocol: http}}]}
+---
+type: MeshGateway
+name: gw
+selectors: [{match: {kuma.io/service: gw}}]
+conf:
+  listeners:
+  - {port: 80, protocol: HTTP, tags: {l: any}}
+  - {port: 81, protocol: HTTP, hostname: '*.a.com', tags: {l: wild}}
+  - {port: 82, protocol: HTTP, crossMesh: true, tags: {l: mesh}}";
+
+fn route(name: &str, listener: &str, hostnames: &str, prefix: &str) -> String {
+    format!(
+        "type: MeshGatewayRoute\nname: {name}\nselectors: [{{match: {{kuma.io/service: gw, l: {listener}}}}}]
+conf: {{http: {{hostnames: [{hostnames}], rules: [{{matches: [{{path: {{match: PREFIX, value: {prefix}}}}}], backends: [{{destination: {{kuma.io/service: app}}}}]}}]}}}}"
+    )
+}
+
+fn policy(kind: &str, source: &str, destination: &str) -> String {
+    format!(
+        "type: {kind}\nname: p\nsources: [{{match: {{kuma.io/service: {source}}}}}]\ndestinations: [{{match: {{kuma.io/service: {destination}}}}}]"
+    )
+}
+
+#[test]
+fn warning_appears_with_its_cause_and_disappears_with_it() {
+    let mut index = Index::new("").with_placeholders();
+    let base = format!("{BASE}\n---\n{}", route("acme", "any", "", "/acme"));
+    index.apply(changes(&parse_resources(&base).0));
+    let id = ProxyId {
+        mesh: "default".to_owned(),
+        name: "gw".to_owned(),
+    };
+    let mut renderer = Renderer::default();
+    let mut notes = |index: &Index| -> Vec<String> {
+        let notes = renderer.render(&index.view(&id).unwrap()).notes;
+        let notes = notes.iter();
+        notes
+            .map(|note| format!("{} {}", note.resource.name, note.field))
+            .collect()
+    };
+    let grpc = policy("Timeout", "gw", "app") + "\nconf: {grpc: {maxStreamDuration: 1h}}";
+    for (document, expected) in [
+        (
+            route("r", "wild", "x.a.com", "/"),
+            "r conf.http.hostnames[0]",
+        ),
+        (
+            route("r", "any", "shop.com", "/"),
+            "acme conf.http.hostnames",
+        ),
+        (policy("TrafficPermission", "kong", "gw"), "p sources"),
+        (policy("TrafficLog", "gw", "app"), "p destinations"),
+        (policy("TrafficLog", "gw, l: any", "'*'"), "p sources"),
+        (grpc, "p conf.grpc"),
+    ] {
+        let resources = parse_resources(&document).0;
+        index.apply(changes(&resources));
+        assert_eq!(notes(&index), [expected]);
+        index.apply([(resources[0].key.clone(), None)]);
+        assert_eq!(notes(&index), [""; 0], "{document}");
+    }
+    let ambiguous = format!("{BASE}\n  - {{port: 83, protocol: HTTP, crossMesh: true}}");
+    index.apply(changes(&parse_resources(&ambiguous).0));
+    assert_eq!(notes(&index), ["gw conf.listeners[3].tags"]);
+}
