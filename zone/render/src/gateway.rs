@@ -8,7 +8,6 @@ mod host_tables;
 mod listener;
 pub mod redirect;
 pub(crate) mod route;
-pub mod route_match;
 mod route_table;
 mod runtime;
 mod tags;

@@ -4,13 +4,9 @@
 pub mod access_log;
 pub mod circuit_breaker;
 pub mod collector;
-pub mod cors;
-pub mod fault_injection;
 pub mod health_check;
 pub mod load_balancer;
 pub mod metrics;
 pub mod panic_threshold;
-pub mod permission;
-pub mod rate_limit;
 pub mod retry;
 pub mod tracing;

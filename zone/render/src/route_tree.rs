@@ -20,9 +20,9 @@ use torii_proto::envoy::xds::core::v3::TypedExtensionConfig;
 use torii_proto::envoy::xds::r#type::matcher::v3::matcher::on_match::OnMatch as Outcome;
 use torii_proto::envoy::xds::r#type::matcher::v3::matcher::{MatcherTree, OnMatch};
 
+use crate::filters::{cors, fault_injection, rate_limit};
 use crate::gateway::route::{self, ROUTES};
 use crate::host_rewrite::HostRewriter;
-use crate::policy::{cors, fault_injection, rate_limit};
 use crate::resource::{XdsResource, XdsSnapshot};
 use crate::{ecds, filter_config, wire};
 

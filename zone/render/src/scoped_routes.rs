@@ -20,7 +20,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use crate::ecds;
-use crate::policy::{cors, fault_injection, permission, rate_limit};
+use crate::filters::{cors, fault_injection, permission, rate_limit};
 use crate::resource::{TypeUrl, XdsResource, XdsSnapshot};
 
 use table::SplitRouteTable;

@@ -14,7 +14,7 @@ use crate::patch::effect::Effect;
 use crate::patch::order;
 use crate::patch::resource::has_tags;
 use torii_render::TypeUrl;
-use torii_render::policy::{cors, fault_injection, rate_limit};
+use torii_render::filters::{cors, fault_injection, rate_limit};
 
 /// A network filter or an HTTP filter.
 trait AnyFilter: prost::Message + prost::Name + Clone + Default {

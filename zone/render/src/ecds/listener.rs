@@ -24,7 +24,7 @@ use torii_proto::envoy::extensions::filters::network::tcp_proxy::v3::tcp_proxy::
 use torii_proto::envoy::google::protobuf::Any;
 
 use crate::ecds::rate_limit;
-use crate::policy::rate_limit::FILTER;
+use crate::filters::rate_limit::FILTER;
 use crate::resource::{XdsResource, XdsResourceVersion};
 use crate::wire;
 

@@ -21,7 +21,7 @@ use torii_proto::envoy::r#type::metadata::v3::metadata_key::PathSegment;
 use torii_proto::envoy::r#type::metadata::v3::metadata_key::path_segment::Segment;
 use torii_proto::envoy::r#type::v3::TokenBucket;
 
-use crate::policy::rate_limit::{self, FILTER, POLICY_KEY};
+use crate::filters::rate_limit::{self, FILTER, POLICY_KEY};
 use crate::resource::XdsResource;
 use crate::wire;
 

@@ -24,8 +24,8 @@ use torii_proto::envoy::google::protobuf::Any;
 use crate::ecds::listener::{
     HTTP_FILTERS_FIELD, ecds_source, rewrite_filters, tcp_proxy_resource, with_body,
 };
+use crate::filters::permission;
 use crate::gateway::route::decode_config_head;
-use crate::policy::permission;
 use crate::resource::{TypeUrl, XdsResource, XdsSnapshot};
 use crate::wire;
 

@@ -8,8 +8,8 @@ use torii_proto::envoy::google::protobuf::Any;
 use torii_proto::envoy::google::protobuf::value::Kind;
 
 use crate::ecds::rate_limit::{BUCKET_KEY, RateLimitFilters};
+use crate::filters::rate_limit::{FILTER, POLICY_KEY};
 use crate::gateway::route::{ROUTES, TYPED_PER_FILTER_CONFIG};
-use crate::policy::rate_limit::{FILTER, POLICY_KEY};
 use crate::resource::XdsResourceVersion;
 use crate::{filter_config, wire};
 

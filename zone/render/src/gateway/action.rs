@@ -11,8 +11,9 @@ use torii_proto::envoy::google::protobuf::BoolValue;
 use torii_proto::envoy::r#type::matcher::v3::RegexMatchAndSubstitute;
 
 use crate::gateway::route::HostContext;
-use crate::gateway::{route_match, tags};
+use crate::gateway::tags;
 use crate::policy::{load_balancer, retry};
+use crate::route_match;
 use crate::{fractional_percent, header, wire};
 
 /// Builds the action, without its path rewrite.

@@ -31,7 +31,8 @@ use torii_proto::envoy::extensions::filters::network::tcp_proxy::v3::tcp_proxy::
 use torii_proto::envoy::google::protobuf::{Any, BoolValue};
 
 use crate::cluster::STREAM_WINDOW;
-use crate::policy::{access_log, cors, fault_injection, permission, rate_limit, tracing};
+use crate::filters::{cors, fault_injection, permission, rate_limit};
+use crate::policy::{access_log, tracing};
 use crate::stats;
 use crate::{http, wire};
 

@@ -149,7 +149,7 @@ fn build_chain(
         filters: (chain
             .connection_rate
             .iter()
-            .map(crate::policy::rate_limit::connection_filter))
+            .map(crate::filters::rate_limit::connection_filter))
         .chain(filter)
         .collect(),
         ..FilterChain::default()

@@ -17,8 +17,10 @@ use torii_proto::envoy::config::route::v3::{
 use torii_proto::envoy::google::protobuf::value::Kind;
 use torii_proto::envoy::google::protobuf::{BoolValue, Struct, UInt64Value, Value};
 
-use crate::gateway::{action, redirect, route_match, tags};
-use crate::policy::{cors, fault_injection, permission, rate_limit, retry};
+use crate::filters::{cors, fault_injection, permission, rate_limit};
+use crate::gateway::{action, redirect, tags};
+use crate::policy::retry;
+use crate::route_match;
 use crate::{header, unsent, wire};
 
 /// Field number of `RouteConfiguration.virtual_hosts`.

@@ -21,7 +21,7 @@ use torii_proto::envoy::google::protobuf::value::Kind;
 use torii_proto::envoy::r#type::matcher::v3::StringMatcher;
 use torii_proto::envoy::r#type::matcher::v3::string_matcher::MatchPattern;
 
-use crate::gateway::route_match;
+use crate::route_match;
 use crate::{header, unsent, wire};
 
 /// Envoy's router adds the conditions in this request header to those of the route, and then

@@ -7,8 +7,8 @@ use torii_proto::envoy::google::protobuf::BoolValue;
 
 use super::leaves::{Leaves, partition};
 use super::*;
-use crate::gateway::route_match::regex;
 use crate::resource::TypeUrl;
+use crate::route_match::regex;
 
 fn route_match(path: PathSpecifier) -> RouteMatch {
     RouteMatch {

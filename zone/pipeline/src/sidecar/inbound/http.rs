@@ -23,8 +23,9 @@ use crate::sidecar::inbound::model::ServedInbound;
 use crate::sidecar::inbound::rules::InboundPolicies;
 use crate::sidecar::inbound::traffic::{IDLE_TIMEOUT, apply_to_routes};
 use crate::sidecar::inbound::{rbac, source};
+use torii_render::filters::{fault_injection, permission, rate_limit};
 use torii_render::http::{MAX_HEADER_COUNT, MAX_HEADERS_KIB, address_as_host, http1_options};
-use torii_render::policy::{access_log, fault_injection, permission, rate_limit, tracing};
+use torii_render::policy::{access_log, tracing};
 use torii_render::{stats, unsent, wire};
 
 /// Applies unless a MeshTimeout sets the timeout of the routes (policies §7.2).

@@ -22,7 +22,7 @@ use torii_resource::policy::Policy;
 use torii_resource::tags::{ANY, SERVICE};
 use torii_translate::security::permission::Authorization;
 
-use torii_render::policy::permission::{per_route, uri_principal};
+use torii_render::filters::permission::{per_route, uri_principal};
 use torii_render::stats;
 use torii_render::wire;
 

@@ -17,7 +17,7 @@ use torii_translate::traffic::InboundTraffic;
 
 use crate::sidecar::inbound::model::ServedInbound;
 use crate::sidecar::inbound::source;
-use torii_render::policy::{fault_injection, rate_limit};
+use torii_render::filters::{fault_injection, rate_limit};
 use torii_render::wire;
 
 /// Per-request policies of an HTTP inbound.

@@ -14,7 +14,7 @@ use torii_translate::security::{fault, rate_limit, tls};
 use crate::sidecar::inbound::model::{MtlsMode, ServedInbound};
 use crate::sidecar::inbound::rules::{InboundPolicies, SourceRateLimit};
 use crate::sidecar::inbound::{rbac, source};
-use torii_render::policy::{fault_injection, rate_limit as bucket};
+use torii_render::filters::{fault_injection, rate_limit as bucket};
 use torii_render::wire;
 
 /// The mTLS settings and the authorization of a listener.

@@ -31,9 +31,11 @@ use torii_translate::outbound::{OutboundTarget, TargetRule, WeightedDestination}
 
 use crate::sidecar::inbound::source;
 use crate::sidecar::outbound::listener::OutboundSettings;
-use torii_render::gateway::{redirect, route_match};
+use torii_render::filters::rate_limit;
+use torii_render::gateway::redirect;
 use torii_render::http::{MAX_HEADER_COUNT, MAX_HEADERS_KIB, address_as_host, http1_options};
-use torii_render::policy::{access_log, load_balancer, rate_limit, retry, tracing};
+use torii_render::policy::{access_log, load_balancer, retry, tracing};
+use torii_render::route_match;
 use torii_render::{fractional_percent, header, stats, unsent, wire};
 
 /// Builds the HTTP connection manager. Enables WebSocket upgrades as gateways do (choices §1).

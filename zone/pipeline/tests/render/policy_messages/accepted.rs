@@ -19,7 +19,7 @@ use torii_resource::policy::Policy;
 use torii_translate::policy::retry;
 
 use super::{json as message, policy, with_spec};
-use torii_render::policy::{fault_injection, rate_limit};
+use torii_render::filters::{fault_injection, rate_limit};
 use torii_testing::envoy;
 
 const U32_MAX: u32 = u32::MAX;

@@ -7,7 +7,7 @@ use torii_resource::kinds;
 use torii_translate::policy::fault_injection::translate;
 
 use crate::policy_messages::{json as message, policy, with_spec};
-use torii_render::policy::fault_injection::{config, filter};
+use torii_render::filters::fault_injection::{config, filter};
 
 fn rendered(conf: &str) -> Result<Option<Value>, String> {
     let faults = translate(&policy::<kinds::FaultInjection>(conf))?;

@@ -8,7 +8,7 @@ use torii_resource::kinds;
 use torii_translate::policy::rate_limit::translate;
 
 use crate::policy_messages::{json as message, policy, with_spec};
-use torii_render::policy::rate_limit::config;
+use torii_render::filters::rate_limit::config;
 
 fn rendered(conf: &str) -> Result<Option<Value>, String> {
     let limit = translate(&policy::<kinds::RateLimit>(conf))?;

@@ -18,7 +18,8 @@ use torii_translate::policy::timeout::Timeouts;
 
 use super::{DURATIONS, FRACTIONS, U32_MAX, timeouts};
 use crate::policy_messages::{policy, with_spec};
-use torii_render::policy::{fault_injection, rate_limit, retry};
+use torii_render::filters::{fault_injection, rate_limit};
+use torii_render::policy::retry;
 use torii_render::wire;
 
 fn retries() -> Vec<Policy<kinds::Retry>> {

@@ -6,7 +6,7 @@ use torii_proto::envoy::extensions::filters::network::http_connection_manager::v
 use torii_proto::envoy::extensions::filters::network::http_connection_manager::v3::http_filter::ConfigType;
 use torii_proto::envoy::google::protobuf::BoolValue;
 
-use crate::gateway::route_match;
+use crate::route_match;
 use crate::wire;
 
 /// Name of the HTTP filter, and the key of its per-route configuration.

@@ -12,7 +12,7 @@ use torii_proto::envoy::r#type::matcher::v3::{RegexMatcher, StringMatcher};
 ///
 /// One `path_separated_prefix` normally matches a prefix and everything below it. Replacing the
 /// root prefix, or replacing a prefix with the root, needs two routes to get the slashes right.
-pub(super) fn paths(route: &Route) -> Vec<(PathSpecifier, Option<PathRewrite>)> {
+pub(crate) fn paths(route: &Route) -> Vec<(PathSpecifier, Option<PathRewrite>)> {
     let rewrite = route.rewrite.clone();
     let root = match &route.matcher.path {
         PathMatch::Exact(path) => return vec![(PathSpecifier::Path(path.clone()), rewrite)],
@@ -46,7 +46,7 @@ pub(super) fn paths(route: &Route) -> Vec<(PathSpecifier, Option<PathRewrite>)> 
 }
 
 /// Builds the match of a route for one of its path specifiers.
-pub(super) fn route_match(matcher: &HttpMatch, path: PathSpecifier) -> RouteMatch {
+pub(crate) fn route_match(matcher: &HttpMatch, path: PathSpecifier) -> RouteMatch {
     RouteMatch {
         path_specifier: Some(path),
         headers: header_matchers(matcher),
