@@ -3,6 +3,8 @@
 use torii_api_types::explain::{BackendProblem, BackendTrace, EndpointTrace};
 use torii_ir::name::service_of_cluster;
 use torii_ir::{self as ir, Target, Upstream};
+use torii_resource::Kind as _;
+use torii_resource::kinds::MeshGatewayRoute;
 
 /// Why a backend cannot serve traffic.
 #[derive(Clone, Copy, Debug)]
@@ -28,13 +30,17 @@ pub(crate) fn traces(
         let trace = share(name, backend.weight, total);
         let Some(cluster) = gateway.clusters.get(name) else {
             let (service, reason) = match backend.target {
-                Target::Invalid if gateway.is_gateway_api() => (
-                    "",
-                    "the backend reference is invalid; see the status of the route",
-                ),
+                Target::Invalid
+                    if backend.source.resource.kind == MeshGatewayRoute::DESCRIPTOR.name =>
+                {
+                    (
+                        "",
+                        "the backend cannot be resolved because it has no service tag",
+                    )
+                }
                 Target::Invalid => (
                     "",
-                    "the backend cannot be resolved because it has no service tag",
+                    "the backend reference is invalid; see the status of the route",
                 ),
                 _ => (
                     service_of_cluster(name),

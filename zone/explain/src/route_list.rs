@@ -178,11 +178,11 @@ fn policies(host: &ir::VirtualHost, route: &ir::Route) -> Vec<ListedPolicy> {
     if route.rule.request != unedited || route.rule.response != unedited {
         add("headers", None);
     }
+    if route.cors().is_some() {
+        add("CORS", None);
+    }
     if let Action::Forward(forward) = &route.rule.action {
         let traffic = &forward.traffic;
-        if forward.cors.is_some() {
-            add("CORS", None);
-        }
         if let Some(limit) = &traffic.rate_limit {
             let effect = format!("limit {}/{}", limit.requests, limit.interval);
             add(&effect, Some(&limit.source));

@@ -2,7 +2,7 @@
 
 use serde::Serialize;
 
-use crate::{Action, HeaderMatch, HttpMatch, Route, ValueMatch, is_default};
+use crate::{HeaderMatch, HttpMatch, Route, ValueMatch, is_default};
 
 /// The preflight header with the method of the request that the browser wants to send.
 pub const REQUEST_METHOD: &str = "access-control-request-method";
@@ -37,10 +37,7 @@ pub struct CorsRules {
 impl Route {
     /// Returns the CORS rules of the route, if it has any.
     pub fn cors(&self) -> Option<&CorsRules> {
-        match &self.rule.action {
-            Action::Forward(forward) => forward.cors.as_deref(),
-            Action::Redirect(_) | Action::Fail(_) => None,
-        }
+        self.rule.cors.as_deref()
     }
 
     /// Returns a match for the preflights of this route's requests, if the route has CORS rules and

@@ -29,6 +29,8 @@ pub struct Gateway {
     pub zone: Arc<str>,
     /// The service name of the proxies.
     pub service: Arc<str>,
+    /// What all HTTP filter chains do.
+    pub http: HttpSettings,
     /// In ascending port order.
     pub listeners: Arc<[Listener]>,
     /// The route table of each HTTP filter chain, by name.
@@ -59,13 +61,21 @@ pub struct Gateway {
     pub patches: Option<Patches>,
 }
 
-impl Gateway {
-    /// Returns whether the gateway resource is a Gateway of the Kubernetes Gateway API.
-    pub fn is_gateway_api(&self) -> bool {
-        let source = self.source.as_ref();
-        source.is_some_and(|source| source.resource.kind == "Gateway")
-    }
+/// The settings that all HTTP filter chains of a gateway share. They do not depend on its routes and
+/// policies, because a change would drain the listeners.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct HttpSettings {
+    /// The Server header of all responses. `None` keeps that of the backend or the route, if any.
+    #[serde(skip_serializing_if = "is_default")]
+    pub server_header: Option<&'static str>,
+    /// Whether responses are compressed with gzip for the clients that accept it.
+    pub compression: bool,
+    /// Whether routes may have [CORS rules](crate::Rule::cors). If not, such rules have no effect.
+    pub cors: bool,
+}
 
+impl Gateway {
     /// Returns the patches of all policies, in the order in which they apply.
     pub fn all_patches(&self) -> impl Iterator<Item = &Patches> {
         self.proxy_patches.iter().chain(&self.patches)

@@ -53,7 +53,7 @@ pub use cluster::{
 pub use cors::CorsRules;
 pub use diagnostics::{Diagnostic, DiagnosticLocation, Diagnostics};
 pub use endpoint::{Endpoint, Endpoints, NoEndpointsReason};
-pub use gateway::{Gateway, Proxy};
+pub use gateway::{Gateway, HttpSettings, Proxy};
 pub use header::{HeaderAction, HeaderEdit, HeaderEdits};
 pub use health::{
     CircuitBreaker, Detection, Detector, Detectors, FailurePercentage, HealthCheck, Limits,

@@ -199,6 +199,14 @@ impl TieBreak {
 }
 
 impl Route {
+    /// Returns the timeouts, retries, rate limit and faults of a route that forwards requests.
+    pub fn traffic(&self) -> Option<&TrafficPolicy> {
+        match &self.rule.action {
+            Action::Forward(forward) => Some(&forward.traffic),
+            Action::Redirect(_) | Action::Fail(_) => None,
+        }
+    }
+
     /// Orders the routes of a virtual host: by the specificity of the match, then by the
     /// [`TieBreak`], then by ID (gateway-xds §3.4). Two different routes never compare equal.
     pub fn precedence(&self, other: &Self) -> Ordering {
@@ -276,7 +284,7 @@ pub enum PathRewrite {
     Prefix(String),
 }
 
-/// The header edits and the action of a route.
+/// The header edits, the security settings and the action of a route.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Rule {
     /// Edits of the request.
@@ -285,6 +293,9 @@ pub struct Rule {
     /// Edits of the response.
     #[serde(skip_serializing_if = "is_default")]
     pub response: HeaderEdits,
+    /// `None` leaves cross-origin requests to the backends.
+    #[serde(skip_serializing_if = "is_default")]
+    pub cors: Option<Arc<CorsRules>>,
     /// What happens to the request.
     pub action: Action,
 }
@@ -324,9 +335,6 @@ pub struct Forward {
     pub host: Option<HostRewrite>,
     /// Timeouts, retries, rate limit and faults.
     pub traffic: Arc<TrafficPolicy>,
-    /// `None` leaves cross-origin requests to the backends.
-    #[serde(skip_serializing_if = "is_default")]
-    pub cors: Option<Arc<CorsRules>>,
     /// Whether the share of an invalid backend fails with 503 instead of 500, which gRPC clients see
     /// as UNAVAILABLE.
     #[serde(skip_serializing_if = "is_default")]

@@ -24,7 +24,6 @@ use crate::resource::{TypeUrl, XdsResource, XdsSnapshot};
 use listener::EcdsListener;
 pub(crate) use listener::{rewrite_filters, with_body};
 pub use rate_limit::RateLimitFilters;
-pub(crate) use rate_limit::{filter_names as rate_limit_filter_names, is_rate_limit_filter};
 pub use sidecar::{split_listener, split_sidecar_listeners};
 
 /// Converts the route configurations of one gateway group to use the ECDS rate limit filters.

@@ -1,6 +1,148 @@
-//! The HTTP filters, with one module per filter.
+//! The HTTP filters of a gateway, with one module per filter.
+//!
+//! [`FILTERS`] is the only list of them. Listeners, virtual hosts, routes, patches, scoped routes and
+//! matcher trees all read it, so none of them can omit a filter.
+//!
+//! A listener's filters do not depend on which policies exist, because adding or removing one would
+//! drain all connections on the port. The exception is a MeshFaultInjection with several entries.
 
-pub mod cors;
+mod cors;
 pub mod fault_injection;
+mod gzip;
 pub mod permission;
 pub mod rate_limit;
+
+use torii_ir as ir;
+use torii_proto::envoy::extensions::filters::http::router::v3::Router;
+use torii_proto::envoy::extensions::filters::network::http_connection_manager::v3::HttpFilter;
+use torii_proto::envoy::extensions::filters::network::http_connection_manager::v3::http_filter::ConfigType;
+use torii_proto::envoy::google::protobuf::Any;
+
+use crate::{filter_config, wire};
+
+/// The filters, in the order in which they see a request. The router follows them.
+pub const FILTERS: &[FilterKind] = &[
+    // First, so that scripts can also read the responses of the other filters.
+    cors::KIND,
+    // Before the rate limit, so that denied requests do not count against it.
+    permission::KIND,
+    rate_limit::KIND,
+    gzip::KIND,
+    fault_injection::KIND,
+];
+
+const ROUTER: &str = "envoy.filters.http.router";
+
+/// Entries of `typed_per_filter_config`: the name of a filter and its configuration.
+type Configs = Vec<(String, Any)>;
+
+/// Everything that the renderer must know about one kind of HTTP filter. There is no default, so a
+/// new filter does not compile until it has set each field.
+#[derive(Debug)]
+pub struct FilterKind {
+    /// The name of the filter in Envoy, and the key of its configuration in a route table.
+    pub name: &'static str,
+    /// Returns whether a name is that of a further filter of this kind.
+    is_extra_name: fn(&str) -> bool,
+    activation: Activation,
+    /// Returns the filters of this kind in a filter chain, which may be none.
+    for_chain: fn(&ir::Gateway, &ir::Chain) -> Vec<HttpFilter>,
+    for_host: fn(&ir::VirtualHost) -> Configs,
+    for_route: fn(&ir::Route) -> Configs,
+    /// Whether a host's configuration also applies to the requests that match none of its routes.
+    covers_unmatched_requests: bool,
+    /// Whether copies of a route would each get their own state, as with a token bucket.
+    keeps_state: bool,
+}
+
+/// The requests that a filter acts on.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Activation {
+    /// All requests. Routes do not configure the filter.
+    Always,
+    /// Those whose route or virtual host configures it. It runs for the others and does nothing.
+    IdleByDefault,
+    /// Like [`Self::IdleByDefault`], but the listener disables it, so other requests do not pay for it.
+    DisabledByDefault,
+}
+
+fn find(name: &str) -> Option<&'static FilterKind> {
+    FILTERS
+        .iter()
+        .find(|kind| kind.name == name || (kind.is_extra_name)(name))
+}
+
+/// Builds an enabled filter.
+fn enabled_filter(name: &str, config: Any) -> HttpFilter {
+    HttpFilter {
+        name: name.to_owned(),
+        config_type: Some(ConfigType::TypedConfig(config)),
+        ..HttpFilter::default()
+    }
+}
+
+/// Returns the HTTP filters of a chain in order, including the router.
+pub(crate) fn for_chain(gateway: &ir::Gateway, chain: &ir::Chain) -> Vec<HttpFilter> {
+    FILTERS
+        .iter()
+        .flat_map(|kind| (kind.for_chain)(gateway, chain))
+        .chain([enabled_filter(ROUTER, wire::any(&Router::default()))])
+        .collect()
+}
+
+/// Returns the filter configurations of a virtual host.
+pub(crate) fn for_host(host: &ir::VirtualHost) -> impl Iterator<Item = (String, Any)> {
+    FILTERS.iter().flat_map(|kind| (kind.for_host)(host))
+}
+
+/// Returns the filter configurations of a route, sorted by filter name.
+pub(crate) fn for_route(route: &ir::Route) -> Configs {
+    let mut configs: Configs = FILTERS
+        .iter()
+        .flat_map(|kind| (kind.for_route)(route))
+        .collect();
+    configs.sort_by(|(left, _), (right, _)| left.cmp(right));
+    configs
+}
+
+/// Returns whether a virtual host needs a route for the requests that match no other. Envoy applies
+/// no filter configuration to a request without a route, not even that of its virtual host.
+pub(crate) fn needs_catch_all_route(host: &ir::VirtualHost) -> bool {
+    FILTERS
+        .iter()
+        .any(|kind| kind.covers_unmatched_requests && !(kind.for_host)(host).is_empty())
+}
+
+/// Returns whether `name` is that of a filter in [`FILTERS`] or of the router.
+pub(crate) fn is_builtin(name: &str) -> bool {
+    name == ROUTER || find(name).is_some()
+}
+
+/// Returns whether a filter does nothing unless the route or virtual host configures it, so that it
+/// can be enabled for every request.
+pub(crate) fn is_configured_by_routes(name: &str) -> bool {
+    find(name).is_some_and(|kind| kind.activation != Activation::Always)
+}
+
+/// Enables the filters that are otherwise disabled until a route configures them.
+///
+/// Envoy selects a request's filters from its first route lookup. Call this wherever a filter can
+/// change the route afterward, or a patch can configure a filter for all routes.
+pub fn enable_for_all_routes(filters: &mut [HttpFilter]) {
+    for filter in filters {
+        if find(&filter.name).is_some_and(|kind| kind.activation == Activation::DisabledByDefault) {
+            filter.disabled = false;
+        }
+    }
+}
+
+/// Returns whether copies of a route with this filter configuration behave like one route. An
+/// unknown filter may keep state.
+pub(crate) fn is_stateless(name: &str, config: &Any) -> bool {
+    find(name).is_some_and(|kind| {
+        // A further filter keeps its state in the listener, and routes only enable it.
+        !kind.keeps_state
+            || *config == filter_config::disabled()
+            || (name != kind.name && *config == filter_config::enabled())
+    })
+}

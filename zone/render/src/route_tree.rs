@@ -20,11 +20,10 @@ use torii_proto::envoy::xds::core::v3::TypedExtensionConfig;
 use torii_proto::envoy::xds::r#type::matcher::v3::matcher::on_match::OnMatch as Outcome;
 use torii_proto::envoy::xds::r#type::matcher::v3::matcher::{MatcherTree, OnMatch};
 
-use crate::filters::{cors, fault_injection, rate_limit};
 use crate::gateway::route::{self, ROUTES};
 use crate::host_rewrite::HostRewriter;
 use crate::resource::{XdsResource, XdsSnapshot};
-use crate::{ecds, filter_config, wire};
+use crate::{filters, wire};
 
 use leaves::TreeRoute;
 use path_key::PathKey;
@@ -107,15 +106,12 @@ fn convert_host(host: &Bytes) -> Option<Vec<u8>> {
     Some(output)
 }
 
-/// Returns whether copies of a route behave like one route. Each copy of an inline rate limit would
-/// have its own token bucket, and an unknown filter may keep state too.
+/// Returns whether copies of a route behave like one route.
 fn is_stateless(route: &Route) -> bool {
-    let mut configs = route.typed_per_filter_config.iter();
-    configs.all(|(filter, config)| match filter.as_str() {
-        rate_limit::FILTER => *config == filter_config::disabled(),
-        cors::FILTER | fault_injection::FILTER => true,
-        other => ecds::is_rate_limit_filter(other),
-    })
+    route
+        .typed_per_filter_config
+        .iter()
+        .all(|(name, config)| filters::is_stateless(name, config))
 }
 
 /// Encodes an `OnMatch` whose action is the list of these encoded routes.

@@ -19,8 +19,6 @@ mod table;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use crate::ecds;
-use crate::filters::{cors, fault_injection, permission, rate_limit};
 use crate::resource::{TypeUrl, XdsResource, XdsSnapshot};
 
 use table::SplitRouteTable;
@@ -45,18 +43,6 @@ fn scope_key(table: &str, host: &str) -> String {
 fn is_rendered_split(snapshot: &XdsSnapshot, table: &str) -> bool {
     let common = snapshot.get(TypeUrl::ScopedRoute, &scope_key(table, ANY_HOST));
     common.is_some() && snapshot.get(TypeUrl::Route, table).is_none()
-}
-
-/// Returns whether `name` is one of Torii's HTTP filters that do nothing unless the route
-/// configures them.
-///
-/// Envoy decides which filters are enabled from the first route lookup, which finds no route if
-/// [`FALLBACK_FILTER`] is needed. Scoped routes are therefore only correct if routes enable or
-/// disable no other filters than these, which can run for every request.
-fn is_policy_filter(name: &str) -> bool {
-    [cors::FILTER, permission::FILTER, rate_limit::FILTER].contains(&name)
-        || name.starts_with(fault_injection::FILTER)
-        || ecds::is_rate_limit_filter(name)
 }
 
 /// Splits the route configurations of one gateway group. Unchanged results are reused between

@@ -13,6 +13,7 @@
 mod attached_rules;
 mod clusters;
 mod diff;
+mod http_settings;
 mod listener_routes;
 mod port;
 mod proxy;
@@ -173,6 +174,7 @@ impl Translator {
             source,
             mesh: mesh.name.clone(),
             zone: view.upstreams.zone.clone(),
+            http: http_settings::translate(view),
             listeners: self.proxies.listeners.clone(),
             route_tables,
             clusters,

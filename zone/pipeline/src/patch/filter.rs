@@ -14,7 +14,7 @@ use crate::patch::effect::Effect;
 use crate::patch::order;
 use crate::patch::resource::has_tags;
 use torii_render::TypeUrl;
-use torii_render::filters::{cors, fault_injection, rate_limit};
+use torii_render::filters::enable_for_all_routes;
 
 /// A network filter or an HTTP filter.
 trait AnyFilter: prost::Message + prost::Name + Clone + Default {
@@ -175,20 +175,11 @@ pub(super) fn http(
     change_listeners(edit, listeners, |listener| {
         for_each_manager(listener, |manager| {
             let effect = operation.apply(&mut manager.http_filters, name)?;
-            enable_policy_filters(&mut manager.http_filters);
+            // The patch may configure a filter for all routes, or add one that changes the route.
+            enable_for_all_routes(&mut manager.http_filters);
             Ok(effect)
         })
     })
-}
-
-/// Enables the filters that are otherwise disabled until a route configures them. A patch can
-/// configure them for all routes, or add a filter that changes the route after Envoy has selected
-/// the request's filters.
-fn enable_policy_filters(filters: &mut [HttpFilter]) {
-    for filter in filters {
-        filter.disabled &=
-            ![cors::FILTER, rate_limit::FILTER, fault_injection::FILTER].contains(&&*filter.name);
-    }
 }
 
 fn change_listeners(

@@ -23,8 +23,7 @@ use torii_proto::envoy::extensions::filters::network::tcp_proxy::v3::TcpProxy;
 use torii_proto::envoy::extensions::filters::network::tcp_proxy::v3::tcp_proxy::ClusterSpecifier;
 use torii_proto::envoy::google::protobuf::Any;
 
-use crate::ecds::rate_limit;
-use crate::filters::rate_limit::FILTER;
+use crate::filters::rate_limit::{FILTER, ecds_filter_names};
 use crate::resource::{XdsResource, XdsResourceVersion};
 use crate::wire;
 
@@ -77,7 +76,7 @@ impl EcdsListener {
         let listener = match body {
             None => original.clone(),
             Some(body) => {
-                let rate_limit_filters = rate_limit::filter_names().filter(|_| has_rate_limits);
+                let rate_limit_filters = ecds_filter_names().filter(|_| has_rate_limits);
                 let extensions = original.extensions.iter().cloned();
                 let extensions = extensions
                     .chain(rate_limit_filters.map(Arc::from))
@@ -165,7 +164,7 @@ fn with_rate_limit_filters(config: Any) -> Option<Any> {
             continue;
         }
         inserted = true;
-        for name in rate_limit::filter_names() {
+        for name in ecds_filter_names() {
             let source = ecds_source(LocalRateLimit::type_url());
             let filter = HttpFilter {
                 name,

@@ -21,14 +21,10 @@ use torii_proto::envoy::r#type::metadata::v3::metadata_key::PathSegment;
 use torii_proto::envoy::r#type::metadata::v3::metadata_key::path_segment::Segment;
 use torii_proto::envoy::r#type::v3::TokenBucket;
 
-use crate::filters::rate_limit::{self, FILTER, POLICY_KEY};
+use crate::filters::rate_limit::{self, ECDS_FILTER_COUNT, FILTER, POLICY_KEY, ecds_filter_name};
 use crate::resource::XdsResource;
 use crate::wire;
 
-/// Number of rate limit filters per listener. Changing it replaces every listener. Envoy's NACK
-/// prints the whole listener before the reason and is truncated at 4 KiB, so with eight filters the
-/// reason would be cut off.
-const FILTER_COUNT: usize = 4;
 /// Route metadata key for the bucket name, next to the key for the policy name.
 pub(super) const BUCKET_KEY: &str = "bucket";
 /// Maximum number of buckets per RateLimit, which is more routes than Envoy can hold. Envoy creates
@@ -57,7 +53,7 @@ impl RateLimitFilters {
     /// Assigns the rate limits of a gateway. They must be ordered oldest first, so that a new one
     /// does not displace an existing one.
     pub fn new(limits: &[ir::RateLimit]) -> Self {
-        let mut filters = [const { Vec::new() }; FILTER_COUNT];
+        let mut filters = [const { Vec::new() }; ECDS_FILTER_COUNT];
         let mut assignments = BTreeMap::new();
         for limit in limits {
             let (name, limit) = (&*limit.source.resource.name, rate_limit::config(limit));
@@ -90,35 +86,22 @@ impl RateLimitFilters {
     /// `None` if the route keeps its own bucket.
     pub(super) fn filter_for_route(&self, policy: &str, per_route: &Any) -> Option<String> {
         let assignment = self.assignments.get(policy)?;
-        (assignment.per_route == *per_route).then(|| filter_name(assignment.filter))
+        (assignment.per_route == *per_route).then(|| ecds_filter_name(assignment.filter))
     }
-}
-
-/// Returns the names of all rate limit filters in order.
-pub(crate) fn filter_names() -> impl Iterator<Item = String> {
-    (0..FILTER_COUNT).map(filter_name)
-}
-
-/// Returns whether `filter` names one of the ECDS rate limit filters.
-pub(crate) fn is_rate_limit_filter(filter: &str) -> bool {
-    filter_names().any(|name| name == filter)
-}
-
-fn filter_name(filter: usize) -> String {
-    format!("rate-limit-{}", filter + 1)
 }
 
 /// Chooses a filter for a policy. Prefers an unused filter, so that changes to other policies do
 /// not reset its buckets. If all are in use, shares one with the same over-limit response, because
 /// a filter has only one such response.
 fn choose_filter(
-    filters: &[Vec<(&str, LocalRateLimit)>; FILTER_COUNT],
+    filters: &[Vec<(&str, LocalRateLimit)>; ECDS_FILTER_COUNT],
     name: &str,
     limit: &LocalRateLimit,
 ) -> Option<usize> {
     // The starting point depends only on the name, so removing a policy rarely moves the others.
-    let first = usize::try_from(xxh3_64(name.as_bytes()) % FILTER_COUNT as u64).unwrap_or_default();
-    let mut candidates = (0..FILTER_COUNT).map(|n| (first + n) % FILTER_COUNT);
+    let first =
+        usize::try_from(xxh3_64(name.as_bytes()) % ECDS_FILTER_COUNT as u64).unwrap_or_default();
+    let mut candidates = (0..ECDS_FILTER_COUNT).map(|n| (first + n) % ECDS_FILTER_COUNT);
     let unused = candidates
         .clone()
         .find(|filter| filters[*filter].is_empty());
@@ -169,7 +152,7 @@ fn filter_resource(filter: usize, limits: &[(&str, LocalRateLimit)]) -> XdsResou
             ..LocalRateLimit::default()
         },
     };
-    let name = filter_name(filter);
+    let name = ecds_filter_name(filter);
     let config = TypedExtensionConfig {
         name: name.clone(),
         typed_config: Some(wire::any(&config)),

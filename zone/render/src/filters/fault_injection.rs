@@ -9,12 +9,23 @@ use torii_proto::envoy::extensions::filters::common::fault::v3::{FaultDelay, Fau
 use torii_proto::envoy::extensions::filters::http::fault::v3::fault_abort::ErrorType;
 use torii_proto::envoy::extensions::filters::http::fault::v3::{FaultAbort, HttpFault};
 use torii_proto::envoy::extensions::filters::network::http_connection_manager::v3::HttpFilter;
-use torii_proto::envoy::extensions::filters::network::http_connection_manager::v3::http_filter::ConfigType;
 
+use crate::filters::{Activation, Configs, FilterKind, enabled_filter};
 use crate::{fractional_percent, wire};
 
 /// Name of the HTTP filter, and the key of its per-route configuration.
 pub const FILTER: &str = "envoy.filters.http.fault";
+
+pub(super) const KIND: FilterKind = FilterKind {
+    name: FILTER,
+    is_extra_name: |name| name.starts_with(FILTER),
+    activation: Activation::DisabledByDefault,
+    for_chain,
+    for_host,
+    for_route,
+    covers_unmatched_requests: true,
+    keeps_state: false,
+};
 
 /// Returns the name of the filter for the faults at `index`. A filter has only one configuration, so
 /// each entry of a list needs its own.
@@ -28,20 +39,32 @@ pub fn filter_name(index: usize) -> String {
 /// Builds the HTTP filter, which goes before the router. It is disabled on routes without faults.
 pub fn filter() -> HttpFilter {
     HttpFilter {
-        name: FILTER.to_owned(),
-        config_type: Some(ConfigType::TypedConfig(wire::any(&HttpFault::default()))),
         disabled: true,
-        ..HttpFilter::default()
+        ..enabled_filter(FILTER, wire::any(&HttpFault::default()))
     }
 }
 
-/// Builds the filters for the second and later faults of a virtual host.
-pub(crate) fn extra_filters(count: usize) -> impl Iterator<Item = HttpFilter> {
-    (1..=count).map(|index| HttpFilter {
-        name: filter_name(index),
-        disabled: false,
-        ..filter()
-    })
+/// The second and later faults of a virtual host each have a further filter.
+fn for_chain(_: &ir::Gateway, chain: &ir::Chain) -> Vec<HttpFilter> {
+    let extra = (1..=chain.extra_fault_filters)
+        .map(|index| enabled_filter(&filter_name(index), wire::any(&HttpFault::default())));
+    [filter()].into_iter().chain(extra).collect()
+}
+
+fn for_host(host: &ir::VirtualHost) -> Configs {
+    host.faults
+        .iter()
+        .enumerate()
+        .map(|(index, faults)| (filter_name(index), wire::any(&config(faults))))
+        .collect()
+}
+
+fn for_route(route: &ir::Route) -> Configs {
+    let faults = route.traffic().and_then(|traffic| traffic.fault.as_ref());
+    faults
+        .map(|faults| (FILTER.to_owned(), wire::any(&config(faults))))
+        .into_iter()
+        .collect()
 }
 
 /// Builds the configuration of the filter, for a route or for a sidecar's inbound.

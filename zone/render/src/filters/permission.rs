@@ -11,11 +11,11 @@ use torii_proto::envoy::config::rbac::v3::principal::{Authenticated, Identifier,
 use torii_proto::envoy::config::rbac::v3::{Permission, Policy, Principal, Rbac as Rules};
 use torii_proto::envoy::extensions::filters::http::rbac::v3::Rbac;
 use torii_proto::envoy::extensions::filters::network::http_connection_manager::v3::HttpFilter;
-use torii_proto::envoy::extensions::filters::network::http_connection_manager::v3::http_filter::ConfigType;
 use torii_proto::envoy::google::protobuf::Any;
 use torii_proto::envoy::r#type::matcher::v3::StringMatcher;
 use torii_proto::envoy::r#type::matcher::v3::string_matcher::MatchPattern;
 
+use crate::filters::{Activation, Configs, FilterKind, enabled_filter};
 use crate::wire;
 
 /// Name of the HTTP filter, and the key of its per-host configuration.
@@ -23,17 +23,34 @@ pub const FILTER: &str = "envoy.filters.http.rbac";
 /// Field number of `RBACPerRoute.rbac`.
 const RBAC_FIELD: u32 = 2;
 
-/// Builds the HTTP filter. It has no effect on virtual hosts without a configuration.
-pub(crate) fn filter() -> HttpFilter {
-    HttpFilter {
-        name: FILTER.to_owned(),
-        config_type: Some(ConfigType::TypedConfig(wire::any(&Rbac::default()))),
-        ..HttpFilter::default()
+pub(super) const KIND: FilterKind = FilterKind {
+    name: FILTER,
+    is_extra_name: |_| false,
+    activation: Activation::IdleByDefault,
+    for_chain,
+    for_host,
+    for_route: |_| Vec::new(),
+    covers_unmatched_requests: false,
+    keeps_state: false,
+};
+
+/// Only the clients of a cross-mesh listener have an identity.
+fn for_chain(_: &ir::Gateway, chain: &ir::Chain) -> Vec<HttpFilter> {
+    if chain.tls != ir::DownstreamTls::Mesh {
+        return Vec::new();
     }
+    vec![enabled_filter(FILTER, wire::any(&Rbac::default()))]
+}
+
+fn for_host(host: &ir::VirtualHost) -> Configs {
+    host.allowed_clients
+        .iter()
+        .map(|allowed| (FILTER.to_owned(), config(allowed)))
+        .collect()
 }
 
 /// Builds the configuration of the filter for a virtual host.
-pub(crate) fn config(allowed: &ir::AllowedClients) -> Any {
+fn config(allowed: &ir::AllowedClients) -> Any {
     let policy = Policy {
         permissions: vec![Permission {
             rule: Some(Rule::Any(true)),

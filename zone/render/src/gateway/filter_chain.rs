@@ -8,33 +8,26 @@
 use torii_ir as ir;
 use torii_proto::envoy::config::core::v3::http_protocol_options::HeadersWithUnderscoresAction;
 use torii_proto::envoy::config::core::v3::{
-    Http2ProtocolOptions, HttpProtocolOptions, TypedExtensionConfig,
+    Http2ProtocolOptions, HttpProtocolOptions,
 };
 use torii_proto::envoy::config::listener::v3::filter::ConfigType as FilterConfig;
 use torii_proto::envoy::config::listener::v3::Filter;
-use torii_proto::envoy::extensions::compression::gzip::compressor::v3::Gzip;
-use torii_proto::envoy::extensions::filters::http::compressor::v3::Compressor;
-use torii_proto::envoy::extensions::filters::http::compressor::v3::compressor::ResponseDirectionConfig;
-use torii_proto::envoy::extensions::filters::http::router::v3::Router;
 use torii_proto::envoy::extensions::filters::network::http_connection_manager::v3::http_connection_manager::{
     PathWithEscapedSlashesAction, RouteSpecifier, ServerHeaderTransformation, UpgradeConfig,
 };
-use torii_proto::envoy::extensions::filters::network::http_connection_manager::v3::http_filter::ConfigType;
 use torii_proto::envoy::extensions::filters::network::http_connection_manager::v3::{
-    HttpConnectionManager, HttpFilter, Rds,
+    HttpConnectionManager, Rds,
 };
 use torii_proto::envoy::extensions::filters::network::tcp_proxy::v3::TcpProxy;
 use torii_proto::envoy::extensions::filters::network::tcp_proxy::v3::tcp_proxy::weighted_cluster::ClusterWeight;
 use torii_proto::envoy::extensions::filters::network::tcp_proxy::v3::tcp_proxy::{
     ClusterSpecifier, WeightedCluster,
 };
-use torii_proto::envoy::google::protobuf::{Any, BoolValue};
+use torii_proto::envoy::google::protobuf::BoolValue;
 
 use crate::cluster::STREAM_WINDOW;
-use crate::filters::{cors, fault_injection, permission, rate_limit};
 use crate::policy::{access_log, tracing};
-use crate::stats;
-use crate::{http, wire};
+use crate::{filters, http, stats, wire};
 
 /// The kind of HTTP clients that connect to a filter chain.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -59,9 +52,6 @@ const MAX_HEADER_COUNT: u32 = http::MAX_HEADER_COUNT / 2;
 /// so that a stalled upload does not block other streams.
 const CONNECTION_WINDOW: u32 = 4 * STREAM_WINDOW;
 
-/// Name of the HTTP filter that compresses responses.
-pub(crate) const GZIP_FILTER: &str = "gzip-compress";
-
 /// Proxy-level settings needed to build the filters of a chain.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct ChainContext<'a> {
@@ -81,15 +71,9 @@ pub(super) fn http(
     context: ChainContext<'_>,
 ) -> Filter {
     let mut manager = connection_manager(routes, chain, downstream, context);
-    if context.gateway.is_gateway_api() {
-        // Responses change only as routes specify, which includes their Server header.
-        manager.server_name.clear();
-        manager.set_server_header_transformation(ServerHeaderTransformation::PassThrough);
-        manager
-            .http_filters
-            .retain(|filter| filter.name != GZIP_FILTER);
-        // First, so that scripts can also read the responses of the other filters.
-        manager.http_filters.insert(0, cors::filter());
+    match context.gateway.http.server_header {
+        Some(name) => name.clone_into(&mut manager.server_name),
+        None => manager.set_server_header_transformation(ServerHeaderTransformation::PassThrough),
     }
     if let Some(timeouts) = &chain.timeouts {
         let options = manager.common_http_protocol_options.get_or_insert_default();
@@ -153,12 +137,11 @@ fn connection_manager(
         stat_prefix: stats::name(&context.gateway.service),
         access_log: context.logs.iter().map(access_log::logger).collect(),
         tracing: context.proxy.tracing.as_ref().map(tracing::tracing),
-        server_name: "Kuma Gateway".to_owned(),
         route_specifier: Some(RouteSpecifier::Rds(Rds {
             config_source: Some(wire::ads()),
             route_config_name: routes.to_owned(),
         })),
-        http_filters: http_filters(downstream, chain.extra_fault_filters),
+        http_filters: filters::for_chain(context.gateway, chain),
         normalize_path: enabled(),
         merge_slashes: true,
         path_with_escaped_slashes_action: PathWithEscapedSlashesAction::UnescapeAndRedirect as i32,
@@ -207,42 +190,4 @@ fn default_host(hostname: &str, address: &str) -> String {
     } else {
         hostname.to_owned()
     }
-}
-
-/// Returns the HTTP filters in order, with the policy filters before the router.
-///
-/// The list does not depend on which policies exist, because adding or removing a filter would
-/// drain all connections on the port. A disabled filter costs nothing until a route configures it.
-/// The exception is a MeshFaultInjection with several entries, each of which needs a filter.
-fn http_filters(downstream: DownstreamKind, extra_faults: usize) -> Vec<HttpFilter> {
-    let filter = |name: &str, config: Any| HttpFilter {
-        name: name.to_owned(),
-        config_type: Some(ConfigType::TypedConfig(config)),
-        ..HttpFilter::default()
-    };
-    let compressor = Compressor {
-        compressor_library: Some(TypedExtensionConfig {
-            name: "gzip".to_owned(),
-            typed_config: Some(wire::any(&Gzip::default())),
-        }),
-        response_direction_config: Some(ResponseDirectionConfig {
-            disable_on_etag_header: true,
-            // Partial content must not be compressed, because Content-Range refers to the
-            // uncompressed bytes.
-            uncompressible_response_codes: vec![206],
-            ..ResponseDirectionConfig::default()
-        }),
-        ..Compressor::default()
-    };
-    // First, so that denied requests do not count against a rate limit.
-    let permission = (downstream == DownstreamKind::EnvoyOnly).then(permission::filter);
-    let others = [
-        rate_limit::filter(),
-        filter(GZIP_FILTER, wire::any(&compressor)),
-        fault_injection::filter(),
-    ];
-    let router = filter("envoy.filters.http.router", wire::any(&Router::default()));
-    let filters = permission.into_iter().chain(others);
-    let filters = filters.chain(fault_injection::extra_filters(extra_faults));
-    filters.chain([router]).collect()
 }

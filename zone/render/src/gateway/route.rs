@@ -6,18 +6,17 @@
 use prost::Message as _;
 
 use torii_ir::{self as ir, Action, Fallback};
+use torii_proto::envoy::config::core::v3::DataSource;
 use torii_proto::envoy::config::core::v3::data_source::Specifier;
-use torii_proto::envoy::config::core::v3::{DataSource, Metadata};
 use torii_proto::envoy::config::route::v3::route::Action as EnvoyAction;
 use torii_proto::envoy::config::route::v3::route_match::PathSpecifier;
 use torii_proto::envoy::config::route::v3::virtual_host::TlsRequirementType;
 use torii_proto::envoy::config::route::v3::{
     DirectResponseAction, RetryPolicy, Route, RouteConfiguration, RouteMatch, VirtualHost,
 };
-use torii_proto::envoy::google::protobuf::value::Kind;
-use torii_proto::envoy::google::protobuf::{BoolValue, Struct, UInt64Value, Value};
+use torii_proto::envoy::google::protobuf::{BoolValue, UInt64Value};
 
-use crate::filters::{cors, fault_injection, permission, rate_limit};
+use crate::filters::{self, rate_limit};
 use crate::gateway::{action, redirect, tags};
 use crate::policy::retry;
 use crate::route_match;
@@ -71,16 +70,8 @@ pub(super) fn encode_host_head(host: &ir::VirtualHost, retry: Option<&RetryPolic
     } else {
         TlsRequirementType::None
     };
-    let allowed_clients = host.allowed_clients.iter();
-    let faults = host.faults.iter().enumerate().map(|(index, faults)| {
-        let config = wire::any(&fault_injection::config(faults));
-        (fault_injection::filter_name(index), config)
-    });
     let mut message = VirtualHost {
-        typed_per_filter_config: allowed_clients
-            .map(|allowed| (permission::FILTER.to_owned(), permission::config(allowed)))
-            .chain(faults)
-            .collect(),
+        typed_per_filter_config: filters::for_host(host).collect(),
         name: host.domain.clone(),
         domains: vec![host.domain.clone()],
         routes: host.fallback.map(fallback_route).into_iter().collect(),
@@ -103,10 +94,9 @@ pub(super) fn encode_host_head(host: &ir::VirtualHost, retry: Option<&RetryPolic
     message.encode_to_vec()
 }
 
-/// Appends a route for the requests that match no other, if the host has faults. Envoy reads the
-/// configuration of a filter only from a route.
+/// Appends a route for the requests that match no other, if a filter needs one.
 pub(super) fn write_host_tail(host: &ir::VirtualHost, virtual_host: &mut Vec<u8>) {
-    if !host.faults.is_empty() && host.fallback.is_none() {
+    if filters::needs_catch_all_route(host) && host.fallback.is_none() {
         let route = catch_all_route("no-match", 404, None);
         wire::append(virtual_host, ROUTES, &route.encode_to_vec());
     }
@@ -137,7 +127,6 @@ pub(super) fn write(route: &ir::Route, context: HostContext<'_>, virtual_host: &
         response_headers_to_remove: rule.response.remove.clone(),
         ..Route::default()
     };
-    let mut filters = Vec::new();
     match &rule.action {
         Action::Forward(forward) => {
             let traffic = &forward.traffic;
@@ -149,8 +138,8 @@ pub(super) fn write(route: &ir::Route, context: HostContext<'_>, virtual_host: &
                     .push(retry::override_header());
             }
             let limit = traffic.rate_limit.as_ref();
-            message.metadata = limit.map(|limit| rate_limit_metadata(&limit.source.resource.name));
-            filters = encode_filter_configs(forward);
+            message.metadata =
+                limit.map(|limit| rate_limit::route_metadata(&limit.source.resource.name));
         }
         Action::Redirect(spec) => {
             message
@@ -165,6 +154,7 @@ pub(super) fn write(route: &ir::Route, context: HostContext<'_>, virtual_host: &
             }));
         }
     }
+    let filter_configs = encode_filter_configs(route);
     // The CORS filter answers the requests that the preflight match selects.
     let preflight = route.preflight_match();
     let matchers = preflight.iter().chain([&route.matcher]);
@@ -182,43 +172,20 @@ pub(super) fn write(route: &ir::Route, context: HostContext<'_>, virtual_host: &
             _ => {}
         }
         let mut encoded = message.encode_to_vec();
-        encoded.extend_from_slice(&filters);
+        encoded.extend_from_slice(&filter_configs);
         wire::append(virtual_host, ROUTES, &encoded);
     }
 }
 
 /// Encodes the per-route configuration of the HTTP filters, as `Route.typed_per_filter_config`.
-fn encode_filter_configs(forward: &ir::Forward) -> Vec<u8> {
-    let traffic = &forward.traffic;
-    let cors = forward.cors.as_deref().map(cors::config);
-    let fault = traffic.fault.as_ref().map(fault_injection::config);
-    let limit = traffic.rate_limit.as_ref().map(rate_limit::config);
-    // Sorted by filter name.
-    let configs = [
-        cors.map(|config| (cors::FILTER, wire::any(&config))),
-        fault.map(|config| (fault_injection::FILTER, wire::any(&config))),
-        limit.map(|config| (rate_limit::FILTER, wire::any(&config))),
-    ];
-    let configs = configs.into_iter().flatten();
+fn encode_filter_configs(route: &ir::Route) -> Vec<u8> {
+    let configs = filters::for_route(route);
     wire::encode_map(
         TYPED_PER_FILTER_CONFIG,
-        configs.map(|(name, any)| (name, any.encode_to_vec())),
+        configs
+            .iter()
+            .map(|(name, any)| (name.as_str(), any.encode_to_vec())),
     )
-}
-
-/// Returns route metadata with the name of the RateLimit policy, for the `ecds` module and for
-/// readers of a config dump.
-fn rate_limit_metadata(policy: &str) -> Metadata {
-    let name = Value {
-        kind: Some(Kind::StringValue(policy.to_owned())),
-    };
-    let policy = Struct {
-        fields: [(rate_limit::POLICY_KEY.to_owned(), name)].into(),
-    };
-    Metadata {
-        filter_metadata: [(rate_limit::FILTER.to_owned(), policy)].into(),
-        ..Metadata::default()
-    }
 }
 
 /// Builds the catch-all route of a virtual host that has no routes.

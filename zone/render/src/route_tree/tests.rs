@@ -7,6 +7,8 @@ use torii_proto::envoy::google::protobuf::BoolValue;
 
 use super::leaves::{Leaves, partition};
 use super::*;
+use crate::filter_config;
+use crate::filters::rate_limit;
 use crate::resource::TypeUrl;
 use crate::route_match::regex;
 

@@ -36,15 +36,9 @@ use torii_proto::envoy::extensions::filters::network::http_connection_manager::v
 use torii_proto::envoy::extensions::http::early_header_mutation::header_mutation::v3::HeaderMutation as EarlyMutation;
 use torii_ir::format;
 
-use crate::gateway::filter_chain::GZIP_FILTER;
 use crate::resource::{XdsResource, XdsResourceVersion};
-use crate::scoped_routes::{
-    ANY_HOST, FALLBACK_FILTER, SCOPE_KEY_HEADER, is_policy_filter, scope_key,
-};
-use crate::{header, wire};
-
-/// Torii's HTTP filters that routes do not configure.
-const FIXED_FILTERS: [&str; 2] = [GZIP_FILTER, "envoy.filters.http.router"];
+use crate::scoped_routes::{ANY_HOST, FALLBACK_FILTER, SCOPE_KEY_HEADER, scope_key};
+use crate::{filters, header, wire};
 
 /// Returns the listener with SRDS in place of each of `tables`, or `None` if it must keep them
 /// whole.
@@ -89,7 +83,7 @@ pub(super) fn to_scoped(
 fn has_custom_filters(manager: &HttpConnectionManager) -> bool {
     let mut names = manager.http_filters.iter().map(|filter| &*filter.name);
     let mut upgrades = manager.upgrade_configs.iter();
-    names.any(|name| !is_policy_filter(name) && !FIXED_FILTERS.contains(&name))
+    names.any(|name| !filters::is_builtin(name))
         || upgrades.any(|upgrade| !upgrade.filters.is_empty())
 }
 
@@ -135,7 +129,7 @@ fn use_scoped_routes(manager: &mut HttpConnectionManager, table: &str) {
     }));
     for filter in &mut manager.http_filters {
         // Envoy decides whether a filter is enabled before the fallback filter finds the route.
-        filter.disabled &= !is_policy_filter(&filter.name);
+        filter.disabled &= !filters::is_configured_by_routes(&filter.name);
     }
     manager.http_filters.insert(0, fallback_filter(table));
 }

@@ -19,12 +19,11 @@ use torii_proto::envoy::config::route::v3::{
 use torii_proto::envoy::google::protobuf::value::Kind;
 use torii_proto::envoy::google::protobuf::{Struct, Value};
 
+use crate::filters::{is_configured_by_routes, rate_limit};
 use crate::gateway::route::{self, VIRTUAL_HOSTS};
 use crate::resource::{TypeUrl, XdsResource, XdsSnapshot};
-use crate::scoped_routes::{
-    ANY_HOST, FALLBACK_FILTER, SCOPE_KEY_HEADER, is_policy_filter, scope_key,
-};
-use crate::{ecds, filter_config, wire};
+use crate::scoped_routes::{ANY_HOST, FALLBACK_FILTER, SCOPE_KEY_HEADER, scope_key};
+use crate::{filter_config, wire};
 
 /// Number of virtual hosts with exact domains from which a listener uses the split form.
 const SPLIT_HOSTS: usize = 50;
@@ -143,7 +142,7 @@ impl Host {
             wire::append(&mut fields, VIRTUAL_HOSTS, &marked);
             // Only the requests that need a second lookup pay for these filters.
             let disabled = [FALLBACK_FILTER.to_owned()].into_iter();
-            let disabled: Vec<_> = disabled.chain(ecds::rate_limit_filter_names()).collect();
+            let disabled: Vec<_> = disabled.chain(rate_limit::ecds_filter_names()).collect();
             let config = filter_config::disabled().encode_to_vec();
             let configs = disabled.iter().map(|name| (name.as_str(), config.clone()));
             fields.extend(wire::encode_map(FILTER_CONFIG_FIELD, configs));
@@ -299,12 +298,16 @@ fn can_split_head(head: &RouteConfiguration) -> bool {
 
 /// Like [`can_split_head`], for a virtual host. An internal redirect looks up a route after the
 /// scope key has been removed.
+///
+/// Envoy decides which filters are enabled from the first route lookup, which finds no route if
+/// [`FALLBACK_FILTER`] is needed. Routes may therefore enable or disable only the filters that can
+/// run for every request.
 fn can_split_host(host: &VirtualHost) -> bool {
     let routes = host.routes.iter();
     let filters = routes.flat_map(|route| route.typed_per_filter_config.keys());
     let mut filters = filters.chain(host.typed_per_filter_config.keys());
     host.matcher.is_none()
-        && filters.all(|name| is_policy_filter(name))
+        && filters.all(|name| is_configured_by_routes(name))
         && actions(host).all(|action| action.internal_redirect_policy.is_none())
 }
 

@@ -13,6 +13,7 @@ use torii_proto::envoy::extensions::filters::network::http_connection_manager::v
 use torii_proto::envoy::extensions::filters::network::http_connection_manager::v3::{HttpConnectionManager, HttpFilter, Rds};
 
 use super::*;
+use crate::filters::rate_limit;
 use crate::{filter_config, wire};
 
 const TABLE: &str = "edge:HTTP:8080:*";

@@ -136,7 +136,6 @@ pub(crate) fn translate<'a>(
                     mirrors: mirror.into_iter().collect(),
                     host,
                     traffic: traffic.clone(),
-                    cors: None,
                     grpc: false,
                 })
             }
@@ -144,6 +143,7 @@ pub(crate) fn translate<'a>(
         let rule = Arc::new(ir::Rule {
             request: parsed.request,
             response: parsed.response,
+            cors: None,
             action,
         });
         routes.extend(parsed.matches.into_iter().map(|(j, matcher)| {

@@ -60,13 +60,13 @@ pub(crate) fn translate<'a>(
             mirrors: mirror.into_iter().collect(),
             host: filters.host.clone(),
             traffic: traffic.clone(),
-            cors: None,
             grpc: false,
         })
     };
     let rule = Arc::new(ir::Rule {
         request: filters.request.clone(),
         response: filters.response.clone(),
+        cors: None,
         action,
     });
     // As in Kuma, only sidecars keep the final slash when the path equals the prefix.

@@ -48,6 +48,7 @@ pub(super) fn translate(
         return ir::Rule {
             request: rule.request.clone(),
             response: rule.response.clone(),
+            cors: None,
             action: match &rule.redirect {
                 Some(spec) => Action::Redirect(redirect(spec, listener)),
                 None => Action::Fail(failure(rule, grpc)),
@@ -76,12 +77,12 @@ pub(super) fn translate(
     ir::Rule {
         request: common.request,
         response: common.response,
+        cors: rule.cors.as_ref().map(cors::translate).map(Arc::new),
         action: Action::Forward(ir::Forward {
             backends: merge(backends),
             mirrors: mirrors.collect(),
             host: rule.host.clone().map(ir::HostRewrite::Literal),
             traffic: shared.clone(),
-            cors: rule.cors.as_ref().map(cors::translate).map(Arc::new),
             grpc,
         }),
     }

@@ -1,0 +1,27 @@
+//! The HTTP settings in which a MeshGateway and a Gateway of the Gateway API differ
+//! (`docs/reference/defaults.md`).
+
+use torii_ir::HttpSettings;
+use torii_mesh::GatewayGroupView;
+
+/// As in Kuma (gateway-xds §2.2).
+const MESH_GATEWAY: HttpSettings = HttpSettings {
+    server_header: Some("Kuma Gateway"),
+    compression: true,
+    cors: false,
+};
+
+/// Responses change only as routes specify, which includes their Server header.
+const GATEWAY_API: HttpSettings = HttpSettings {
+    server_header: None,
+    compression: false,
+    cors: true,
+};
+
+pub(super) fn translate(view: &GatewayGroupView) -> HttpSettings {
+    if view.api.is_some() {
+        GATEWAY_API
+    } else {
+        MESH_GATEWAY
+    }
+}
