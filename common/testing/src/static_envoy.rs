@@ -70,6 +70,56 @@ impl StaticResources {
     }
 }
 
+/// Inlines the HTTP filter configurations (ECDS) and the scopes (SRDS) that a listener references.
+pub fn inline_filters_and_scopes(
+    listener: &mut Value,
+    extensions: &Map<String, Value>,
+    scopes: &Map<String, Value>,
+    routes: &Map<String, Value>,
+) {
+    let configs = items(listener, "filterChains")
+        .flat_map(|chain| items(chain, "filters"))
+        .filter_map(|filter| filter.get_mut("typedConfig"));
+    for config in configs {
+        for filter in items(config, "httpFilters") {
+            let filter = filter.as_object_mut().unwrap();
+            if filter.remove("configDiscovery").is_some() {
+                let config = extensions[filter["name"].as_str().unwrap()]["typedConfig"].clone();
+                filter.insert("typedConfig".to_owned(), config);
+            }
+        }
+        if let Some(Value::Object(scoped)) = config.get_mut("scopedRoutes") {
+            scoped.remove("scopedRds").unwrap();
+            scoped.remove("rdsConfigSource").unwrap();
+            let all: Vec<_> = scopes
+                .values()
+                .map(|scope| with_route_config(scope, routes))
+                .collect();
+            let all = json!({"scopedRouteConfigurations": all});
+            scoped.insert("scopedRouteConfigurationsList".to_owned(), all);
+        }
+    }
+}
+
+/// Returns the items of a list field, which protobuf JSON omits if there are none.
+fn items<'a>(message: &'a mut Value, field: &str) -> impl Iterator<Item = &'a mut Value> + use<'a> {
+    message
+        .get_mut(field)
+        .and_then(Value::as_array_mut)
+        .into_iter()
+        .flatten()
+}
+
+/// Returns `scope` with its route configuration inlined.
+fn with_route_config(scope: &Value, routes: &Map<String, Value>) -> Value {
+    let mut scope = scope.clone();
+    let fields = scope.as_object_mut().unwrap();
+    let name = fields.remove("routeConfigurationName").unwrap();
+    let route_config = routes[name.as_str().unwrap()].clone();
+    fields.insert("routeConfiguration".to_owned(), route_config);
+    scope
+}
+
 /// Validates `bootstrap` with Envoy. Returns its error output if it rejects the bootstrap or
 /// reports a deprecated field. Secret references resolve to the bootstrap's static secrets.
 pub fn validation_error(envoy: &Path, mut bootstrap: Value) -> Option<String> {

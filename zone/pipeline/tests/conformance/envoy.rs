@@ -11,6 +11,7 @@ use serde_json::{Map, Value, json};
 
 use torii_proto::descriptor;
 use torii_render::{TypeUrl, XdsSnapshot};
+use torii_testing::static_envoy::inline_filters_and_scopes;
 
 /// A running Envoy process, which is killed on drop.
 #[derive(Debug)]
@@ -74,8 +75,10 @@ fn bootstrap(gateways: &[XdsSnapshot]) -> Value {
         listeners.extend(
             resources_as_json(snapshot, TypeUrl::Listener)
                 .into_iter()
-                .map(|(_, item)| with_extensions(item, &extensions))
-                .map(|item| inline_routes_and_certificates(item, &routes, &scopes, &secrets)),
+                .map(|(_, mut item)| {
+                    inline_filters_and_scopes(&mut item, &extensions, &scopes, &routes);
+                    inline_routes_and_certificates(item, &routes, &secrets)
+                }),
         );
         clusters.extend(
             resources_as_json(snapshot, TypeUrl::Cluster)
@@ -105,29 +108,10 @@ fn network_filters(chain: &mut Value) -> impl Iterator<Item = &mut Value> {
     filters.into_iter().flatten()
 }
 
-/// Inlines the ECDS configuration of the HTTP filters.
-fn with_extensions(mut listener: Value, extensions: &Map<String, Value>) -> Value {
-    let chains = listener["filterChains"].as_array_mut().unwrap().iter_mut();
-    let filters = chains.flat_map(network_filters);
-    let filters = filters.flat_map(|filter| {
-        let filters = &mut filter["typedConfig"]["httpFilters"];
-        filters.as_array_mut().unwrap()
-    });
-    for filter in filters {
-        let filter = filter.as_object_mut().unwrap();
-        if filter.remove("configDiscovery").is_some() {
-            let config = extensions[filter["name"].as_str().unwrap()]["typedConfig"].clone();
-            filter.insert("typedConfig".to_owned(), config);
-        }
-    }
-    listener
-}
-
 /// Inlines route configurations and certificates where they are referenced.
 fn inline_routes_and_certificates(
     mut listener: Value,
     routes: &Map<String, Value>,
-    scopes: &Map<String, Value>,
     secrets: &Map<String, Value>,
 ) -> Value {
     for chain in listener["filterChains"].as_array_mut().unwrap() {
@@ -144,34 +128,14 @@ fn inline_routes_and_certificates(
         }
         for filter in network_filters(chain) {
             let manager = filter["typedConfig"].as_object_mut().unwrap();
-            if let Some(scoped) = manager.get_mut("scopedRoutes") {
-                let scoped = scoped.as_object_mut().unwrap();
-                scoped.remove("scopedRds").unwrap();
-                scoped.remove("rdsConfigSource").unwrap();
-                let all: Vec<Value> = scopes
-                    .values()
-                    .map(|item| with_route_config(item, routes))
-                    .collect();
-                let all = json!({"scopedRouteConfigurations": all});
-                scoped.insert("scopedRouteConfigurationsList".to_owned(), all);
+            let Some(rds) = manager.remove("rds") else {
                 continue;
-            }
-            let rds = manager.remove("rds").unwrap();
+            };
             let name = rds["routeConfigName"].as_str().unwrap();
             manager.insert("routeConfig".to_owned(), routes[name].clone());
         }
     }
     listener
-}
-
-/// Returns `scope` with its route configuration inlined.
-fn with_route_config(scope: &Value, routes: &Map<String, Value>) -> Value {
-    let mut scope = scope.clone();
-    let fields = scope.as_object_mut().unwrap();
-    let name = fields.remove("routeConfigurationName").unwrap();
-    let route_config = routes[name.as_str().unwrap()].clone();
-    fields.insert("routeConfiguration".to_owned(), route_config);
-    scope
 }
 
 fn resources_as_json(snapshot: &XdsSnapshot, type_url: TypeUrl) -> Map<String, Value> {

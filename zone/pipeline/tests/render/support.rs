@@ -95,7 +95,7 @@ pub(crate) fn problem_lines(errors: &[Diagnostic]) -> Vec<String> {
 pub(crate) fn bootstrap(snapshot: &XdsSnapshot) -> Value {
     let mut secrets = resources_as_json(snapshot, TypeUrl::Secret);
     secrets.values_mut().for_each(replace_placeholders);
-    let all = StaticResources {
+    let mut all = StaticResources {
         listeners: resources_as_json(snapshot, TypeUrl::Listener),
         routes: resources_as_json(snapshot, TypeUrl::Route),
         clusters: resources_as_json(snapshot, TypeUrl::Cluster),
@@ -103,6 +103,11 @@ pub(crate) fn bootstrap(snapshot: &XdsSnapshot) -> Value {
         secrets,
         runtimes: resources_as_json(snapshot, TypeUrl::Runtime),
     };
+    let extensions = resources_as_json(snapshot, TypeUrl::ExtensionConfig);
+    let scopes = resources_as_json(snapshot, TypeUrl::ScopedRoute);
+    for listener in all.listeners.values_mut() {
+        static_envoy::inline_filters_and_scopes(listener, &extensions, &scopes, &all.routes);
+    }
     all.bootstrap()
 }
 

@@ -8,12 +8,14 @@ mod edge;
 mod external_tls;
 mod gateway_api_streams;
 mod gateway_api_tls;
+mod http_filters;
 mod network;
 mod on_demand;
 mod retries;
 mod security;
 mod services;
 mod sidecar_routes;
+mod table_forms;
 
 const MTLS: &str = "mtls: {enabledBackend: ca, backends: [{name: ca, type: builtin}]}";
 

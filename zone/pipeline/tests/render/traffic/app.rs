@@ -6,7 +6,8 @@ use std::sync::{Arc, Mutex};
 use std::thread;
 use std::time::Duration;
 
-/// Responds to `/503` with that status, and to all other paths with 200.
+/// Responds to `/503` with that status, and to all other paths with 200. The response has a body
+/// only if the request accepts `text/plain`.
 #[derive(Clone, Default)]
 pub(super) struct App {
     requests: Arc<Mutex<Vec<String>>>,
@@ -56,13 +57,21 @@ impl App {
                 stream.read_line(&mut head).ok().filter(|read| *read > 0)?;
             }
             let status = if head.contains(" /503 ") { 503 } else { 200 };
+            let length = if head.contains("accept: text/plain") {
+                100
+            } else {
+                0
+            };
             self.requests.lock().unwrap().push(head);
             let relayed = if self.relays_failure {
                 "x-torii-unsent: true\r\n"
             } else {
                 ""
             };
-            let response = format!("HTTP/1.1 {status} -\r\n{relayed}content-length: 0\r\n\r\n");
+            let response = format!(
+                "HTTP/1.1 {status} -\r\n{relayed}content-length: {length}\r\n\r\n{}",
+                "a".repeat(length)
+            );
             stream.get_mut().write_all(response.as_bytes()).ok()?;
         }
     }

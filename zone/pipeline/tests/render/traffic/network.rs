@@ -14,7 +14,7 @@ use torii_mesh::{Index, ProxyId};
 use torii_pipeline::{
     GroupRenderer, PerProxyInput, PerProxyRenderer, render_ingress, render_sidecar,
 };
-use torii_render::{DataplaneFeatures, Rendered};
+use torii_render::{DataplaneFeatures, Rendered, XdsSnapshot};
 use torii_resource::defaults::{DEFAULT_POLICY_REVISION, default_policies};
 use torii_resource::{Resource, ResourceKey, Stamp};
 
@@ -102,13 +102,23 @@ impl Network {
         let system_ca = self.dir.path().join("ca.pem");
         let rendered = render(zone, mesh, name, system_ca.to_str());
         assert!(rendered.errors.is_empty(), "{:?}", rendered.errors);
+        self.with_identity(&rendered.resources, mesh, service)
+    }
+
+    /// Returns the bootstrap for these resources, with an identity that has this service.
+    pub(super) fn with_identity(
+        &self,
+        resources: &XdsSnapshot,
+        mesh: &str,
+        service: &str,
+    ) -> Value {
         let uris = [
             format!("spiffe://{mesh}/{service}"),
             format!("kuma://kuma.io/service/{service}"),
         ];
         let uris = uris.map(|uri| SanType::URI(uri.try_into().unwrap()));
         let (certificate, key) = self.issue(uris.into());
-        let mut config = bootstrap(&rendered.resources);
+        let mut config = bootstrap(resources);
         for secret in config["staticResources"]["secrets"].as_array_mut().unwrap() {
             // The secrets of Gateway API objects are real.
             let (kind, _) = secret["name"].as_str().unwrap().split_once(':').unwrap();
@@ -184,7 +194,9 @@ impl Network {
         }
         // After a response of its own, Envoy waits a second before it closes the connection.
         if !response.contains("content-length") {
-            stream.read_to_string(&mut response).unwrap();
+            let mut body = Vec::new();
+            stream.read_to_end(&mut body).unwrap();
+            response += &String::from_utf8_lossy(&body);
         }
         response
     }
