@@ -151,6 +151,13 @@ fn evaluate_request<'a>(
     explanation
         .notes
         .extend(faults.map(|faults| format!("faults for every request: {faults}")));
+    let rejected_upgrade = normalize::reject_upgrade(request).map(RequestOutcome::Answered);
+    // These hosts have a route for every request.
+    if (host.fallback.is_some() || !host.faults.is_empty())
+        && let Some(outcome) = rejected_upgrade
+    {
+        return outcome;
+    }
     match host.fallback {
         Some(Fallback::Misdirected) => {
             let reason = "misdirected request: another listener on this port serves this host, so the client must open a new connection";
@@ -173,6 +180,9 @@ fn evaluate_request<'a>(
     let Some(route) = found else {
         return not_found("no route in the virtual host matches");
     };
+    if let Some(outcome) = rejected_upgrade {
+        return outcome;
+    }
     reached.route = Some(route);
     if let Some(reply) = route
         .cors()

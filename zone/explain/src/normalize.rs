@@ -56,10 +56,6 @@ pub(crate) fn normalize_request(request: &GatewayRequest) -> Result<Headers, Loc
         return Err(reply);
     }
     let upgrade = upgrade_protocol(request);
-    if upgrade.is_some_and(|kind| !kind.eq_ignore_ascii_case("websocket")) {
-        let reason = "upgrades other than websocket are not enabled";
-        return Err(LocalReply::by_envoy(403, reason));
-    }
     let mut headers = Headers::from_request(request, canonical.path);
     for (name, value) in &request.headers {
         if is_forwarded(name, value, upgrade.is_some()) {
@@ -69,6 +65,13 @@ pub(crate) fn normalize_request(request: &GatewayRequest) -> Result<Headers, Loc
     headers.set("x-forwarded-proto", request.scheme());
     headers.authority = strip_trailing_dot(&request.authority);
     Ok(headers)
+}
+
+/// Returns the reply to a request for an unsupported upgrade. Envoy sends it only if a route matches.
+pub(crate) fn reject_upgrade(request: &GatewayRequest) -> Option<LocalReply> {
+    upgrade_protocol(request)
+        .filter(|kind| !kind.eq_ignore_ascii_case("websocket"))
+        .map(|_| LocalReply::by_envoy(403, "upgrades other than websocket are not enabled"))
 }
 
 /// Strips the trailing dot from the host, so that `example.com.` becomes `example.com`

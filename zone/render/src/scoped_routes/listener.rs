@@ -5,6 +5,9 @@
 //!    header. It overwrites any value from the client.
 //! 2. If that finds no route in a per-host route configuration, [`FALLBACK_FILTER`] runs before all
 //!    other filters. It tries the lowercase host and then the common route configuration.
+//!
+//! Envoy rejects an unsupported upgrade only if the first step finds a route, so the filter must
+//! reject it in the second.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -20,7 +23,7 @@ use torii_proto::envoy::config::core::v3::{DataSource, TypedExtensionConfig};
 use torii_proto::envoy::config::listener::v3::Listener;
 use torii_proto::envoy::config::listener::v3::filter::ConfigType;
 use torii_proto::envoy::extensions::filters::http::lua::v3::Lua;
-use torii_proto::envoy::extensions::filters::network::http_connection_manager::v3::http_connection_manager::RouteSpecifier;
+use torii_proto::envoy::extensions::filters::network::http_connection_manager::v3::http_connection_manager::{RouteSpecifier, UpgradeConfig};
 use torii_proto::envoy::extensions::filters::network::http_connection_manager::v3::http_filter::ConfigType as HttpConfigType;
 use torii_proto::envoy::extensions::filters::network::http_connection_manager::v3::scoped_routes::scope_key_builder::FragmentBuilder;
 use torii_proto::envoy::extensions::filters::network::http_connection_manager::v3::scoped_routes::scope_key_builder::fragment_builder::header_value_extractor::ExtractType;
@@ -131,19 +134,41 @@ fn use_scoped_routes(manager: &mut HttpConnectionManager, table: &str) {
         // Envoy decides whether a filter is enabled before the fallback filter finds the route.
         filter.disabled &= !filters::is_configured_by_routes(&filter.name);
     }
-    manager.http_filters.insert(0, fallback_filter(table));
+    let fallback = fallback_filter(table, &manager.upgrade_configs);
+    manager.http_filters.insert(0, fallback);
 }
 
-/// Builds the fallback filter. Changing a header clears the route cache, and reading the route's
-/// metadata repeats the lookup.
-fn fallback_filter(table: &str) -> HttpFilter {
+/// Builds the fallback filter.
+///
+/// Changing a header clears the route cache, and reading the route's metadata repeats the lookup, but
+/// only once per request. If the lowercase host has used that lookup in vain, the filter cannot tell
+/// whether the common table has a route, and answers an unsupported upgrade as if it had.
+fn fallback_filter(table: &str, upgrades: &[UpgradeConfig]) -> HttpFilter {
     let prefix = scope_key(table, "");
+    let is_unsupported: String = upgrades
+        .iter()
+        .filter(|upgrade| upgrade.enabled.is_none_or(|enabled| enabled.value))
+        .map(|upgrade| {
+            format!(
+                " and upgrade:lower() ~= {}",
+                lua_string(&upgrade.upgrade_type.to_ascii_lowercase())
+            )
+        })
+        .collect();
     let script = format!(
         "function envoy_on_request(r) \
          local h, key, prefix = r:headers(), '{SCOPE_KEY_HEADER}', '{prefix}' \
-         h:replace(key, prefix .. (h:get(':authority') or ''):lower()) \
+         local exact = prefix .. (h:get(':authority') or ''):lower() \
+         local retried = h:get(key) ~= exact \
+         if retried then h:replace(key, exact) r:metadata() end \
+         local found = r:virtualHost():metadata():get('found') \
+         if not found then h:replace(key, prefix .. '{ANY_HOST}') end \
+         local upgrade = h:get('upgrade') \
+         if upgrade{is_unsupported} then \
          r:metadata() \
-         if not r:virtualHost():metadata():get('found') then h:replace(key, prefix .. '{ANY_HOST}') end \
+         local routed = retried and not found or r:streamInfo():routeName() ~= '' \
+         r:respond({{[':status'] = routed and '403' or '404'}}) \
+         end \
          end"
     );
     let lua = Lua {
@@ -158,4 +183,19 @@ fn fallback_filter(table: &str) -> HttpFilter {
         config_type: Some(HttpConfigType::TypedConfig(wire::any(&lua))),
         ..HttpFilter::default()
     }
+}
+
+/// Quotes text from a patch for use in a script.
+fn lua_string(text: &str) -> String {
+    let escaped: String = text
+        .bytes()
+        .map(|byte| {
+            if byte.is_ascii_alphanumeric() {
+                char::from(byte).to_string()
+            } else {
+                format!("\\{byte:03}")
+            }
+        })
+        .collect();
+    format!("'{escaped}'")
 }

@@ -292,6 +292,8 @@ fn split(configuration: &Bytes) -> (Vec<u8>, Vec<Bytes>) {
 fn can_split_head(head: &RouteConfiguration) -> bool {
     head.vhost_header.is_empty()
         && head.vhds.is_none()
+        // Envoy removes these before the scope key exists.
+        && head.internal_only_headers.is_empty()
         && head.typed_per_filter_config.is_empty()
         && head.request_mirror_policies.is_empty()
 }
@@ -299,16 +301,18 @@ fn can_split_head(head: &RouteConfiguration) -> bool {
 /// Like [`can_split_head`], for a virtual host. An internal redirect looks up a route after the
 /// scope key has been removed.
 ///
-/// Envoy decides which filters are enabled from the first route lookup, which finds no route if
-/// [`FALLBACK_FILTER`] is needed. Routes may therefore enable or disable only the filters that can
-/// run for every request.
+/// Envoy decides which filters and upgrades are enabled from the first route lookup, which finds no
+/// route if [`FALLBACK_FILTER`] is needed. Routes may therefore enable or disable no upgrades, and
+/// only the filters that can run for every request.
 fn can_split_host(host: &VirtualHost) -> bool {
     let routes = host.routes.iter();
     let filters = routes.flat_map(|route| route.typed_per_filter_config.keys());
     let mut filters = filters.chain(host.typed_per_filter_config.keys());
     host.matcher.is_none()
         && filters.all(|name| is_configured_by_routes(name))
-        && actions(host).all(|action| action.internal_redirect_policy.is_none())
+        && actions(host).all(|action| {
+            action.internal_redirect_policy.is_none() && action.upgrade_configs.is_empty()
+        })
 }
 
 fn actions(host: &VirtualHost) -> impl Iterator<Item = &RouteAction> {

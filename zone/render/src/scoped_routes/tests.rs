@@ -1,7 +1,7 @@
 use prost::Message as _;
 
 use torii_proto::envoy::config::route::v3::route::Action;
-use torii_proto::envoy::config::route::v3::route_action::ClusterSpecifier;
+use torii_proto::envoy::config::route::v3::route_action::{ClusterSpecifier, UpgradeConfig};
 use torii_proto::envoy::config::route::v3::{
     InternalRedirectPolicy, Route, RouteAction, RouteConfiguration, ScopedRouteConfiguration,
     VirtualHost,
@@ -201,7 +201,13 @@ fn listener_keeps_whole_table_if_split_would_change_behavior() {
     let convert =
         |snapshot| ScopedRouteTables::default().convert(&snapshot, &mut ScopedListeners::default());
     assert!(!is_scoped(&convert(gateway(many_hosts(50), "ext_authz"))));
-    let edits: [fn(&mut VirtualHost); 3] = [
+    let edits: [fn(&mut VirtualHost); 4] = [
+        |host| {
+            host.routes[0].action = Some(Action::Route(RouteAction {
+                upgrade_configs: vec![UpgradeConfig::default()],
+                ..RouteAction::default()
+            }));
+        },
         |host| host.domains.push("H1".to_owned()),
         |host| {
             let configs = &mut host.routes[0].typed_per_filter_config;

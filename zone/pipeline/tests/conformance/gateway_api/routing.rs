@@ -377,3 +377,24 @@ fn unusual_input_that_api_server_accepts_breaks_no_route_table() {
         ]);
     }
 }
+
+#[test]
+#[ignore = "needs Envoy"]
+fn only_websocket_upgrades_are_forwarded() {
+    let mut served = ServedGateway::start(&[
+        gateway(HTTP),
+        route("exact", "a.com", &[prefix("/a", "v1")]),
+        route("any", "", &[prefix("/a", "v1")]),
+    ]);
+    for host in ["a.com", "A.com", "b.com"] {
+        for (path, upgrade, expected) in [
+            ("/a", "foo", "403"),
+            ("/b", "foo", "404"),
+            ("/a", "websocket", "v1"),
+            ("/a", "h2c", "v1"),
+        ] {
+            let line = format!("http://{host}{path} connection=upgrade upgrade={upgrade}");
+            served.check(&[(&line, expected)]);
+        }
+    }
+}

@@ -1,9 +1,11 @@
-//! Serves the same routes in each form of route table (decision 011).
+//! Serves the same routes in each form of route table (decision 011), and checks that the forms
+//! answer requests alike.
 
 use torii_mesh::{Index, ProxyId};
 use torii_pipeline::{GroupRenderer, PerProxyInput, PerProxyRenderer};
 use torii_render::{EcdsRouteTables, RouteTrees, ScopedRouteTables};
 
+use super::app::App;
 use super::network::Network;
 use super::{instance, to_service};
 use crate::gateway_api_updates;
@@ -127,4 +129,103 @@ pub(super) fn start(network: &mut Network, zone: &Index, form: Form) {
     let trees = text.matches("matcherTree").count();
     assert_eq!(trees, if form.tree { 2 } else { 0 }, "{form:?}");
     network.run(config);
+}
+
+/// Calls `check` with each host of both kinds of gateway in each form.
+fn for_each_form(others: &[&str], check: impl Fn(&Network, &App, &str)) {
+    for (kind, gateway) in [
+        ("MeshGateway", mesh_gateway("")),
+        ("Gateway", api_gateway("")),
+    ] {
+        for form in FORMS {
+            println!("{kind}, {form:?}");
+            let mut network = Network::new();
+            let app = App::start(network.address(7000));
+            let zone = network.zone("", &[&[&*gateway], others].concat());
+            start(&mut network, &zone, form);
+            for host in HOSTS
+                .into_iter()
+                .chain(["exact.test.", "exact.test:8080", "other.test."])
+            {
+                check(&network, &app, &format!("host: {host}"));
+            }
+        }
+    }
+}
+
+/// The requests of `docs/reference/defaults.md`.
+#[test]
+#[ignore = "needs Envoy"]
+fn defaults_for_requests_apply_in_every_form() {
+    let upgrade = "connection: upgrade";
+    let cases: [(&str, &[&str], u16); 16] = [
+        ("GET /1", &[], 200),
+        ("GET /none", &[], 404),
+        ("GET /1", &[upgrade, "upgrade: foo"], 403),
+        ("POST /1", &[upgrade, "upgrade: SPDY/3.1"], 403),
+        ("GET /1", &[upgrade, "upgrade: websocket, foo"], 403),
+        ("GET /1", &[upgrade, "upgrade: WebSocket"], 200),
+        ("GET /1", &[upgrade, "upgrade: h2c"], 200),
+        ("GET /1", &[upgrade, "upgrade: TLS/1.2"], 200),
+        ("GET /1", &["upgrade: foo"], 200),
+        ("GET //none/../1", &[], 200),
+        ("GET /1%2Fa", &[], 307),
+        ("GET /1", &["a_b: c"], 400),
+        ("LIST /1", &[], 400),
+        ("OPTIONS *", &[], 404),
+        ("CONNECT exact.test:80", &[], 404),
+        (
+            "GET /1",
+            &["x-envoy-max-retries: 9", "x-torii-table: a"],
+            200,
+        ),
+    ];
+    for_each_form(&[], |network, app, host| {
+        let websockets = app.count("upgrade: WebSocket");
+        for (request, headers, expected) in cases {
+            let status = network.status(8080, request, &[&[host], headers].concat());
+            assert_eq!(status, expected, "{request}, {host}, {headers:?}");
+        }
+        assert_eq!(app.count("upgrade: WebSocket"), websockets + 1, "{host}");
+        assert_eq!(app.count("upgrade: "), websockets + 1, "{host}");
+        assert_eq!(
+            app.count("x-envoy-max-retries") + app.count("x-torii-table"),
+            0
+        );
+    });
+}
+
+#[test]
+#[ignore = "needs Envoy"]
+fn upgrades_of_template_apply_in_every_form() {
+    let template = "type: ProxyTemplate
+name: upgrades
+selectors: [{match: {kuma.io/service: '*'}}]
+conf:
+  imports: [gateway-proxy]
+  modifications:
+  - networkFilter:
+      operation: patch
+      match: {name: envoy.filters.network.http_connection_manager}
+      value: |
+        name: envoy.filters.network.http_connection_manager
+        typedConfig:
+          '@type': type.googleapis.com/envoy.extensions.filters.network.http_connection_manager.v3.HttpConnectionManager
+          upgradeConfigs: [{upgradeType: SPDY/3.1}, {upgradeType: \"it's\"}, {upgradeType: disabled, enabled: false}]";
+    for_each_form(&[template], |network, _, host| {
+        for (protocol, expected) in [
+            ("spdy/3.1", 200),
+            ("it's", 200),
+            ("websocket", 200),
+            ("disabled", 403),
+            ("foo", 403),
+        ] {
+            let headers = [host, "connection: upgrade", &format!("upgrade: {protocol}")];
+            assert_eq!(
+                network.status(8080, "GET /1", &headers),
+                expected,
+                "{headers:?}"
+            );
+        }
+    });
 }
