@@ -63,10 +63,10 @@ spec: {{targetRef: {{kind: MeshGateway, name: gw}}, to: [{{targetRef: {{kind: Me
     )
 }
 
-fn service_policy(kind: &str, conf: &str) -> String {
+fn service_policy(kind: &str, tags: &str, conf: &str) -> String {
     format!(
         "type: {kind}\nname: policy\nsources: [{{match: {{kuma.io/service: gw}}}}]
-destinations: [{{match: {{kuma.io/service: app, kuma.io/protocol: http}}}}]\nconf: {conf}"
+destinations: [{{match: {{kuma.io/service: app, {tags}}}}}]\nconf: {conf}"
     )
 }
 
@@ -110,7 +110,7 @@ destinations: [{match: {kuma.io/service: gw}}]";
         "envoy.filters.http.local_ratelimit" => vec![case(
             vec![
                 mesh_gateway(""),
-                service_policy("RateLimit", "{http: {requests: 1, interval: 1h}}"),
+                service_policy("RateLimit", "", "{http: {requests: 1, interval: 1h}}"),
             ],
             |request| {
                 request.expect(8080, &[], "HTTP/1.1 200");
@@ -125,7 +125,7 @@ destinations: [{match: {kuma.io/service: gw}}]";
             let abort = "{abort: {httpStatus: 418, percentage: 100}}";
             let delay = "{delay: {value: 1ms, percentage: 100}}";
             let policies = [
-                service_policy("FaultInjection", abort),
+                service_policy("FaultInjection", "kuma.io/protocol: http", abort),
                 // On the virtual host, in a second filter.
                 gateway_policy(
                     "MeshFaultInjection",

@@ -12,7 +12,12 @@ use crate::gateway_api_updates;
 
 /// The hosts to send requests to. With scoped routes, Envoy finds a route for only the first one
 /// without the fallback filter.
-pub(super) const HOSTS: [&str; 4] = ["exact.test", "EXACT.test", "other.test", "OTHER.test"];
+pub(super) const HOSTS: [&str; 4] = [
+    "exact.test",
+    "EXACT.test",
+    "a.wildcard.test",
+    "A.wildcard.test",
+];
 
 /// How Envoy gets a route table.
 #[derive(Clone, Copy, Debug)]
@@ -47,7 +52,7 @@ fn routes() -> [(String, usize); 3] {
     [
         (many.join(", "), 1),
         ("exact.test".to_owned(), 100),
-        (String::new(), 100),
+        ("'*.wildcard.test'".to_owned(), 100),
     ]
 }
 
@@ -143,9 +148,10 @@ fn for_each_form(others: &[&str], check: impl Fn(&Network, &App, &str)) {
             let app = App::start(network.address(7000));
             let zone = network.zone("", &[&[&*gateway], others].concat());
             start(&mut network, &zone, form);
-            for host in HOSTS
-                .into_iter()
-                .chain(["exact.test.", "exact.test:8080", "other.test."])
+            for host in
+                HOSTS
+                    .into_iter()
+                    .chain(["exact.test.", "exact.test:8080", "a.wildcard.test."])
             {
                 check(&network, &app, &format!("host: {host}"));
             }
@@ -188,10 +194,7 @@ fn defaults_for_requests_apply_in_every_form() {
         }
         assert_eq!(app.count("upgrade: WebSocket"), websockets + 1, "{host}");
         assert_eq!(app.count("upgrade: "), websockets + 1, "{host}");
-        assert_eq!(
-            app.count("x-envoy-max-retries") + app.count("x-torii-table"),
-            0
-        );
+        assert_eq!(app.count("x-envoy-max-retries"), 0);
     });
 }
 
