@@ -149,18 +149,19 @@ fn chain_server_names(chain: &Bytes) -> String {
     }
 }
 
-/// Inserts the ECDS rate limit filters into an HTTP connection manager. Each is disabled until a
-/// route enables it. Returns `None` if a ProxyTemplate removed the inline rate limit filter that
-/// they follow.
+/// Inserts the ECDS rate limit filters into an HTTP connection manager, after the inline one. Like
+/// it, they are disabled until a route enables them, unless a patch may change the route. Returns
+/// `None` if a ProxyTemplate removed the inline filter.
 fn with_rate_limit_filters(config: Any) -> Option<Any> {
     let mut value = Vec::with_capacity(config.value.len());
     let mut inserted = false;
     for field in wire::fields(&Bytes::from(config.value)) {
         value.extend_from_slice(&field.raw);
-        if inserted
-            || field.tag != HTTP_FILTERS_FIELD
-            || HttpFilter::decode(field.content).ok()?.name != FILTER
-        {
+        if inserted || field.tag != HTTP_FILTERS_FIELD {
+            continue;
+        }
+        let inline = HttpFilter::decode(field.content).ok()?;
+        if inline.name != FILTER {
             continue;
         }
         inserted = true;
@@ -168,7 +169,7 @@ fn with_rate_limit_filters(config: Any) -> Option<Any> {
             let source = ecds_source(LocalRateLimit::type_url());
             let filter = HttpFilter {
                 name,
-                disabled: true,
+                disabled: inline.disabled,
                 config_type: Some(HttpConfigType::ConfigDiscovery(source)),
                 ..HttpFilter::default()
             };
