@@ -85,7 +85,7 @@ pub fn header_matcher(name: &str, value: &ValueMatch) -> HeaderMatcher {
     }
 }
 
-/// Returns the query matchers in [`rank`] order.
+/// Returns the query matchers in the order that Kuma gives them.
 pub fn query_matchers(query: &[QueryMatch]) -> Vec<QueryParameterMatcher> {
     let mut queries: Vec<_> = query.iter().collect();
     queries.sort_by_key(|query| rank(&query.value));
