@@ -27,7 +27,7 @@ use torii_resource::tags::SERVICE;
 use torii_translate::outbound::{
     AddressOutbound, OutboundResolver, ServedOutbound, TargetRule, WeightedDestination, outbounds,
 };
-use torii_translate::traffic::OutboundTraffic;
+use torii_translate::policy::outbound::OutboundTraffic;
 use torii_translate::upstream::backend::UpstreamKind;
 use torii_translate::upstream::cluster::{self, ClusterSpec};
 use torii_translate::upstream::policies::PolicySource;

@@ -10,7 +10,7 @@ use torii_ir::{DiagnosticLocation, Diagnostics};
 use torii_mesh::{EgressMesh, EgressView, MissingSecretPolicy, UpstreamView};
 use torii_resource::tags::{SERVICE, ZONE};
 use torii_resource::{ResourceKey, kinds};
-use torii_translate::traffic::apply_localities_at_egress;
+use torii_translate::policy::load_balancer::locality::apply_localities_at_egress;
 use torii_translate::upstream::backend::UpstreamKind;
 use torii_translate::upstream::resolve;
 

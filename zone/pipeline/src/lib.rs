@@ -33,5 +33,5 @@ pub use sidecar::{SidecarRenderer, render_sidecar};
 
 /// Returns the circuit breaker of a cluster that no policy applies to.
 fn default_circuit_breaker() -> torii_ir::CircuitBreaker {
-    torii_translate::policy::circuit_breaker::translate(&[])
+    torii_translate::policy::circuit_breaker::legacy::translate(&[])
 }

@@ -20,7 +20,7 @@ use torii_resource::ResourceKey;
 use torii_resource::kinds;
 use torii_translate::last_known_good;
 use torii_translate::outbound::AddressOutbound;
-use torii_translate::policy::tracing::Tracer;
+use torii_translate::policy::tracing::legacy::Tracer;
 use torii_translate::tls::CaBundle;
 
 use crate::patch;

@@ -38,7 +38,7 @@ use torii_resource::{ResourceKey, kinds};
 use crate::gateway_api::{ApiInput, GatewayApiTranslator};
 use crate::kuma::certificate::CertificateCache;
 use crate::kuma::{ineffective, listener, policies};
-use crate::policy::{access_log, mesh_proxy_patch, proxy_template, tracing};
+use crate::policy::{access_log, proxy_patch, tracing};
 use crate::targetref::gateway_routes::GatewayRoutes;
 use crate::upstream::name;
 
@@ -156,8 +156,9 @@ impl Translator {
         self.secrets = secrets::keep_unchanged(&self.secrets, secrets);
 
         let service: Arc<str> = name::service(&view.tags).unwrap_or_default().into();
-        let log = policies::log(view).and_then(|log| access_log::backend(&log.spec, mesh));
-        let trace = policies::trace(view).and_then(|trace| tracing::backend(&trace.spec, mesh));
+        let log = policies::log(view).and_then(|log| access_log::legacy::backend(&log.spec, mesh));
+        let trace =
+            policies::trace(view).and_then(|trace| tracing::legacy::backend(&trace.spec, mesh));
         let proxies = ProxyTranslator {
             mesh: mesh.name.clone(),
             service: service.clone(),
@@ -183,9 +184,9 @@ impl Translator {
             needs_identity: own_ca || all_cas,
             rate_limits: policies::rate_limits(view),
             collector: trace.and_then(|backend| collector(backend, &mesh.name, &mut report)),
-            proxy_patches: mesh_proxy_patch::translate(&view.matched, &mut report),
+            proxy_patches: proxy_patch::mesh::translate(&view.matched, &mut report),
             patches: policies::template(view)
-                .map(|template| proxy_template::translate(template, &mut report)),
+                .map(|template| proxy_patch::legacy::translate(template, &mut report)),
             service,
         };
         ineffective::report(view, &mut report);
@@ -386,11 +387,11 @@ fn collector(
     mesh: &str,
     report: &mut Diagnostics,
 ) -> Option<ir::Collector> {
-    match tracing::translate(backend, mesh, "") {
+    match tracing::legacy::translate(backend, mesh, "") {
         Ok((_, collector)) => Some(collector),
         Err(reason) => {
             let location = DiagnosticLocation {
-                xds_name: &tracing::cluster_name(backend),
+                xds_name: &tracing::legacy::cluster_name(backend),
                 resource: &ResourceKey::of::<kinds::Mesh>("", mesh),
             };
             report.error(location, "tracing.backends", reason);

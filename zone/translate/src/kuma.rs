@@ -8,7 +8,6 @@ pub(crate) mod certificate;
 mod filter;
 pub(crate) mod ineffective;
 pub(crate) mod listener;
-pub(crate) mod permission;
 pub(crate) mod policies;
 pub(crate) mod redirect;
 pub(crate) mod route;

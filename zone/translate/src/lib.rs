@@ -7,7 +7,7 @@
 //! and caches them, so that the cost of a translation is proportional to the change.
 //!
 //! Sidecars, zone ingresses and zone egresses have no complete IR yet. Their renderers call
-//! [`policy`], [`traffic`], [`upstream`] and [`outbound`] for the nodes that they share with gateways.
+//! [`policy`], [`upstream`] and [`outbound`] for the nodes that they share with gateways.
 //!
 //! Pure: no I/O, clock, randomness or unordered maps. This crate imports no Envoy message.
 //!
@@ -19,15 +19,12 @@ mod kuma;
 pub mod last_known_good;
 pub mod outbound;
 pub mod policy;
-pub mod security;
 mod targetref;
 pub mod tls;
-pub mod traffic;
 pub mod upstream;
 
 pub use gateway::{ProxyTranslator, Translation, Translator};
 pub use gateway_api::xds_names::{listener_uses, route_uses};
-pub use kuma::permission::allowed_by;
 
 #[cfg(test)]
 mod testing;

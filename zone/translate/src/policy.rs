@@ -1,5 +1,6 @@
-//! Translates Kuma's source/destination policies into IR nodes, with one module per policy
-//! (policies §4). The caller selects the policies that apply.
+//! Translates policies into IR nodes, with one module per concern. Where Kuma has two generations of
+//! a policy, `legacy` translates the source/destination policy (policies §4) and `mesh` the targetRef
+//! policy (targetref §4).
 //!
 //! A policy may arrive over KDS from a control plane whose validation is less strict than Torii's,
 //! so these modules never produce a value that Envoy would reject. They omit the value, or return
@@ -7,18 +8,22 @@
 
 pub mod access_log;
 pub mod circuit_breaker;
+pub mod enforcement;
 pub mod fault_injection;
 pub mod health_check;
+pub mod inbound;
 pub mod load_balancer;
-pub mod mesh_access_log;
-pub mod mesh_metric;
-pub mod mesh_proxy_patch;
-pub mod mesh_trace;
-pub mod proxy_template;
+pub(crate) mod mesh;
+pub mod metrics;
+pub mod outbound;
+pub mod passthrough;
+pub mod permission;
+pub mod proxy_patch;
 pub mod rate_limit;
 pub mod retry;
 pub mod telemetry;
 pub mod timeout;
+pub mod tls;
 pub mod tracing;
 
 use torii_ir::{Duration, HeaderAction, HeaderEdit, ResourceRef, Source};

@@ -10,8 +10,8 @@ use torii_resource::kinds::mesh_passthrough::PassthroughProtocol;
 use torii_resource::kinds::mesh_traffic_permission::PermissionAction;
 use torii_resource::kinds::{Mesh, MeshPassthrough};
 use torii_resource::{Kind as _, hostname};
-use torii_translate::security::passthrough;
-use torii_translate::security::permission::Authorizer;
+use torii_translate::policy::passthrough;
+use torii_translate::policy::permission::Authorizer;
 
 use super::OutboundContext;
 use super::context::hostname as requested_host;

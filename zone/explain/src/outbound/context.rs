@@ -121,7 +121,7 @@ impl OutboundContext {
             .filter_map(|policy| policy.downcast());
         let permission = TrafficPermission::for_cross_mesh_listener(permissions, &tags)?;
         let proxy = &self.view.proxy;
-        let allowed = torii_translate::allowed_by(permission);
+        let allowed = torii_translate::policy::permission::cross_mesh::allowed_by(permission);
         (!allowed.allows(&proxy.id.mesh, &proxy.tag_sets())).then(|| {
             format!(
                 "{} has no source that is this proxy: add one with kuma.io/mesh: {}",

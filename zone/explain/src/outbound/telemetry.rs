@@ -3,9 +3,9 @@
 use torii_ir::{Diagnostics, LogCondition};
 use torii_mesh::SidecarView;
 use torii_translate::outbound::TargetRule;
-use torii_translate::policy::mesh_trace::ProxyTracing;
 use torii_translate::policy::telemetry::{ProxyHost, TelemetryProxy};
-use torii_translate::policy::{mesh_access_log, mesh_proxy_patch};
+use torii_translate::policy::tracing::mesh::ProxyTracing;
+use torii_translate::policy::{access_log, proxy_patch};
 
 use crate::telemetry::{describe_log, describe_tracing};
 
@@ -25,11 +25,11 @@ pub(super) fn notes(
         client.upstreams.catalog.destination(service, &view.zone),
         service,
     );
-    let logs = mesh_access_log::outbound(&proxy, &view.matched, destination, http, report);
+    let logs = access_log::mesh::outbound(&proxy, &view.matched, destination, http, report);
     let tracing = ProxyTracing::new(&proxy, &view.matched, report).filter(|_| http.is_some());
     let tracing =
         tracing.map(|found| describe_tracing(&found.for_sidecar("OUTBOUND"), &found.collector));
-    let patches = mesh_proxy_patch::translate(&view.matched, report);
+    let patches = proxy_patch::mesh::translate(&view.matched, report);
     let patches = patches.iter().map(|patches| {
         let policy = &patches.source.resource;
         format!(

@@ -12,7 +12,7 @@ use torii_ir::{Diagnostic, Diagnostics};
 use torii_proto::descriptor;
 use torii_resource::kinds::ProxyTemplate;
 use torii_resource::policy::Policy;
-use torii_translate::policy::proxy_template;
+use torii_translate::policy::proxy_patch;
 
 use crate::testing::resource;
 use torii_render::{TypeUrl, XdsResource, XdsSnapshot};
@@ -121,7 +121,7 @@ struct Outcome {
 
 fn apply(snapshot: &mut XdsSnapshot, template: &Policy<ProxyTemplate>) -> Outcome {
     let mut report = Diagnostics::default();
-    let patches = proxy_template::translate(template, &mut report);
+    let patches = proxy_patch::legacy::translate(template, &mut report);
     super::apply(
         snapshot,
         &patches,

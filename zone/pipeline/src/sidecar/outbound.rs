@@ -23,9 +23,9 @@ use torii_translate::outbound::{
     AddressOutbound, OutboundResolver, OutboundTarget, ServedOutbound, WeightedDestination,
     outbounds,
 };
-use torii_translate::policy::tracing::Tracer;
-use torii_translate::policy::{access_log, mesh_access_log, rate_limit};
-use torii_translate::traffic::OutboundTraffic;
+use torii_translate::policy::outbound::OutboundTraffic;
+use torii_translate::policy::tracing::legacy::Tracer;
+use torii_translate::policy::{access_log, rate_limit};
 use torii_translate::upstream::backend::UpstreamKind;
 use torii_translate::upstream::cluster::{ClusterSpec, endpoints, translate, translate_for_pod};
 use torii_translate::upstream::policies::{PolicySource, tags_header};
@@ -398,7 +398,7 @@ impl<'a> OutboundParams<'a> {
             .resolver
             .policies
             .select::<RateLimit>(outbound.service)?;
-        let limit = rate_limit::translate(policy);
+        let limit = rate_limit::legacy::translate(policy);
         limit.unwrap_or_else(|reason| {
             let location = DiagnosticLocation {
                 xds_name: &outbound.listener_name(),
@@ -430,7 +430,7 @@ impl<'a> OutboundParams<'a> {
         );
         let rules = protocol.is_http().then_some(&target.rules[..]);
         let (proxy, matched) = (&self.telemetry.proxy, &self.client.matched);
-        let others = mesh_access_log::outbound(proxy, matched, destination, rules, report);
+        let others = access_log::mesh::outbound(proxy, matched, destination, rules, report);
         first.into_iter().chain(others).collect()
     }
 
@@ -445,9 +445,9 @@ impl<'a> OutboundParams<'a> {
             .resolver
             .policies
             .select::<TrafficLog>(outbound.service)?;
-        let backend = access_log::backend(&log.spec, mesh)?;
+        let backend = access_log::legacy::backend(&log.spec, mesh)?;
         let networking = self.view.proxy.spec.networking.as_ref();
-        let origin = access_log::LogOrigin {
+        let origin = access_log::legacy::LogOrigin {
             mesh: &mesh.name,
             service: self.service,
             address: networking.map_or("", |networking| &networking.address),
@@ -455,13 +455,14 @@ impl<'a> OutboundParams<'a> {
             direction: "OUTBOUND",
             pipe: self.features.log_pipe.as_deref(),
         };
-        let result = if access_log::points_to_proxy(backend, &self.view.proxy.local_addresses()) {
-            Err(access_log::loop_error())
-        } else if protocol.is_http() {
-            access_log::http(backend, &origin)
-        } else {
-            access_log::tcp(backend, &origin)
-        };
+        let result =
+            if access_log::legacy::points_to_proxy(backend, &self.view.proxy.local_addresses()) {
+                Err(access_log::legacy::loop_error())
+            } else if protocol.is_http() {
+                access_log::legacy::http(backend, &origin)
+            } else {
+                access_log::legacy::tcp(backend, &origin)
+            };
         result
             .inspect_err(|reason| {
                 let location = DiagnosticLocation {

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use torii_ir::{Diagnostic, Diagnostics};
 use torii_mesh::{SidecarView, UpstreamView, ViewChanges};
-use torii_translate::policy::tracing::Tracer;
+use torii_translate::policy::tracing::legacy::Tracer;
 
 use crate::interner::XdsInterner;
 use crate::sidecar::outbound;

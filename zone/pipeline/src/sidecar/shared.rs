@@ -15,7 +15,7 @@ use torii_proto::kuma::mesh::v1alpha1::dataplane::networking::Inbound;
 use torii_resource::kinds::TrafficLog;
 use torii_resource::meta::label;
 use torii_resource::targetref::{MatchedPolicies, ResourceIdentity, TargetKind};
-use torii_translate::policy::mesh_access_log;
+use torii_translate::policy::access_log;
 use torii_vip::ActiveVipCidrs;
 
 use super::outbounds::IncrementalOutbounds;
@@ -68,7 +68,7 @@ impl SharedSidecarState {
         // Declared outbounds are reported by Dataplane, and access logs contain the proxy's address.
         let is_shared = view.proxy.outbounds().is_empty()
             && logs.next().is_none()
-            && !mesh_access_log::logs_outbounds(&view.matched);
+            && !access_log::mesh::logs_outbounds(&view.matched);
         drop(logs);
         if is_shared {
             view.proxy = Arc::new(replica_template(&view.proxy));

@@ -7,9 +7,9 @@ use torii_ir::{self as ir, Diagnostics};
 use torii_mesh::SidecarView;
 use torii_resource::policy::PASS_THROUGH;
 use torii_resource::targetref::Destination;
-use torii_translate::policy::mesh_trace::ProxyTracing;
+use torii_translate::policy as translate;
 use torii_translate::policy::telemetry::{ProxyHost, TelemetryProxy};
-use torii_translate::policy::{mesh_access_log, mesh_metric, mesh_proxy_patch};
+use torii_translate::policy::tracing::mesh::ProxyTracing;
 
 use crate::sidecar::inbound::model::ServedInbound;
 use crate::sidecar::inbound::rules::InboundPolicies;
@@ -40,7 +40,7 @@ impl<'a> SidecarTelemetry<'a> {
         let proxy = TelemetryProxy::of_sidecar(view, host);
         Self {
             tracing: ProxyTracing::new(&proxy, &view.matched, report),
-            patches: mesh_proxy_patch::translate(&view.matched, report),
+            patches: translate::proxy_patch::mesh::translate(&view.matched, report),
             proxy,
         }
     }
@@ -60,7 +60,7 @@ impl<'a> SidecarTelemetry<'a> {
     ) {
         let is_http = inbound.workload.protocol.is_http();
         let matched = view.matched_for_inbound(inbound.port);
-        rules.logs = mesh_access_log::inbound(&self.proxy, &matched, is_http, report);
+        rules.logs = translate::access_log::mesh::inbound(&self.proxy, &matched, is_http, report);
         if let Some(tracing) = self.tracing("INBOUND").filter(|_| is_http) {
             rules.tracing = Some(tracing);
         }
@@ -81,7 +81,7 @@ impl<'a> SidecarTelemetry<'a> {
         let networking = view.proxy.spec.networking.iter();
         let inbounds = networking.flat_map(|networking| &networking.inbound);
         let ports: Vec<_> = inbounds.map(|inbound| inbound.port).collect();
-        let listeners = mesh_metric::listeners(&self.proxy, &view.matched, &ports, report);
+        let listeners = translate::metrics::listeners(&self.proxy, &view.matched, &ports, report);
         metrics::add(&listeners, false, snapshot);
 
         let listeners = snapshot.of_type(TypeUrl::Listener);
@@ -90,7 +90,7 @@ impl<'a> SidecarTelemetry<'a> {
             .chain(outbounds.dependencies(TypeUrl::Cluster))
             .cloned()
             .collect();
-        let logs = mesh_access_log::collectors(&self.proxy, &view.matched);
+        let logs = translate::access_log::mesh::collectors(&self.proxy, &view.matched);
         let traces = self.tracing.iter().map(|tracing| &tracing.collector);
         for node in logs.iter().chain(traces) {
             if referenced.contains(&node.cluster) {
@@ -115,7 +115,13 @@ impl<'a> SidecarTelemetry<'a> {
             };
             let [http, tcp] = [Some(&[][..]), None].map(|rules| {
                 let destination = (destination, "external");
-                mesh_access_log::outbound(&self.proxy, &view.matched, destination, rules, report)
+                translate::access_log::mesh::outbound(
+                    &self.proxy,
+                    &view.matched,
+                    destination,
+                    rules,
+                    report,
+                )
             });
             if let Some(listener) = access_log::with_logs(listener, &http, &tcp) {
                 snapshot.insert(TypeUrl::Listener, listener);

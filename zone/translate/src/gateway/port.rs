@@ -20,10 +20,9 @@ use crate::gateway::{Translator, ViewChanges};
 use crate::kuma::listener::{self, ListenerGroup, ListenerPort};
 use crate::kuma::virtual_hosts::RoutesByHostname;
 use crate::kuma::{certificate, virtual_hosts};
-use crate::security::{fault, rate_limit};
+use crate::policy::{fault_injection, rate_limit, timeout};
 use crate::targetref;
 use crate::tls::covers_hostname;
-use crate::traffic;
 
 /// The inputs for translating a port.
 #[derive(Clone, Copy)]
@@ -63,12 +62,13 @@ impl Translator {
                 .listeners
                 .iter()
                 .map(|(_, listener)| &listener.policies.matched);
-            let faults = (matched.clone().filter(|_| port.is_http()))
-                .filter_map(|matched| fault::listener(matched, &group.routes, report));
+            let faults = (matched.clone().filter(|_| port.is_http())).filter_map(|matched| {
+                fault_injection::mesh::listener(matched, &group.routes, report)
+            });
             let most_faults = faults.map(|faults| faults.len()).max().unwrap_or_default();
             Some(ir::Chain {
                 connection_rate: (matched.clone())
-                    .find_map(|matched| rate_limit::listener(matched, &port.name, report)),
+                    .find_map(|matched| rate_limit::mesh::listener(matched, &port.name, report)),
                 extra_fault_filters: most_faults.saturating_sub(1),
                 source: listener::source(gateway, group.listeners.first()?.1),
                 server_name: group.hostname.clone(),
@@ -232,7 +232,7 @@ fn client_timeouts(
     let selected =
         listeners.flat_map(|(_, listener)| listener.policies.matched.of_kind::<MeshTimeout>());
     let keys: BTreeSet<_> = selected.map(|policy| &policy.key).collect();
-    traffic::client_timeouts(&view.matched.filter(|policy| keys.contains(&policy.key)))
+    timeout::mesh::client_timeouts(&view.matched.filter(|policy| keys.contains(&policy.key)))
 }
 
 /// Reports that a group of TCP listeners has no backends.

@@ -44,7 +44,7 @@ impl ProxyTranslator {
             xds_name: "all listeners",
             resource: &ResourceKey::of::<kinds::Mesh>("", &self.mesh),
         };
-        let origin = access_log::LogOrigin {
+        let origin = access_log::legacy::LogOrigin {
             mesh: &self.mesh,
             service: &self.service,
             address: &proxy.address,
@@ -53,24 +53,25 @@ impl ProxyTranslator {
             pipe: host.log_pipe,
         };
         let logs = self.log.as_ref().and_then(|backend| {
-            let logs = if access_log::points_to_proxy(backend, &local_addresses) {
-                Err(access_log::loop_error())
+            let logs = if access_log::legacy::points_to_proxy(backend, &local_addresses) {
+                Err(access_log::legacy::loop_error())
             } else {
-                access_log::http(backend, &origin)
-                    .and_then(|http| Ok((http, access_log::tcp(backend, &origin)?)))
+                access_log::legacy::http(backend, &origin)
+                    .and_then(|http| Ok((http, access_log::legacy::tcp(backend, &origin)?)))
             };
             let field = format!("logging.backends[{}]", backend.name);
             logs.map_err(|reason| report.error(location, field, reason))
                 .ok()
         });
         let tracing = self.trace.as_ref().and_then(|backend| {
-            if tracing::points_to_proxy(backend, &local_addresses) {
+            if tracing::legacy::points_to_proxy(backend, &local_addresses) {
                 let field = format!("tracing.backends[{}]", backend.name);
-                report.error(location, field, tracing::loop_error());
+                report.error(location, field, tracing::legacy::loop_error());
                 return None;
             }
             // The group's translation reports an invalid backend.
-            let (tracing, _) = tracing::translate(backend, &self.mesh, &self.service).ok()?;
+            let (tracing, _) =
+                tracing::legacy::translate(backend, &self.mesh, &self.service).ok()?;
             Some(tracing)
         });
         let (http_log, tcp_log) = logs.unzip();

@@ -11,9 +11,9 @@ use torii_resource::kinds::{MeshAccessLog, MeshMetric, MeshTrace};
 use torii_resource::targetref::{Destination, MatchedPolicies};
 
 use crate::kuma::listener;
-use crate::policy::mesh_trace::ProxyTracing;
 use crate::policy::telemetry::TelemetryProxy;
-use crate::policy::{mesh_access_log, mesh_metric};
+use crate::policy::tracing::mesh::ProxyTracing;
+use crate::policy::{access_log, metrics};
 
 const KINDS: [&str; 3] = [
     MeshAccessLog::DESCRIPTOR.name,
@@ -76,13 +76,13 @@ impl GatewayTelemetry {
         for (field, (is_http, matched)) in &self.chains {
             let any = (Destination::Any, "*");
             let mut logs =
-                mesh_access_log::outbound(proxy, matched, any, is_http.then_some(&[]), report);
-            logs.extend(mesh_access_log::inbound(proxy, matched, *is_http, report));
+                access_log::mesh::outbound(proxy, matched, any, is_http.then_some(&[]), report);
+            logs.extend(access_log::mesh::inbound(proxy, matched, *is_http, report));
             if !logs.is_empty() {
                 node.chain_logs.insert(field.clone(), logs);
             }
         }
-        for collector in mesh_access_log::collectors(proxy, &self.matched) {
+        for collector in access_log::mesh::collectors(proxy, &self.matched) {
             let mut used = node
                 .chain_logs
                 .values()
@@ -101,6 +101,6 @@ impl GatewayTelemetry {
             node.tracing = Some(tracing.for_gateway());
             node.collectors.push(tracing.collector);
         }
-        node.metrics = mesh_metric::listeners(proxy, &self.matched, &[], report);
+        node.metrics = metrics::listeners(proxy, &self.matched, &[], report);
     }
 }

@@ -16,7 +16,9 @@ use crate::gateway::diff::difference;
 use crate::kuma::backend::BackendPosition;
 use crate::kuma::route::{self, RouteContext};
 use crate::kuma::virtual_hosts::Host;
-use crate::kuma::{listener, permission, policies, redirect};
+use crate::kuma::{listener, policies, redirect};
+use crate::policy::fault_injection;
+use crate::policy::permission::cross_mesh;
 
 /// Maximum number of new routes that are inserted one at a time, which avoids a sort that would
 /// compare all routes.
@@ -95,9 +97,9 @@ impl CachedVirtualHost {
             source: listener::source(context.gateway, host.listener),
             domain: host.hostname.clone(),
             require_tls,
-            allowed_clients: permission::allowed_clients(context.view, host.listener),
+            allowed_clients: cross_mesh::allowed_clients(context.view, host.listener),
             // The filter chain reports invalid faults.
-            faults: crate::security::fault::listener(
+            faults: fault_injection::mesh::listener(
                 &host.listener.policies.matched,
                 context.table,
                 &mut Diagnostics::default(),
@@ -141,7 +143,7 @@ impl CachedVirtualHost {
             && Arc::ptr_eq(&self.policies, &host.listener.policies)
             && self.secure == context.secure
             && self.misdirected == host.misdirected
-            && self.host.allowed_clients == permission::allowed_clients(context.view, host.listener)
+            && self.host.allowed_clients == cross_mesh::allowed_clients(context.view, host.listener)
     }
 
     /// Updates the routes to match those of `host`. Returns whether any was translated or removed.

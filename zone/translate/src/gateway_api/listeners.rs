@@ -9,8 +9,7 @@ use torii_ir::{self as ir, Diagnostic, Diagnostics, DownstreamTls, SecretName, T
 use torii_resource::hostname::specificity;
 
 use super::{ApiInput, Secrets, certificate, stream, trust_bundle};
-use crate::security::{fault, rate_limit};
-use crate::traffic;
+use crate::policy::{fault_injection, rate_limit, timeout};
 
 /// The listeners of a Gateway and their secrets.
 #[derive(Debug, Default)]
@@ -225,11 +224,12 @@ fn apply_policies(
             Traffic::Udp(_) | Traffic::Closed(_) => continue,
             Traffic::Tcp(_) => {}
             Traffic::Http { route_table } => {
-                let faults = fault::listener(matched, route_table, report).unwrap_or_default();
+                let faults = fault_injection::mesh::listener(matched, route_table, report)
+                    .unwrap_or_default();
                 chain.extra_fault_filters = faults.len().saturating_sub(1);
-                chain.timeouts = traffic::client_timeouts(matched);
+                chain.timeouts = timeout::mesh::client_timeouts(matched);
             }
         }
-        chain.connection_rate = rate_limit::listener(matched, port, report);
+        chain.connection_rate = rate_limit::mesh::listener(matched, port, report);
     }
 }

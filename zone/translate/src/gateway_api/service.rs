@@ -10,7 +10,7 @@ use torii_resource::CompactMap;
 
 use super::{ApiInput, certificate_name, stream};
 use crate::policy::circuit_breaker;
-use crate::policy::timeout::Timeouts;
+use crate::policy::timeout::legacy::Timeouts;
 use crate::upstream::cluster::{self, ClusterSpec};
 use crate::upstream::resolve::EndpointValidator;
 
@@ -113,7 +113,7 @@ pub(super) fn udp_cluster(name: &str) -> ir::Cluster {
             sidecar_tls: None,
         },
         timeouts: Timeouts::for_gateway(&[], Protocol::Tcp).upstream,
-        circuit_breaker: circuit_breaker::translate(&[]),
+        circuit_breaker: circuit_breaker::legacy::translate(&[]),
         health_check: None,
         balancer: None,
         weighs_localities: false,

@@ -11,7 +11,7 @@ use torii_resource::kinds::mesh_traffic_permission::PermissionAction;
 use torii_resource::tags::Tags;
 use torii_resource::{Kind as _, kinds};
 
-use crate::security::permission::{AccessDecision, Authorizer, is_external_at_egress};
+use crate::policy::permission::{AccessDecision, Authorizer, is_external_at_egress};
 use crate::upstream::backend::{UpstreamKind, destination_info};
 use crate::upstream::name;
 

@@ -33,7 +33,7 @@ pub(crate) fn report(view: &GatewayGroupView, report: &mut Diagnostics) {
         report.note(location, field, reason);
     };
     let log = policies::log(view);
-    if let Some(log) = log.filter(|log| access_log::backend(&log.spec, mesh).is_none()) {
+    if let Some(log) = log.filter(|log| access_log::legacy::backend(&log.spec, mesh).is_none()) {
         let reason = "logging backend not found in the Mesh, so nothing is logged: add it to logging.backends or use an existing backend";
         note(&log.key, "conf.backend", reason);
     }
@@ -44,7 +44,9 @@ pub(crate) fn report(view: &GatewayGroupView, report: &mut Diagnostics) {
         }
     }
     let trace = policies::trace(view);
-    if let Some(trace) = trace.filter(|policy| tracing::backend(&policy.spec, mesh).is_none()) {
+    if let Some(trace) =
+        trace.filter(|policy| tracing::legacy::backend(&policy.spec, mesh).is_none())
+    {
         let reason = "tracing backend not found in the Mesh, so nothing is traced: add it to tracing.backends or use an existing backend";
         note(&trace.key, "conf.backend", reason);
     }

@@ -16,9 +16,8 @@ use torii_resource::policy::{self, ConnectionPolicy, PASS_THROUGH, Policy};
 use torii_resource::tags::{ANY, PROTOCOL, SERVICE, Tags};
 use torii_resource::targetref::{Destination, TargetRefPolicy};
 
-use crate::policy::timeout::Timeouts;
-use crate::policy::{fault_injection, rate_limit, retry};
-use crate::{security, traffic};
+use crate::policy::timeout::legacy::Timeouts;
+use crate::policy::{fault_injection, mesh, rate_limit, retry};
 
 /// A route backend in the form used for policy matching.
 #[derive(Clone, Copy, Debug)]
@@ -61,7 +60,7 @@ pub(crate) fn route(
         request_timeout: Some(timeouts.request),
         stream_idle_timeout: Some(timeouts.stream_idle),
         retry: retry_protocol(backends).and_then(|protocol| {
-            retry::for_route(
+            retry::legacy::for_route(
                 &layers::<Retry>(policies, backends),
                 protocol,
                 zone_failover,
@@ -70,13 +69,20 @@ pub(crate) fn route(
         // As in Kuma, a RateLimit overrides MeshRateLimits, and a MeshFaultInjection overrides
         // FaultInjections.
         rate_limit: rate_limit_policy(policies, backends)
-            .and_then(|policy| valid(rate_limit::translate(policy), &policy.key, table, report))
-            .or_else(|| security::rate_limit::route(&policies.matched, routes, table, report)),
-        fault: fault_injection_policy(policies, backends)
-            .filter(|_| security::fault::listener(&policies.matched, table, report).is_none())
             .and_then(|policy| {
                 valid(
-                    fault_injection::translate(policy),
+                    rate_limit::legacy::translate(policy),
+                    &policy.key,
+                    table,
+                    report,
+                )
+            })
+            .or_else(|| rate_limit::mesh::route(&policies.matched, routes, table, report)),
+        fault: fault_injection_policy(policies, backends)
+            .filter(|_| fault_injection::mesh::listener(&policies.matched, table, report).is_none())
+            .and_then(|policy| {
+                valid(
+                    fault_injection::legacy::translate(policy),
                     &policy.key,
                     table,
                     report,
@@ -84,7 +90,7 @@ pub(crate) fn route(
             }),
     };
     let services = backends.iter().map(|backend| backend.service);
-    traffic::apply_to_gateway_route(
+    mesh::apply_to_gateway_route(
         &mut applied,
         &policies.matched,
         routes,
@@ -146,10 +152,10 @@ pub(crate) fn rate_limits(view: &GatewayGroupView) -> Vec<ir::RateLimit> {
         .map(|policy| ((policy.created, &policy.key.name), policy))
         .collect();
     let policies = by_age.into_values();
-    let merged = all.flat_map(|own| security::rate_limit::candidates(&own.matched));
+    let merged = all.flat_map(|own| rate_limit::mesh::candidates(&own.matched));
     let mut names = BTreeSet::new();
     policies
-        .filter_map(|policy| rate_limit::translate(policy).ok()?)
+        .filter_map(|policy| rate_limit::legacy::translate(policy).ok()?)
         .chain(merged)
         .filter(|limit| names.insert(limit.source.resource.name.clone()))
         .collect()
@@ -164,11 +170,11 @@ pub(crate) fn tcp<'a>(
     let retries = layers_for_backends::<Retry>(backends.clone());
     let timeouts = layers_for_backends::<Timeout>(backends.clone());
     let mut applied = (
-        retry::max_connect_attempts(&retries),
+        retry::legacy::max_connect_attempts(&retries),
         Timeouts::for_gateway(&timeouts, Protocol::Tcp).tcp_idle,
     );
     for (_, policies) in backends.take(1) {
-        traffic::apply_to_gateway_tcp(&mut applied, &policies.matched);
+        mesh::apply_to_gateway_tcp(&mut applied, &policies.matched);
     }
     applied
 }
@@ -178,8 +184,8 @@ pub(crate) fn tcp<'a>(
 pub(crate) fn common_retry(policies: &ListenerPolicies, zone_failover: bool) -> Option<ir::Retry> {
     let any = Tags::from([(SERVICE.to_owned(), ANY.to_owned())]);
     let layers = policy::layers_for_destination(&policies.of_kind::<Retry>(), &any);
-    let retry = retry::for_route(&layers, Protocol::Http, zone_failover);
-    traffic::common_retry(retry, &policies.matched, zone_failover)
+    let retry = retry::legacy::for_route(&layers, Protocol::Http, zone_failover);
+    mesh::common_retry(retry, &policies.matched, zone_failover)
 }
 
 /// Returns the protocol whose retry settings apply to an HTTP route.

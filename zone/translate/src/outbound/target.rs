@@ -145,7 +145,7 @@ impl<'a> OutboundTarget<'a> {
             balancer: conf
                 .load_balancer
                 .as_ref()
-                .and_then(load_balancer::translate),
+                .and_then(load_balancer::legacy::translate),
             protocol: None,
             consulted: Vec::new(),
         })

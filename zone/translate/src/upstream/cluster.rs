@@ -10,9 +10,9 @@ use torii_resource::kinds::{CircuitBreaker, HealthCheck, Mesh};
 use torii_resource::tags::{SERVICE, Tags};
 use torii_resource::targetref::Destination;
 
-use crate::policy::timeout::Timeouts;
-use crate::policy::{circuit_breaker, health_check};
-use crate::traffic;
+use crate::policy::load_balancer::locality;
+use crate::policy::timeout::legacy::Timeouts;
+use crate::policy::{circuit_breaker, health_check, mesh, tls};
 use crate::upstream::backend::{self, DestinationInfo, ServiceInfo, UpstreamKind};
 use crate::upstream::policies::PolicySource;
 use crate::upstream::{external, name, resolve, service_backend, sni};
@@ -73,7 +73,7 @@ pub fn endpoints(
     report: &mut Diagnostics,
 ) -> ir::Endpoints {
     let mut endpoints = resolve::endpoints(view, cluster, kind, report);
-    traffic::apply_localities(&mut endpoints, view, cluster.1, source, report);
+    locality::apply_localities(&mut endpoints, view, cluster.1, source, report);
     endpoints
 }
 
@@ -132,16 +132,16 @@ pub(crate) fn with_policies(
             Protocol::Tcp | Protocol::Kafka => ir::Protocol::Tcp,
         },
         timeouts: timeouts.upstream,
-        circuit_breaker: circuit_breaker::translate(&breakers.unwrap_or_default()),
+        circuit_breaker: circuit_breaker::legacy::translate(&breakers.unwrap_or_default()),
         health_check: health_check
-            .and_then(|policy| health_check::translate(policy, hostname.as_deref()))
+            .and_then(|policy| health_check::legacy::translate(policy, hostname.as_deref()))
             .map(Box::new),
         balancer: legacy.and_then(|source| source.balancer().cloned()),
         weighs_localities: false,
         balancer_sources: Vec::new(),
         upstream,
     };
-    traffic::apply_to_cluster(&mut cluster, view, spec, protocol, hostname.as_deref());
+    mesh::apply_to_cluster(&mut cluster, view, spec, protocol, hostname.as_deref());
     cluster
 }
 
@@ -182,8 +182,7 @@ pub(crate) fn mesh_upstream(
             peer_mesh: mesh.clone(),
             peer_ids,
             // MeshTLS does not apply to zone egresses.
-            limits: crate::security::tls::limits(spec.policy_source.matched())
-                .filter(|_| !through_egress),
+            limits: tls::limits(spec.policy_source.matched()).filter(|_| !through_egress),
         });
     }
     let egress_host = through_egress.then(|| egress_host(view, spec.destination));

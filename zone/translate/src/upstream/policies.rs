@@ -11,7 +11,7 @@ use torii_resource::policy::{self, ConnectionPolicy, Policy};
 use torii_resource::tags::Tags;
 use torii_resource::targetref::MatchedPolicies;
 
-use crate::policy::timeout::Timeouts;
+use crate::policy::timeout::legacy::Timeouts;
 use crate::upstream::name;
 
 /// The outbound policies of a sidecar (policies §1.4, M2). A policy matches the sidecar by any of

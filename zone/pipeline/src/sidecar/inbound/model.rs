@@ -16,7 +16,7 @@ use torii_resource::kinds::mesh_tls::MeshTlsMode;
 use torii_resource::tags::{PROTOCOL, SERVICE, Tags};
 use torii_resource::targetref::MatchedPolicies;
 use torii_translate::outbound::inbound_has_listener;
-use torii_translate::security::tls;
+use torii_translate::policy::tls;
 
 /// The mTLS mode of inbound connections (mesh-traffic §1.9).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

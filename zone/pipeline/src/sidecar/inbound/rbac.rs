@@ -20,7 +20,7 @@ use torii_resource::kinds::TrafficPermission;
 use torii_resource::kinds::mesh_traffic_permission::PermissionAction;
 use torii_resource::policy::Policy;
 use torii_resource::tags::{ANY, SERVICE};
-use torii_translate::security::permission::Authorization;
+use torii_translate::policy::permission::Authorization;
 
 use torii_render::filters::permission::{per_route, uri_principal};
 use torii_render::stats;

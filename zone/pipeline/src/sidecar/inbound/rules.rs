@@ -12,8 +12,8 @@ use torii_resource::kind::Kind;
 use torii_resource::kinds::{FaultInjection, RateLimit};
 use torii_resource::policy::{Policy, all_for_inbound};
 use torii_translate::policy as translate;
-use torii_translate::policy::tracing::Tracer;
-use torii_translate::traffic::InboundTraffic;
+use torii_translate::policy::inbound::InboundTraffic;
+use torii_translate::policy::tracing::legacy::Tracer;
 
 use crate::sidecar::inbound::model::ServedInbound;
 use crate::sidecar::inbound::source;
@@ -66,7 +66,7 @@ pub(crate) fn rules(
         let Some(sources) = source::matcher(&policy.spec.sources) else {
             continue;
         };
-        match translate::fault_injection::translate(policy) {
+        match translate::fault_injection::legacy::translate(policy) {
             Ok(Some(faults)) => rules.faults.push(HttpFault {
                 headers: vec![sources, source::lacks(faults.applied_tag())],
                 ..fault_injection::config(&faults)
@@ -79,7 +79,7 @@ pub(crate) fn rules(
         let Some(sources) = source::matcher(&policy.spec.sources) else {
             continue;
         };
-        match translate::rate_limit::translate(policy) {
+        match translate::rate_limit::legacy::translate(policy) {
             Ok(Some(limit)) => rules.limits.push(SourceRateLimit {
                 sources: Some(sources),
                 bucket: Some(wire::any(&rate_limit::config(&limit))),

@@ -8,8 +8,8 @@ use torii_resource::kinds::{FaultInjection, MeshPassthrough, RateLimit, TrafficP
 use torii_resource::policy::{self, all_for_inbound};
 use torii_resource::targetref::MatchedPolicies;
 use torii_resource::{ResourceKey, defaults};
-use torii_translate::security::permission::{Authorization, Authorizer, hidden_by_rules};
-use torii_translate::security::{fault, rate_limit, tls};
+use torii_translate::policy::permission::{Authorization, Authorizer, hidden_by_rules};
+use torii_translate::policy::{self as translate, rate_limit, tls};
 
 use crate::sidecar::inbound::model::{MtlsMode, ServedInbound};
 use crate::sidecar::inbound::rules::{InboundPolicies, SourceRateLimit};
@@ -79,7 +79,7 @@ pub(crate) fn add_limits_and_faults(
     let name = &inbound.listener;
     let limits = all_for_inbound::<RateLimit>(view.policies(), inbound.tags);
     if inbound.external || limits.is_empty() {
-        let limits = rate_limit::inbound(matched, name, report);
+        let limits = rate_limit::mesh::inbound(matched, name, report);
         let by_client = limits.by_client.into_iter();
         let by_client = by_client.map(|(id, limit)| (Some(source::identity(&id)), limit));
         let all = by_client.chain(limits.requests.map(|limit| (None, Some(limit))));
@@ -93,7 +93,7 @@ pub(crate) fn add_limits_and_faults(
     }
     let faults = all_for_inbound::<FaultInjection>(view.policies(), inbound.tags);
     if inbound.external || faults.is_empty() {
-        for entry in fault::inbound(matched, name, report) {
+        for entry in translate::fault_injection::mesh::inbound(matched, name, report) {
             let headers = source::client(&entry.client, &entry.except);
             rules
                 .faults

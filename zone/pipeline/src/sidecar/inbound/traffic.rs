@@ -9,7 +9,7 @@ use torii_proto::envoy::config::route::v3::{HeaderMatcher, Route};
 use torii_proto::envoy::r#type::matcher::v3::StringMatcher;
 use torii_proto::envoy::r#type::matcher::v3::string_matcher::MatchPattern;
 use torii_resource::targetref::{SpiffeIdMatch, SpiffeIdMatchType};
-use torii_translate::traffic::InboundTraffic;
+use torii_translate::policy::inbound::InboundTraffic;
 
 use crate::default_circuit_breaker;
 use crate::sidecar::inbound::cluster::IDLE_TIMEOUT_MILLIS;

@@ -16,7 +16,7 @@ use torii_proto::envoy::google::protobuf::value::Kind;
 use torii_resource::tags::MESH;
 use torii_translate::outbound::OutboundTarget;
 use torii_translate::outbound::ServedOutbound;
-use torii_translate::traffic::OutboundTraffic;
+use torii_translate::policy::outbound::OutboundTraffic;
 
 use crate::sidecar::outbound::http;
 use torii_render::XdsResource;

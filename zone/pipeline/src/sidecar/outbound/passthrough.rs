@@ -24,7 +24,7 @@ use torii_proto::envoy::extensions::upstreams::http::v3::http_protocol_options::
 use torii_proto::envoy::google::protobuf::BoolValue;
 use torii_proto::kuma::mesh::v1alpha1::dataplane::networking::TransparentProxying;
 use torii_proto::kuma::mesh::v1alpha1::dataplane::networking::transparent_proxying::IpFamilyMode;
-use torii_translate::security::passthrough;
+use torii_translate::policy::passthrough;
 use torii_vip::ActiveVipCidrs;
 
 use crate::sidecar::inbound::cluster::passthrough_bind_config;

@@ -128,7 +128,7 @@ fn bootstrap(log: &Path) -> Value {
         })
     };
     let attempts = |n: u32| {
-        retry::max_connect_attempts(&[&policy::<kinds::Retry>(&format!(
+        retry::legacy::max_connect_attempts(&[&policy::<kinds::Retry>(&format!(
             "{{tcp: {{maxConnectAttempts: {n}}}}}"
         ))])
     };

@@ -13,7 +13,7 @@ use torii_proto::envoy::config::core::v3::substitution_format_string::Format;
 use torii_proto::envoy::extensions::access_loggers::file::v3::FileAccessLog;
 use torii_proto::envoy::extensions::access_loggers::file::v3::file_access_log::AccessLogFormat;
 use torii_proto::kuma::mesh::v1alpha1::LoggingBackend;
-use torii_translate::policy::access_log::{self, LogOrigin};
+use torii_translate::policy::access_log::legacy::{self, LogOrigin};
 
 use torii_render::policy::access_log::logger;
 use torii_testing::envoy_validate;
@@ -45,11 +45,11 @@ fn backend(r#type: &str, format: &str, conf: &[(&str, &str)]) -> LoggingBackend 
 }
 
 fn http(backend: &LoggingBackend, origin: &LogOrigin<'_>) -> Result<AccessLog, String> {
-    access_log::http(backend, origin).map(|log| logger(&log))
+    legacy::http(backend, origin).map(|log| logger(&log))
 }
 
 fn tcp(backend: &LoggingBackend, origin: &LogOrigin<'_>) -> Result<AccessLog, String> {
-    access_log::tcp(backend, origin).map(|log| logger(&log))
+    legacy::tcp(backend, origin).map(|log| logger(&log))
 }
 
 /// Returns the path and format of a logger.

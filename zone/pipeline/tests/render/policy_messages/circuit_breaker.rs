@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use torii_proto::envoy::config::cluster::v3::Cluster;
 use torii_resource::kinds;
-use torii_translate::policy::circuit_breaker::translate;
+use torii_translate::policy::circuit_breaker::legacy::translate;
 
 use crate::policy_messages::{json as message, policy};
 use torii_render::policy::circuit_breaker::apply;

@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use torii_proto::kuma::mesh::v1alpha1::FaultInjection;
 use torii_resource::kinds;
-use torii_translate::policy::fault_injection::translate;
+use torii_translate::policy::fault_injection::legacy::translate;
 
 use crate::policy_messages::{json as message, policy, with_spec};
 use torii_render::filters::fault_injection::{config, filter};

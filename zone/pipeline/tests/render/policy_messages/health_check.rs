@@ -9,7 +9,7 @@ use torii_proto::envoy::config::cluster::v3::cluster::common_lb_config::{
     LocalityConfigSpecifier, LocalityWeightedLbConfig,
 };
 use torii_resource::kinds;
-use torii_translate::policy::health_check::translate;
+use torii_translate::policy::health_check::legacy::translate;
 
 use crate::policy_messages::{json as message, policy};
 use torii_render::policy::health_check::apply;

@@ -9,7 +9,7 @@ use torii_proto::kuma::mesh::v1alpha1::traffic_route::LoadBalancer;
 use torii_proto::kuma::mesh::v1alpha1::traffic_route::load_balancer::{
     LbType, LeastRequest, RingHash,
 };
-use torii_translate::policy::load_balancer::translate;
+use torii_translate::policy::load_balancer::legacy::translate;
 
 use torii_render::policy::load_balancer::apply;
 use torii_testing::envoy_validate;

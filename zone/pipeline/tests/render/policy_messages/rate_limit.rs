@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use torii_proto::envoy::r#type::v3::StatusCode;
 use torii_proto::kuma::mesh::v1alpha1::RateLimit;
 use torii_resource::kinds;
-use torii_translate::policy::rate_limit::translate;
+use torii_translate::policy::rate_limit::legacy::translate;
 
 use crate::policy_messages::{json as message, policy, with_spec};
 use torii_render::filters::rate_limit::config;

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use torii_ir::Retry;
 use torii_mesh::Protocol;
 use torii_resource::kinds;
-use torii_translate::policy::retry::{for_route, max_connect_attempts};
+use torii_translate::policy::retry::legacy::{for_route, max_connect_attempts};
 
 use crate::policy_messages::{json as message, policy};
 

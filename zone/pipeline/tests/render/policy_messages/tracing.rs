@@ -8,7 +8,7 @@ use torii_proto::descriptor;
 use torii_proto::envoy::config::cluster::v3::Cluster;
 use torii_proto::envoy::extensions::filters::network::http_connection_manager::v3::http_connection_manager::Tracing;
 use torii_proto::kuma::mesh::v1alpha1::TracingBackend;
-use torii_translate::policy::tracing::translate;
+use torii_translate::policy::tracing::legacy::translate;
 
 use torii_testing::envoy_validate;
 

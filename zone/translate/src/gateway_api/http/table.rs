@@ -15,7 +15,7 @@ use torii_resource::hostname::covers;
 use super::listener::{CachedListener, position};
 use super::{TableContext, traffic};
 use crate::kuma::redirect;
-use crate::security::fault;
+use crate::policy::fault_injection;
 
 /// The cached route table of one filter chain.
 #[derive(Debug, Default)]
@@ -140,7 +140,8 @@ impl HostTable {
         routes.sort_by(|left, right| left.precedence(right));
         // The filter chain reports invalid faults.
         let matched = &context.policies.matched;
-        let faults = fault::listener(matched, context.table, &mut Diagnostics::default());
+        let faults =
+            fault_injection::mesh::listener(matched, context.table, &mut Diagnostics::default());
         let host = ir::VirtualHost {
             require_tls: listener.address.secure,
             faults: faults.unwrap_or_default(),

@@ -11,7 +11,7 @@ use torii_resource::targetref::Destination;
 use super::TableContext;
 use crate::gateway_api::backends;
 use crate::kuma::policies::{self, PolicyTarget};
-use crate::policy::timeout::Timeouts;
+use crate::policy::timeout::legacy::Timeouts;
 use crate::upstream::name;
 
 /// The connection errors that a rule's `retry` covers. `reset` includes the timeout of an attempt.

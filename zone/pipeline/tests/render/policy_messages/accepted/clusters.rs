@@ -16,7 +16,7 @@ use torii_proto::kuma::mesh::v1alpha1 as kuma;
 use torii_resource::kinds;
 use torii_resource::policy::Policy;
 use torii_translate::policy as translate;
-use torii_translate::policy::timeout::Timeouts;
+use torii_translate::policy::timeout::legacy::Timeouts;
 
 use super::{DURATIONS, FRACTIONS, U32_MAX, timeouts};
 use crate::policy_messages::{policy, with_spec};
@@ -50,7 +50,7 @@ pub(super) fn all(log: &Path) -> Vec<Cluster> {
 
 fn add_circuit_breakers(clusters: &mut Clusters) {
     let mut add = |policy: &Policy<kinds::CircuitBreaker>| {
-        let breaker = translate::circuit_breaker::translate(&[policy]);
+        let breaker = translate::circuit_breaker::legacy::translate(&[policy]);
         clusters.add(|cluster| circuit_breaker::apply(&breaker, cluster));
     };
     for number in [0, 1, 100, 101, U32_MAX] {
@@ -91,7 +91,7 @@ fn add_circuit_breakers(clusters: &mut Clusters) {
 
 fn add_health_checks(clusters: &mut Clusters, log: &Path) {
     let mut add = |policy: &Policy<kinds::HealthCheck>, protocol| {
-        if let Some(check) = translate::health_check::translate(policy, None) {
+        if let Some(check) = translate::health_check::legacy::translate(policy, None) {
             clusters.add(|cluster| health_check::apply(&check, protocol, cluster));
         }
     };

@@ -14,7 +14,7 @@ use torii_proto::kuma::mesh::v1alpha1::fault_injection::conf::{Abort, Delay, Res
 use torii_resource::kinds;
 use torii_resource::policy::Policy;
 use torii_translate::policy as translate;
-use torii_translate::policy::timeout::Timeouts;
+use torii_translate::policy::timeout::legacy::Timeouts;
 
 use super::{DURATIONS, FRACTIONS, U32_MAX, timeouts};
 use crate::policy_messages::{policy, with_spec};
@@ -67,9 +67,11 @@ fn limits() -> Vec<Any> {
             policies.push(policy);
         }
     }
-    let valid = policies
-        .iter()
-        .filter_map(|policy| translate::rate_limit::translate(policy).ok().flatten());
+    let valid = policies.iter().filter_map(|policy| {
+        translate::rate_limit::legacy::translate(policy)
+            .ok()
+            .flatten()
+    });
     valid
         .map(|limit| wire::any(&rate_limit::config(&limit)))
         .collect()
@@ -117,9 +119,11 @@ fn faults() -> Vec<Any> {
             }));
         }
     }
-    let valid = policies
-        .iter()
-        .filter_map(|policy| translate::fault_injection::translate(policy).ok().flatten());
+    let valid = policies.iter().filter_map(|policy| {
+        translate::fault_injection::legacy::translate(policy)
+            .ok()
+            .flatten()
+    });
     valid
         .map(|faults| wire::any(&fault_injection::config(&faults)))
         .collect()
@@ -162,9 +166,10 @@ pub(super) fn all() -> RouteConfiguration {
     for policy in retries() {
         for protocol in [Protocol::Http, Protocol::Http2, Protocol::Grpc] {
             routes.push(route(|action| {
-                action.retry_policy = translate::retry::for_route(&[&policy], protocol, true)
-                    .as_ref()
-                    .map(retry::policy);
+                action.retry_policy =
+                    translate::retry::legacy::for_route(&[&policy], protocol, true)
+                        .as_ref()
+                        .map(retry::policy);
             }));
         }
     }

@@ -9,8 +9,8 @@ use torii_resource::kinds::mesh_access_log::{
     AccessLogEntryFormat, AccessLogField, AccessLogFormatType,
 };
 
-use crate::policy::access_log::format::placeholder;
-use crate::policy::access_log::{DEFAULT_HTTP, DEFAULT_TCP, LogOrigin};
+use crate::policy::access_log::legacy::format::placeholder;
+use crate::policy::access_log::legacy::{DEFAULT_HTTP, DEFAULT_TCP, LogOrigin};
 use crate::policy::telemetry::TelemetryProxy;
 
 /// Further operators that Envoy accepts in a log, whose arguments are keywords.

@@ -10,8 +10,9 @@ use torii_resource::targetref::{
 };
 
 use crate::outbound::{OutboundResolver, OutboundTarget, ServedOutbound};
-use crate::policy::timeout::Timeouts;
-use crate::traffic::{load_balancer, locality, retry, timeout};
+use crate::policy::load_balancer::locality;
+use crate::policy::timeout::legacy::Timeouts;
+use crate::policy::{load_balancer, retry, timeout};
 
 /// The settings of an outbound's listener, which its own service selects.
 #[derive(Clone, Debug, PartialEq)]
@@ -67,15 +68,21 @@ impl OutboundTraffic {
             let mut traffic = ir::TrafficPolicy {
                 request_timeout: Some(timeouts.request.clone()),
                 stream_idle_timeout: Some(timeouts.stream_idle.clone()),
-                retry: crate::policy::retry::for_route(&retries, protocol, zone_failover),
-                hash: strategy.as_ref().and_then(load_balancer::request_hash),
+                retry: retry::legacy::for_route(&retries, protocol, zone_failover),
+                hash: strategy
+                    .as_ref()
+                    .and_then(load_balancer::mesh::request_hash),
                 ..ir::TrafficPolicy::default()
             };
             if let Some(merged) = rule.merge::<MeshTimeout>(report) {
-                timeout::apply_to_route(&merged, timeout::SIDECAR_STREAM_IDLE, &mut traffic);
+                timeout::mesh::apply_to_route(
+                    &merged,
+                    timeout::mesh::SIDECAR_STREAM_IDLE,
+                    &mut traffic,
+                );
             }
             let merged = rule.merge::<MeshRetry>(report);
-            retry::apply(merged.as_ref(), protocol, zone_failover, &mut traffic.retry);
+            retry::mesh::apply(merged.as_ref(), protocol, zone_failover, &mut traffic.retry);
             traffic
         };
         let requests = for_rule(&[]);
@@ -87,11 +94,11 @@ impl OutboundTraffic {
             rule.traffic = Some(for_rule(&rule.routes)).filter(|traffic| *traffic != requests);
         }
         let (tcp_idle, request_headers) = match matched.to::<MeshTimeout>(destination, &[]) {
-            Some(merged) => timeout::for_sidecar_listener(&merged),
+            Some(merged) => timeout::mesh::for_sidecar_listener(&merged),
             None => (timeouts.tcp_idle, None),
         };
-        let mut max_connect_attempts = crate::policy::retry::max_connect_attempts(&retries);
-        retry::apply_to_tcp(
+        let mut max_connect_attempts = retry::legacy::max_connect_attempts(&retries);
+        retry::mesh::apply_to_tcp(
             matched.to::<MeshRetry>(destination, &[]).as_ref(),
             &mut max_connect_attempts,
         );

@@ -5,7 +5,7 @@ use torii_mesh::SidecarView;
 use torii_resource::kinds::mesh_passthrough::PassthroughMode;
 use torii_resource::kinds::{Mesh, MeshPassthrough};
 
-use super::check;
+use crate::policy::enforcement::check;
 
 /// Name of the listener in diagnostics.
 const LISTENER: &str = "outbound:passthrough:ipv4";

@@ -13,8 +13,8 @@ use torii_resource::kinds::mesh_load_balancing_strategy::{
 use torii_resource::tags::Tags;
 use torii_resource::targetref::{Destination, TargetKind};
 
-use crate::traffic::load_balancer::{self, MergedStrategy};
-use crate::traffic::{percentage, sources};
+use super::mesh::{self, MergedStrategy};
+use crate::policy::mesh::{percentage, sources};
 use crate::upstream::policies::PolicySource;
 
 /// Kuma's default, with which traffic moves when fewer than half of the endpoints are healthy.
@@ -40,7 +40,7 @@ fn prefers_local_zone(conf: &Conf) -> bool {
 
 /// Returns whether the local zone is preferred for a destination with this strategy, so that retries
 /// must move to other zones. `by_mesh` is whether the Mesh prefers it.
-pub(super) fn needs_zone_failover(
+pub(crate) fn needs_zone_failover(
     strategy: Option<&MergedStrategy<'_>>,
     destination: Destination<'_>,
     by_mesh: bool,
@@ -87,7 +87,7 @@ pub(crate) fn apply_localities(
         report_missing_tags(&merged, &proxy, report);
     }
     let balancer = match &merged.conf.load_balancer {
-        Some(choice) => load_balancer::balancer(choice),
+        Some(choice) => mesh::balancer(choice),
         None => source.balancer().cloned(),
     };
     if let Some(localities) = &mut endpoints.localities {

@@ -8,13 +8,13 @@ use torii_resource::kinds::MeshTimeout;
 use torii_resource::kinds::mesh_timeout::MeshTimeoutConf;
 use torii_resource::targetref::{Destination, MatchedPolicies, Merged};
 
-use crate::traffic::{duration, source};
+use crate::policy::mesh::{duration, source};
 
 const CONNECT: Duration = Duration::from_millis(5_000);
 const IDLE: Duration = Duration::from_millis(3_600_000);
 const REQUEST: Duration = Duration::from_millis(15_000);
-pub(super) const SIDECAR_STREAM_IDLE: Duration = Duration::from_millis(1_800_000);
-pub(super) const GATEWAY_STREAM_IDLE: Duration = Duration::from_millis(5_000);
+pub(crate) const SIDECAR_STREAM_IDLE: Duration = Duration::from_millis(1_800_000);
+pub(crate) const GATEWAY_STREAM_IDLE: Duration = Duration::from_millis(5_000);
 const GATEWAY_IDLE: Duration = Duration::from_millis(300_000);
 const GATEWAY_REQUEST_HEADERS: Duration = Duration::from_millis(500);
 
@@ -77,7 +77,7 @@ fn for_cluster(merged: &MergedTimeouts<'_>) -> ir::Timeouts {
 
 /// Sets the timeouts of a cluster. As in Kuma, gRPC gets only the connect timeout, so that a limit
 /// that is meant for requests does not end streams.
-pub(super) fn apply_to_cluster(
+pub(crate) fn apply_to_cluster(
     merged: &MergedTimeouts<'_>,
     protocol: Protocol,
     timeouts: &mut ir::Timeouts,
@@ -90,7 +90,7 @@ pub(super) fn apply_to_cluster(
 
 /// Sets the timeouts of a route. Without `streamIdleTimeout`, the route keeps the value of a
 /// Timeout, or else gets `stream_idle`.
-pub(super) fn apply_to_route(
+pub(crate) fn apply_to_route(
     merged: &MergedTimeouts<'_>,
     stream_idle: Duration,
     traffic: &mut ir::TrafficPolicy,
@@ -106,7 +106,7 @@ pub(super) fn apply_to_route(
 
 /// Returns the idle timeout of a sidecar's TCP listener, and the timeout for the request headers on
 /// an HTTP listener if there is one.
-pub(super) fn for_sidecar_listener(
+pub(crate) fn for_sidecar_listener(
     merged: &MergedTimeouts<'_>,
 ) -> (Sourced<Duration>, Option<Sourced<Duration>>) {
     let values = Values::of(merged);
@@ -117,7 +117,7 @@ pub(super) fn for_sidecar_listener(
 }
 
 /// Returns the request and stream idle timeouts that the policies set.
-pub(super) fn for_requests(merged: &MergedTimeouts<'_>) -> [Option<Sourced<Duration>>; 2] {
+pub(crate) fn for_requests(merged: &MergedTimeouts<'_>) -> [Option<Sourced<Duration>>; 2] {
     let values = Values::of(merged);
     [values.request, values.stream_idle]
 }

@@ -6,8 +6,8 @@ use torii_mesh::Protocol;
 use torii_resource::kinds::mesh_health_check::{MeshHealthCheckConf, MeshHttpCheck, MeshTcpCheck};
 use torii_resource::targetref::Merged;
 
-use crate::policy::health_check::{MAX_HEADERS, payload};
-use crate::traffic::{percentage, positive_duration, sources};
+use super::legacy::{MAX_HEADERS, payload};
+use crate::policy::mesh::{percentage, positive_duration, sources};
 use crate::upstream::cluster::ClusterSpec;
 use crate::upstream::policies::{PolicySource, tags_header};
 
@@ -19,17 +19,17 @@ const HEALTHY_THRESHOLD: i32 = 1;
 
 /// The cluster to check.
 #[derive(Clone, Copy)]
-pub(super) struct CheckTarget<'a> {
+pub(crate) struct CheckTarget<'a> {
     /// The protocol that the cluster is used with.
-    pub(super) protocol: Protocol,
-    pub(super) spec: ClusterSpec<'a>,
+    pub(crate) protocol: Protocol,
+    pub(crate) spec: ClusterSpec<'a>,
     /// The default Host header.
-    pub(super) hostname: Option<&'a str>,
+    pub(crate) hostname: Option<&'a str>,
 }
 
 /// Translates the policies. `previous` supplies what they do not set, and the check if they have
 /// none for the protocol.
-pub(super) fn translate(
+pub(crate) fn translate(
     merged: &Merged<'_, MeshHealthCheckConf>,
     target: CheckTarget<'_>,
     previous: Option<ir::HealthCheck>,

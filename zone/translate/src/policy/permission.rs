@@ -4,6 +4,8 @@
 //! Sidecars, zone egresses, the diagnostics of gateways and `torii explain` all use these functions,
 //! so they cannot disagree.
 
+pub mod cross_mesh;
+
 use std::sync::Arc;
 
 use torii_ir::{AccessRule, AccessRules, ClientCondition, Endpoint, ResourceRef, Source};
@@ -19,7 +21,10 @@ use torii_resource::tags::{SERVICE, Tags};
 use torii_resource::targetref::{MatchedPolicies, TargetRefPolicy};
 use torii_resource::{Kind as _, defaults};
 
-use super::{UnenforcedRule, check, identified_clients, select_for_external, tagged_clients, tls};
+use crate::policy::enforcement::{
+    UnenforcedRule, check, identified_clients, select_for_external, tagged_clients,
+};
+use crate::policy::tls;
 
 const DENIES_ALL: &str = "all clients of the selected services are denied";
 

@@ -7,13 +7,14 @@ use torii_resource::kinds::mesh_load_balancing_strategy::{
 };
 use torii_resource::targetref::Merged;
 
-use crate::policy::load_balancer::{DEFAULT_MIN_RING_SIZE, MAX_RING_SIZE, MIN_CHOICE_COUNT};
-use crate::traffic::{duration, locality, source, sources};
+use super::legacy::{DEFAULT_MIN_RING_SIZE, MAX_RING_SIZE, MIN_CHOICE_COUNT};
+use super::locality;
+use crate::policy::mesh::{duration, source, sources};
 
-pub(super) type MergedStrategy<'a> = Merged<'a, MeshLoadBalancingStrategyConf>;
+pub(crate) type MergedStrategy<'a> = Merged<'a, MeshLoadBalancingStrategyConf>;
 
 /// Sets the load balancer of a cluster. The algorithm overrides that of a TrafficRoute.
-pub(super) fn apply(merged: &MergedStrategy<'_>, cluster: &mut ir::Cluster) {
+pub(crate) fn apply(merged: &MergedStrategy<'_>, cluster: &mut ir::Cluster) {
     if let Some(choice) = &merged.conf.load_balancer {
         cluster.balancer = balancer(choice);
         cluster.balancer_sources = sources(merged, "loadBalancer");
@@ -29,7 +30,7 @@ pub(super) fn apply(merged: &MergedStrategy<'_>, cluster: &mut ir::Cluster) {
 }
 
 /// Translates the algorithm. Returns `None` for round robin.
-pub(super) fn balancer(choice: &LoadBalancerChoice) -> Option<Balancer> {
+pub(crate) fn balancer(choice: &LoadBalancerChoice) -> Option<Balancer> {
     Some(match choice.algorithm {
         LoadBalancerAlgorithm::RoundRobin => return None,
         LoadBalancerAlgorithm::Random => Balancer::Random,
@@ -66,7 +67,7 @@ pub(super) fn balancer(choice: &LoadBalancerChoice) -> Option<Balancer> {
 }
 
 /// Returns the parts of a request to hash, if there are any.
-pub(super) fn request_hash(merged: &MergedStrategy<'_>) -> Option<ir::RequestHash> {
+pub(crate) fn request_hash(merged: &MergedStrategy<'_>) -> Option<ir::RequestHash> {
     let (path, policies) = match &merged.conf.hash_policies {
         Some(policies) => ("hashPolicies", &policies[..]),
         None => merged.conf.load_balancer.as_ref()?.hash_policies()?,

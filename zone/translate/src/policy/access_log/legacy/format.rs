@@ -7,7 +7,7 @@ use std::net::IpAddr;
 
 use torii_ir::format::{Operator, escape_literal};
 
-use crate::policy::access_log::LogOrigin;
+use crate::policy::access_log::legacy::LogOrigin;
 
 /// Converts a format to an Envoy format string, without the trailing newline.
 pub(super) fn translate(format: &str, origin: &LogOrigin<'_>) -> Result<String, String> {

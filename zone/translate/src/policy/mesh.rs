@@ -6,15 +6,6 @@
 //! that Envoy would reject has no items, so these modules only reconcile values that conflict after
 //! merging.
 
-mod circuit_breaker;
-mod health_check;
-mod inbound;
-mod load_balancer;
-mod locality;
-mod outbound;
-mod retry;
-mod timeout;
-
 use std::sync::Arc;
 
 use serde_json::Value;
@@ -29,14 +20,10 @@ use torii_resource::targetref::{
     Destination, MatchedPolicies, Merged, TargetRefPolicy, merge_json,
 };
 
+use crate::policy::load_balancer::locality;
+use crate::policy::{circuit_breaker, health_check, load_balancer, retry, timeout};
 use crate::upstream::cluster::ClusterSpec;
 use crate::upstream::policies::PolicySource;
-
-pub use inbound::{ClientRequestTimeouts, InboundTraffic};
-pub(crate) use locality::apply_localities;
-pub use locality::apply_localities_at_egress;
-pub use outbound::OutboundTraffic;
-pub(crate) use timeout::client_timeouts;
 
 /// Applies the policies to a cluster that is used with `protocol`. `hostname` is the name that all
 /// of its endpoints share, if any.
@@ -58,22 +45,24 @@ pub(crate) fn apply_to_cluster(
         .to::<MeshTimeout>(destination, &[])
         .filter(|_| !is_egress)
     {
-        timeout::apply_to_cluster(&merged, protocol, &mut cluster.timeouts);
+        timeout::mesh::apply_to_cluster(&merged, protocol, &mut cluster.timeouts);
     }
     if let Some(merged) = matched.to::<MeshCircuitBreaker>(destination, &[]) {
-        circuit_breaker::apply(&merged, &mut cluster.circuit_breaker);
+        circuit_breaker::mesh::apply(&merged, &mut cluster.circuit_breaker);
     }
     if let Some(merged) = matched.to::<MeshHealthCheck>(destination, &[]) {
-        let target = health_check::CheckTarget {
+        let target = health_check::mesh::CheckTarget {
             protocol,
             spec,
             hostname,
         };
         let legacy = cluster.health_check.take().map(|check| *check);
-        cluster.health_check = Some(Box::new(health_check::translate(&merged, target, legacy)));
+        cluster.health_check = Some(Box::new(health_check::mesh::translate(
+            &merged, target, legacy,
+        )));
     }
     if let Some(merged) = matched.to::<MeshLoadBalancingStrategy>(destination, &[]) {
-        load_balancer::apply(&merged, cluster);
+        load_balancer::mesh::apply(&merged, cluster);
     }
 }
 
@@ -91,16 +80,16 @@ pub(crate) fn apply_to_gateway_route<'a>(
     let mut zone_failover = false;
     for backend in backends {
         let strategy = matched.to::<MeshLoadBalancingStrategy>(backend, routes);
-        let hash = || load_balancer::request_hash(strategy.as_ref()?);
+        let hash = || load_balancer::mesh::request_hash(strategy.as_ref()?);
         traffic.hash = traffic.hash.take().or_else(hash);
         zone_failover |=
             locality::needs_zone_failover(strategy.as_ref(), backend, mesh_prefers_local_zone);
     }
     if let Some(merged) = matched.to::<MeshTimeout>(Destination::Any, routes) {
-        timeout::apply_to_route(&merged, timeout::GATEWAY_STREAM_IDLE, traffic);
+        timeout::mesh::apply_to_route(&merged, timeout::mesh::GATEWAY_STREAM_IDLE, traffic);
     }
     let merged = matched.to::<MeshRetry>(Destination::Any, routes);
-    retry::apply(
+    retry::mesh::apply(
         merged.as_ref(),
         Protocol::Http,
         zone_failover,
@@ -134,19 +123,19 @@ pub(crate) fn apply_to_gateway_tcp(
     matched: &MatchedPolicies,
 ) {
     let merged = matched.to::<MeshRetry>(Destination::Any, &[]);
-    retry::apply_to_tcp(merged.as_ref(), attempts);
-    if let Some(timeouts) = client_timeouts(matched) {
+    retry::mesh::apply_to_tcp(merged.as_ref(), attempts);
+    if let Some(timeouts) = timeout::mesh::client_timeouts(matched) {
         *idle = timeouts.idle;
     }
 }
 
 /// Returns the source of the value at `path`, such as `http.requestTimeout`.
-fn source<C>(merged: &Merged<'_, C>, path: &str) -> Source {
+pub(super) fn source<C>(merged: &Merged<'_, C>, path: &str) -> Source {
     merged.origin(path).into()
 }
 
 /// Returns the source of each value at or below `path`, which is empty for the whole configuration.
-fn sources<C>(merged: &Merged<'_, C>, path: &str) -> Vec<Source> {
+pub(super) fn sources<C>(merged: &Merged<'_, C>, path: &str) -> Vec<Source> {
     fn leaves(path: &str, value: &Value) -> Vec<String> {
         let Some(fields) = value.as_object().filter(|fields| !fields.is_empty()) else {
             return vec![path.to_owned()];
@@ -168,7 +157,7 @@ fn sources<C>(merged: &Merged<'_, C>, path: &str) -> Vec<Source> {
 
 /// Converts a duration, or returns `None` if it is negative or too long for Envoy. One below 1 ms
 /// is rounded up, because Envoy would truncate it to zero.
-fn duration(value: Option<GoDuration>) -> Option<Duration> {
+pub(super) fn duration(value: Option<GoDuration>) -> Option<Duration> {
     let nanos = match value?.nanos {
         1..1_000_000 => 1_000_000,
         nanos => nanos,
@@ -180,12 +169,12 @@ fn duration(value: Option<GoDuration>) -> Option<Duration> {
 }
 
 /// Converts a duration for a field in which Envoy rejects zero.
-fn positive_duration(value: Option<GoDuration>) -> Option<Duration> {
+pub(super) fn positive_duration(value: Option<GoDuration>) -> Option<Duration> {
     duration(value)?.nonzero()
 }
 
 /// Converts a percentage, or returns `None` if it is not from 0 to 100.
-fn percentage(value: Option<&IntOrString>) -> Option<f64> {
+pub(super) fn percentage(value: Option<&IntOrString>) -> Option<f64> {
     value?
         .to_f64()
         .filter(|percent| (0.0..=100.0).contains(percent))

@@ -11,7 +11,7 @@ use torii_resource::targetref::{
     Destination, MatchedPolicies, Merged, SpiffeIdMatch, SpiffeIdMatchType,
 };
 
-use crate::traffic::{circuit_breaker, load_balancer, timeout};
+use crate::policy::{circuit_breaker, load_balancer, timeout};
 
 /// The settings of an inbound. Whatever is `None` keeps its default.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -54,19 +54,23 @@ impl InboundTraffic {
             ..Self::default()
         };
         if let Some(merged) = matched.inbound::<MeshTimeout>() {
-            let (tcp_idle, request_headers) = timeout::for_sidecar_listener(&merged);
-            timeout::apply_to_cluster(&merged, protocol, &mut defaults);
-            timeout::apply_to_route(&merged, timeout::SIDECAR_STREAM_IDLE, &mut traffic.requests);
+            let (tcp_idle, request_headers) = timeout::mesh::for_sidecar_listener(&merged);
+            timeout::mesh::apply_to_cluster(&merged, protocol, &mut defaults);
+            timeout::mesh::apply_to_route(
+                &merged,
+                timeout::mesh::SIDECAR_STREAM_IDLE,
+                &mut traffic.requests,
+            );
             traffic.upstream = Some(defaults);
             traffic.tcp_idle = Some(tcp_idle);
             traffic.request_headers = request_headers;
         }
         traffic.circuit_breaker = matched.inbound::<MeshCircuitBreaker>().map(|merged| {
-            let mut breaker = crate::policy::circuit_breaker::translate(&[]);
+            let mut breaker = circuit_breaker::legacy::translate(&[]);
             // The application is the only endpoint, so it is ejected only if a policy asks for that.
             breaker.outlier_detection.detection =
                 ir::Detection::Detectors(ir::Detectors::default());
-            circuit_breaker::apply(&merged, &mut breaker);
+            circuit_breaker::mesh::apply(&merged, &mut breaker);
             breaker
         });
         traffic
@@ -82,7 +86,9 @@ impl InboundTraffic {
             let strategy = client
                 .matched
                 .to::<MeshLoadBalancingStrategy>(destination, &[]);
-            traffic.requests.hash = strategy.as_ref().and_then(load_balancer::request_hash);
+            traffic.requests.hash = strategy
+                .as_ref()
+                .and_then(load_balancer::mesh::request_hash);
         }
         traffic
     }
@@ -112,7 +118,7 @@ fn by_client(matched: &MatchedPolicies) -> Vec<ClientRequestTimeouts> {
             SpiffeIdMatchType::Prefix => client.value.starts_with(&id.value),
         });
         let merged = Merged::new(covering.map(|(_, layer)| *layer).collect())?;
-        let [request, stream_idle] = timeout::for_requests(&merged);
+        let [request, stream_idle] = timeout::mesh::for_requests(&merged);
         Some(ClientRequestTimeouts {
             client: client.clone(),
             request,

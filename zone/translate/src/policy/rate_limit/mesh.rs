@@ -10,9 +10,9 @@ use torii_resource::targetref::{
     Destination, Layer, MatchedPolicies, Merged, TargetKind, TargetRefPolicy,
 };
 
-use super::{go_duration, report_invalid, required_spiffe_id};
+use super::legacy::MIN_INTERVAL;
+use crate::policy::enforcement::{go_duration, report_invalid, required_spiffe_id};
 use crate::policy::header_edit;
-use crate::policy::rate_limit::MIN_INTERVAL;
 
 type Limits<'a> = Merged<'a, RateLimitConf>;
 

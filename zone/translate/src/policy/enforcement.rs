@@ -4,12 +4,6 @@
 //! The first three fail closed. If one of them is invalid or has a field that this version does not
 //! know, it may have been meant to deny anything, so it is reported and its strictest form applies.
 
-pub mod fault;
-pub mod passthrough;
-pub mod permission;
-pub mod rate_limit;
-pub mod tls;
-
 use torii_ir::{
     ClientCondition, DiagnosticLocation, Diagnostics, Duration, ResourceRef, Source,
     SpiffeIdPattern,
@@ -44,7 +38,7 @@ impl UnenforcedRule {
 
 /// Returns why a MeshTrafficPermission, MeshTLS or MeshPassthrough cannot be applied, if so.
 /// `effect` says what happens instead.
-fn check(policy: &TargetRefPolicy, effect: &str) -> Option<UnenforcedRule> {
+pub(super) fn check(policy: &TargetRefPolicy, effect: &str) -> Option<UnenforcedRule> {
     let violations = (policy.invalid.clone())
         .or_else(|| Some(policy.spec::<MeshTrafficPermission>()?.violations()))
         .or_else(|| Some(policy.spec::<MeshTLS>()?.violations()))
@@ -83,7 +77,7 @@ pub fn select_for_external(all: &MatchedPolicies, tags: &Tags) -> MatchedPolicie
 }
 
 /// Converts the reference of a `from` item.
-fn tagged_clients(target: &TargetRef) -> ClientCondition {
+pub(super) fn tagged_clients(target: &TargetRef) -> ClientCondition {
     let mut tags = target.tags.clone();
     if matches!(
         target.kind,
@@ -98,7 +92,7 @@ fn tagged_clients(target: &TargetRef) -> ClientCondition {
 }
 
 /// Converts the conditions of a `rules` entry.
-fn identified_clients(conditions: &InboundMatch) -> ClientCondition {
+pub(super) fn identified_clients(conditions: &InboundMatch) -> ClientCondition {
     let spiffe_id = conditions.spiffe_id.as_ref().map(|id| match id.match_type {
         SpiffeIdMatchType::Exact => SpiffeIdPattern::Exact(id.value.clone()),
         SpiffeIdMatchType::Prefix => SpiffeIdPattern::Prefix(id.value.clone()),
@@ -112,7 +106,7 @@ fn identified_clients(conditions: &InboundMatch) -> ClientCondition {
 
 /// Returns the SPIFFE ID that the conditions of a rate limit or fault require. Reports conditions
 /// with a server name, which apply only to Kuma's Dataplane-based zone proxies.
-fn required_spiffe_id(
+pub(super) fn required_spiffe_id(
     (policy, field): (&TargetRefPolicy, &str),
     conditions: &InboundMatch,
     xds_name: &str,
@@ -132,13 +126,18 @@ fn required_spiffe_id(
 }
 
 /// Reports a value that Envoy would reject.
-fn report_invalid(source: Source, reason: &str, xds_name: &str, report: &mut Diagnostics) {
+pub(super) fn report_invalid(
+    source: Source,
+    reason: &str,
+    xds_name: &str,
+    report: &mut Diagnostics,
+) {
     let reason = reason.to_owned();
     UnenforcedRule { source, reason }.report(xds_name, report);
 }
 
 /// Converts a duration, or returns `None` if it is negative.
-fn go_duration(value: GoDuration) -> Option<Duration> {
+pub(super) fn go_duration(value: GoDuration) -> Option<Duration> {
     let value = value.to_std()?;
     let nanos = i32::try_from(value.subsec_nanos()).ok()?;
     Duration::new(i64::try_from(value.as_secs()).ok()?, nanos)

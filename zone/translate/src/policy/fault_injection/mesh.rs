@@ -6,7 +6,7 @@ use torii_resource::kinds::MeshFaultInjection;
 use torii_resource::kinds::mesh_fault_injection::HttpFaultConf;
 use torii_resource::targetref::{Destination, Layer, MatchedPolicies};
 
-use super::{go_duration, report_invalid, required_spiffe_id, tagged_clients};
+use crate::policy::enforcement::{go_duration, report_invalid, required_spiffe_id, tagged_clients};
 
 /// Faults for the requests of some clients.
 #[derive(Debug)]

@@ -6,7 +6,7 @@ use torii_resource::kinds::MeshTLS;
 use torii_resource::kinds::mesh_tls::{MeshTlsMode, MeshTlsVersion, MeshTlsVersions};
 use torii_resource::targetref::MatchedPolicies;
 
-use super::{UnenforcedRule, check};
+use crate::policy::enforcement::{UnenforcedRule, check};
 
 /// Returns the policies that cannot be applied. Their inbounds are strict.
 pub fn problems(matched: &MatchedPolicies) -> impl Iterator<Item = UnenforcedRule> {

@@ -7,10 +7,10 @@ use torii_resource::kinds::mesh_circuit_breaker::{
 };
 use torii_resource::targetref::Merged;
 
-use crate::policy::circuit_breaker::{MAX_PERCENT, thousandths};
-use crate::traffic::{percentage, positive_duration, sources};
+use super::legacy::{MAX_PERCENT, thousandths};
+use crate::policy::mesh::{percentage, positive_duration, sources};
 
-pub(super) fn apply(merged: &Merged<'_, MeshCircuitBreakerConf>, breaker: &mut ir::CircuitBreaker) {
+pub(crate) fn apply(merged: &Merged<'_, MeshCircuitBreakerConf>, breaker: &mut ir::CircuitBreaker) {
     breaker.sources.splice(..0, sources(merged, ""));
     if let Some(limits) = &merged.conf.connection_limits {
         let old = breaker.limits;

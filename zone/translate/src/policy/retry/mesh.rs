@@ -8,7 +8,7 @@ use torii_resource::kinds::mesh_retry::{
 };
 use torii_resource::targetref::Merged;
 
-use crate::traffic::{positive_duration, source, sources};
+use crate::policy::mesh::{positive_duration, source, sources};
 
 /// Kuma's default conditions, by their names in Envoy.
 const HTTP_CONDITIONS: [&str; 3] = ["gateway-error", "connect-failure", "refused-stream"];
@@ -30,7 +30,7 @@ const BASE_INTERVAL: Duration = Duration::from_millis(25);
 ///
 /// Unlike in Kuma, HTTP/2 uses the `http` section, and `numRetries: 0` also overrides a Retry and a
 /// less specific MeshRetry.
-pub(super) fn apply(
+pub(crate) fn apply(
     merged: Option<&Merged<'_, MeshRetryConf>>,
     protocol: Protocol,
     zone_failover: bool,
@@ -56,7 +56,7 @@ pub(super) fn apply(
 }
 
 /// Replaces the number of connection attempts if the policies set one.
-pub(super) fn apply_to_tcp(
+pub(crate) fn apply_to_tcp(
     merged: Option<&Merged<'_, MeshRetryConf>>,
     attempts: &mut Option<Sourced<u32>>,
 ) {

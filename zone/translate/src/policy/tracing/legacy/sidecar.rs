@@ -6,7 +6,7 @@ use torii_proto::kuma::mesh::v1alpha1::TracingBackend;
 use torii_resource::kinds::TrafficTrace;
 use torii_resource::policy;
 
-use crate::policy::tracing;
+use crate::policy::tracing::legacy;
 
 /// The tracing backend that applies to a sidecar.
 #[derive(Clone, Copy, Debug)]
@@ -23,11 +23,11 @@ impl<'a> Tracer<'a> {
     pub fn for_sidecar(view: &'a SidecarView) -> Option<Self> {
         let traces = view.policies::<TrafficTrace>();
         let selected = policy::for_proxy(traces, &view.proxy.tag_sets())?;
-        let backend = tracing::backend(&selected.spec, &view.mesh)?;
+        let backend = legacy::backend(&selected.spec, &view.mesh)?;
         Some(Self {
             backend,
             mesh: &view.mesh.name,
-            is_loop: tracing::points_to_proxy(backend, &view.proxy.local_addresses()),
+            is_loop: legacy::points_to_proxy(backend, &view.proxy.local_addresses()),
         })
     }
 
@@ -37,14 +37,14 @@ impl<'a> Tracer<'a> {
         if self.is_loop {
             return None;
         }
-        let service = tracing::span_service_name(self.backend, service, direction);
-        let (tracing, _) = tracing::translate(self.backend, self.mesh, &service).ok()?;
+        let service = legacy::span_service_name(self.backend, service, direction);
+        let (tracing, _) = legacy::translate(self.backend, self.mesh, &service).ok()?;
         Some(tracing)
     }
 
     /// Returns the name of the collector's cluster.
     pub fn cluster_name(&self) -> String {
-        tracing::cluster_name(self.backend)
+        legacy::cluster_name(self.backend)
     }
 
     /// Returns the collector.
@@ -53,9 +53,9 @@ impl<'a> Tracer<'a> {
     /// Returns the reason why the backend is unusable.
     pub fn collector(&self) -> Result<ir::Collector, String> {
         if self.is_loop {
-            return Err(tracing::loop_error());
+            return Err(legacy::loop_error());
         }
-        let (_, collector) = tracing::translate(self.backend, self.mesh, "")?;
+        let (_, collector) = legacy::translate(self.backend, self.mesh, "")?;
         Ok(collector)
     }
 }

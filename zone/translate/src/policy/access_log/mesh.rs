@@ -17,7 +17,7 @@ use torii_resource::targetref::{
 };
 
 use crate::outbound::TargetRule;
-use crate::policy::access_log::LogOrigin;
+use crate::policy::access_log::legacy::LogOrigin;
 use crate::policy::telemetry::{OtlpCollector, TelemetryProxy, report_error};
 
 use template::LogTemplates;

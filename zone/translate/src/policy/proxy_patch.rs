@@ -1,0 +1,4 @@
+//! Translates ProxyTemplate and MeshProxyPatch.
+
+pub mod legacy;
+pub mod mesh;
