@@ -80,18 +80,23 @@ pub struct ClientVerification {
     pub insecure_fallback: bool,
 }
 
-/// Timeouts of the HTTP connections of clients. Zero disables a timeout.
+/// Timeouts of the HTTP connections of clients. Zero disables a timeout, and `None` selects
+/// Torii's default.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ClientTimeouts {
     /// Idle timeout of a connection without active requests.
-    pub idle: Sourced<Duration>,
+    #[serde(skip_serializing_if = "is_default")]
+    pub idle: Option<Sourced<Duration>>,
     /// Timeout from the first byte of a request to the end of its headers.
-    pub request_headers: Sourced<Duration>,
+    #[serde(skip_serializing_if = "is_default")]
+    pub request_headers: Option<Sourced<Duration>>,
     /// Idle timeout of a request until a route replaces it.
-    pub stream_idle: Sourced<Duration>,
+    #[serde(skip_serializing_if = "is_default")]
+    pub stream_idle: Option<Sourced<Duration>>,
     /// Timeout for receiving a whole request.
-    pub request: Sourced<Duration>,
+    #[serde(skip_serializing_if = "is_default")]
+    pub request: Option<Sourced<Duration>>,
 }
 
 /// A token bucket for new connections, which each proxy keeps for each filter chain.

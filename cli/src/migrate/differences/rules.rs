@@ -27,7 +27,12 @@ pub(super) const RULES: &[DifferenceRule] = &[
     ),
     (
         &["Mesh"],
-        |it| !it.mesh.has("MeshTimeout") || !it.mesh.has("MeshCircuitBreaker"),
+        |it| {
+            // Kuma's default MeshTimeout for gateways does not set the connect timeout.
+            it.mesh.has("MeshGateway")
+                || !it.mesh.has("MeshTimeout")
+                || !it.mesh.has("MeshCircuitBreaker")
+        },
         "timeouts and connection limits that no policy sets have Torii's defaults, such as 2 s to connect",
     ),
     (
@@ -228,6 +233,11 @@ pub(super) const RULES: &[DifferenceRule] = &[
     ),
     (
         &["MeshTimeout"],
+        |it| it.selects_gateways() && !has(it.spec, "streamIdleTimeout"),
+        "unless another policy sets streamIdleTimeout, a request on a gateway can be idle for 30 min; in Kuma for 5 s",
+    ),
+    (
+        &["MeshTimeout"],
         |it| it.selects_gateways() && has(it.spec, "spiffeID"),
         "matches on spiffeID apply only to sidecars; Kuma also applies them on cross-mesh listeners",
     ),
@@ -283,6 +293,16 @@ pub(super) const RULES: &[DifferenceRule] = &[
         &["CircuitBreaker", "Retry", "Timeout"],
         |_| true,
         "omitted fields are inherited from more general policies, and an unmodified default policy gets Torii's values",
+    ),
+    (
+        &["Timeout"],
+        |it| it.mesh.has("MeshTimeout"),
+        "supplies the fields that no MeshTimeout sets; in Kuma a MeshTimeout replaces it",
+    ),
+    (
+        &["Retry"],
+        |it| it.mesh.has("MeshRetry"),
+        "supplies the fields that no MeshRetry sets; in Kuma a MeshRetry replaces it",
     ),
     (
         &["Timeout"],

@@ -30,7 +30,7 @@ const IGNORED: [&str; 11] = [
 
 /// Deliberate differences, by the end of their description.
 const DELIBERATE: &[&str] = &[
-    // Torii's defaults, where no MeshTimeout applies.
+    // Torii's defaults, for the fields that no MeshTimeout sets.
     r#".route.idleTimeout is "1800s", not "5s""#,
     r#".commonHttpProtocolOptions.idleTimeout is "960s", not "300s""#,
     r#".requestHeadersTimeout is "10s", not "0.500s""#,

@@ -1,7 +1,7 @@
 //! Tests MeshTimeout, MeshRetry, MeshCircuitBreaker, MeshHealthCheck and MeshLoadBalancingStrategy
 //! on sidecars and zone egresses, and on the listeners of gateways.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value, json};
 
@@ -195,10 +195,7 @@ fn outbound_settings_follow_protocol() {
     let http = host(&rendered, ":1001");
     assert_eq!(http["retryPolicy"]["numRetries"], 4);
     let action = &http["routes"][0]["route"];
-    assert_eq!(
-        [&action["timeout"], &action["idleTimeout"]],
-        ["15s", "1800s"]
-    );
+    assert_eq!([&action["timeout"], &action["idleTimeout"]], ["0s", "0s"]);
     assert_eq!(filter(&rendered, ":1001")["requestHeadersTimeout"], "2s");
     assert_eq!(
         host(&rendered, ":1002")["retryPolicy"]["retryOn"],
@@ -302,8 +299,8 @@ fn route_is_named_at_top_for_service_tag_and_in_to_for_mesh_service() {
             action["hashPolicy"][0]["header"]["headerName"]
         ])
     };
-    assert_eq!(settings(":1001"), json!(["1s", "1800s", null]));
-    assert_eq!(settings(":1004"), json!(["15s", "2s", "user"]));
+    assert_eq!(settings(":1001"), json!(["1s", "0s", null]));
+    assert_eq!(settings(":1004"), json!(["0s", "2s", "user"]));
     let notes = rendered
         .notes
         .iter()
@@ -373,7 +370,7 @@ fn inbound_gets_rules_that_select_it() {
         [{"contains": ";URI=spiffe://default/batch;"}, "60s", "9s"],
         [{"suffix": ";URI=spiffe://default/batch"}, "60s", "9s"],
         [{"contains": ";URI=spiffe://default"}, "2s", "9s"],
-        [null, "1s", "1800s"],
+        [null, "1s", null],
     ]);
     assert_eq!(routes.collect::<Value>(), expected);
     assert_eq!(filter(&rendered, "10.0.0.1:81")["idleTimeout"], "4s");
@@ -493,8 +490,135 @@ fn gateway_listener_changes_only_for_timeouts_of_whole_listener() {
     let rules = "{rules: [{default: {idleTimeout: 1s, http: {requestTimeout: 2s}}}]}";
     assert_eq!(
         timeouts(&[&policy("MeshTimeout", "a", rules)]),
-        json!(["1s", "0.500s", "2s"])
+        json!(["1s", "10s", "2s"])
     );
+}
+
+const GATEWAY_ROUTE: &str = "type: MeshHTTPRoute
+name: all
+spec:
+  targetRef: {kind: MeshGateway, name: edge}
+  to:
+  - targetRef: {kind: Mesh}
+    rules:
+    - matches: [{path: {type: PathPrefix, value: /}}]
+      default: {backendRefs: [{kind: MeshService, name: api}]}";
+
+fn gateway(documents: &[&str]) -> Rendered {
+    let documents = [&[GATEWAY_ROUTE], documents].concat();
+    render_gateway(&index(MESH, &documents).view(&id("gw")).unwrap())
+}
+
+/// Returns each value in the listeners, routes and clusters, with its path.
+fn values(rendered: &Rendered) -> BTreeSet<(String, String)> {
+    fn leaves(path: &str, value: &Value) -> Vec<(String, String)> {
+        match value {
+            Value::Object(fields) => fields
+                .iter()
+                .flat_map(|(name, value)| leaves(&format!("{path}.{name}"), value))
+                .collect(),
+            Value::Array(items) => items.iter().flat_map(|item| leaves(path, item)).collect(),
+            _ => vec![(path.to_owned(), value.to_string())],
+        }
+    }
+    [TypeUrl::Listener, TypeUrl::Route, TypeUrl::Cluster]
+        .map(|type_url| Value::Object(resources_as_json(&rendered.resources, type_url)))
+        .iter()
+        .flat_map(|resources| leaves("", resources))
+        .collect()
+}
+
+#[test]
+fn policy_changes_only_values_that_it_names() {
+    let timeouts = [
+        "{connectionTimeout: 77s}",
+        "{idleTimeout: 77s}",
+        "{http: {requestTimeout: 77s}}",
+        "{http: {streamIdleTimeout: 77s}}",
+        "{http: {maxStreamDuration: 77s}}",
+    ];
+    let inbound = |conf| {
+        policy(
+            "MeshTimeout",
+            "in",
+            &format!("{{rules: [{{default: {conf}}}]}}"),
+        )
+    };
+    let retries = ["{http: {numRetries: 77}}", "{http: {perTryTimeout: 77s}}"];
+    let policies = [
+        &timeouts.map(|conf| to_mesh("MeshTimeout", conf))[..],
+        &timeouts.map(inbound),
+        &retries.map(|conf| to_mesh("MeshRetry", conf)),
+    ]
+    .concat();
+    let retry = legacy(
+        "Retry",
+        "{http: {numRetries: 4, backOff: {baseInterval: 1s}}}",
+    );
+    let timeout = legacy(
+        "Timeout",
+        "{connectTimeout: 9s, tcp: {idleTimeout: 9s}, http: {requestTimeout: 9s, idleTimeout: 9s}}",
+    );
+    // As in Kuma, a sidecar's first targetRef policy of any kind changes the form of its RBAC filters.
+    let other = to_mesh("MeshCircuitBreaker", "{connectionLimits: {maxRequests: 2}}");
+    let render = |documents: &[&str]| [gateway(documents), sidecar(MESH, documents)];
+    for older in [&[&*other, &retry][..], &[&other, &retry, &timeout]] {
+        let before = render(older).each_ref().map(values);
+        for policy in &policies {
+            let after = render(&[older, &[policy]].concat()).each_ref().map(values);
+            assert_ne!(before, after, "{policy}");
+            for (before, after) in before.iter().zip(&after) {
+                let (named, others): (Vec<_>, Vec<_>) = after
+                    .difference(before)
+                    .partition(|(_, value)| value == "77" || value == "\"77s\"");
+                assert!(others.is_empty(), "{policy}\nsets {others:?}");
+                for (path, _) in before.difference(after) {
+                    let is_named = named.iter().any(|(named, _)| named == path);
+                    assert!(is_named, "{policy}\nremoves {path}");
+                }
+            }
+        }
+    }
+}
+
+#[test]
+fn request_timeout_above_stream_idle_timeout_is_reported() {
+    let idle = |time| {
+        legacy(
+            "Timeout",
+            &format!("{{http: {{streamIdleTimeout: {time}}}}}"),
+        )
+    };
+    let slow = to_mesh("MeshTimeout", "{http: {requestTimeout: 60s}}");
+    let both = |time| {
+        let conf = format!("{{http: {{requestTimeout: {time}, streamIdleTimeout: 5s}}}}");
+        legacy("Timeout", &conf)
+    };
+    let field = "MeshTimeout default/all spec.to[0].default.http.requestTimeout";
+    let cases: [(&[&str], _); 6] = [
+        (&[&slow], None),
+        (&[&slow, &idle("5s")], Some(field)),
+        (&[&slow, &idle("60s")], None),
+        (&[&slow, &idle("0s")], None),
+        (
+            &[&both("6s")],
+            Some("Timeout default/old conf.http.requestTimeout"),
+        ),
+        // The default policy of a new mesh has this value.
+        (&[&both("15s")], None),
+    ];
+    for (documents, expected) in cases {
+        for rendered in [gateway(documents), sidecar(MESH, documents)] {
+            let fields: BTreeSet<_> = rendered
+                .notes
+                .iter()
+                .filter(|note| note.reason.contains("stream idle timeout"))
+                .map(|note| format!("{} {}", note.resource, note.field))
+                .collect();
+            let expected: BTreeSet<_> = expected.into_iter().map(str::to_owned).collect();
+            assert_eq!(fields, expected, "{documents:?}");
+        }
+    }
 }
 
 #[test]

@@ -77,10 +77,13 @@ pub(super) fn http(
     }
     if let Some(timeouts) = &chain.timeouts {
         let options = manager.common_http_protocol_options.get_or_insert_default();
-        options.idle_timeout = Some(wire::duration(timeouts.idle.value));
-        manager.request_headers_timeout = Some(wire::duration(timeouts.request_headers.value));
-        manager.stream_idle_timeout = Some(wire::duration(timeouts.stream_idle.value));
-        manager.request_timeout = timeouts.request.value.nonzero().map(wire::duration);
+        options.idle_timeout = wire::timeout(timeouts.idle.as_ref()).or(options.idle_timeout);
+        manager.request_headers_timeout =
+            wire::timeout(timeouts.request_headers.as_ref()).or(manager.request_headers_timeout);
+        manager.stream_idle_timeout =
+            wire::timeout(timeouts.stream_idle.as_ref()).or(manager.stream_idle_timeout);
+        let request = timeouts.request.as_ref();
+        manager.request_timeout = request.and_then(|time| time.value.nonzero().map(wire::duration));
     }
     Filter {
         name: "envoy.filters.network.http_connection_manager".to_owned(),

@@ -17,7 +17,7 @@ use torii_resource::tags::{ANY, PROTOCOL, SERVICE, Tags};
 use torii_resource::targetref::{Destination, TargetRefPolicy};
 
 use crate::policy::timeout::legacy::Timeouts;
-use crate::policy::{fault_injection, mesh, rate_limit, retry};
+use crate::policy::{fault_injection, mesh, rate_limit, retry, timeout};
 
 /// A route backend in the form used for policy matching.
 #[derive(Clone, Copy, Debug)]
@@ -97,6 +97,7 @@ pub(crate) fn route(
         services,
         zone_failover,
     );
+    timeout::report_shorter_idle_timeout(&applied, table, report);
     applied
 }
 

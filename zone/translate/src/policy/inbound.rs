@@ -56,13 +56,9 @@ impl InboundTraffic {
         if let Some(merged) = matched.inbound::<MeshTimeout>() {
             let (tcp_idle, request_headers) = timeout::mesh::for_sidecar_listener(&merged);
             timeout::mesh::apply_to_cluster(&merged, protocol, &mut defaults);
-            timeout::mesh::apply_to_route(
-                &merged,
-                timeout::mesh::SIDECAR_STREAM_IDLE,
-                &mut traffic.requests,
-            );
+            timeout::mesh::apply_to_route(&merged, &mut traffic.requests);
             traffic.upstream = Some(defaults);
-            traffic.tcp_idle = Some(tcp_idle);
+            traffic.tcp_idle = tcp_idle;
             traffic.request_headers = request_headers;
         }
         traffic.circuit_breaker = matched.inbound::<MeshCircuitBreaker>().map(|merged| {

@@ -86,7 +86,7 @@ pub(crate) fn apply_to_gateway_route<'a>(
             locality::needs_zone_failover(strategy.as_ref(), backend, mesh_prefers_local_zone);
     }
     if let Some(merged) = matched.to::<MeshTimeout>(Destination::Any, routes) {
-        timeout::mesh::apply_to_route(&merged, timeout::mesh::GATEWAY_STREAM_IDLE, traffic);
+        timeout::mesh::apply_to_route(&merged, traffic);
     }
     let merged = matched.to::<MeshRetry>(Destination::Any, routes);
     retry::mesh::apply(
@@ -124,8 +124,8 @@ pub(crate) fn apply_to_gateway_tcp(
 ) {
     let merged = matched.to::<MeshRetry>(Destination::Any, &[]);
     retry::mesh::apply_to_tcp(merged.as_ref(), attempts);
-    if let Some(timeouts) = timeout::mesh::client_timeouts(matched) {
-        *idle = timeouts.idle;
+    if let Some(time) = timeout::mesh::client_timeouts(matched).and_then(|client| client.idle) {
+        *idle = time;
     }
 }
 

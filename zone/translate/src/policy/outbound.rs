@@ -75,14 +75,11 @@ impl OutboundTraffic {
                 ..ir::TrafficPolicy::default()
             };
             if let Some(merged) = rule.merge::<MeshTimeout>(report) {
-                timeout::mesh::apply_to_route(
-                    &merged,
-                    timeout::mesh::SIDECAR_STREAM_IDLE,
-                    &mut traffic,
-                );
+                timeout::mesh::apply_to_route(&merged, &mut traffic);
             }
             let merged = rule.merge::<MeshRetry>(report);
             retry::mesh::apply(merged.as_ref(), protocol, zone_failover, &mut traffic.retry);
+            timeout::report_shorter_idle_timeout(&traffic, &outbound.listener_name(), report);
             traffic
         };
         let requests = for_rule(&[]);
@@ -95,7 +92,7 @@ impl OutboundTraffic {
         }
         let (tcp_idle, request_headers) = match matched.to::<MeshTimeout>(destination, &[]) {
             Some(merged) => timeout::mesh::for_sidecar_listener(&merged),
-            None => (timeouts.tcp_idle, None),
+            None => (None, None),
         };
         let mut max_connect_attempts = retry::legacy::max_connect_attempts(&retries);
         retry::mesh::apply_to_tcp(
@@ -106,7 +103,7 @@ impl OutboundTraffic {
             requests,
             http_idle: timeouts.upstream.idle,
             request_headers,
-            tcp_idle,
+            tcp_idle: tcp_idle.unwrap_or(timeouts.tcp_idle),
             max_connect_attempts,
         }
     }

@@ -11,7 +11,6 @@ use torii_resource::targetref::Destination;
 use super::TableContext;
 use crate::gateway_api::backends;
 use crate::kuma::policies::{self, PolicyTarget};
-use crate::policy::timeout::legacy::Timeouts;
 use crate::upstream::name;
 
 /// The connection errors that a rule's `retry` covers. `reset` includes the timeout of an attempt.
@@ -86,14 +85,6 @@ fn from_policies(
         report,
     );
     traffic.retry = traffic.retry.map(without_implied_conditions);
-    // A MeshTimeout implies Kuma's 5 s for gateways, which would close quiet streams.
-    if let Some(idle) = traffic
-        .stream_idle_timeout
-        .as_mut()
-        .filter(|idle| idle.source.is_none())
-    {
-        *idle = Timeouts::for_gateway(&[], protocol).stream_idle;
-    }
     // A gRPC stream is one request. Neither the default nor the `http` section of a Timeout, which
     // the default policy of every mesh has, may end it.
     if let Some(timeout) = traffic.request_timeout.as_mut().filter(|_| grpc) {

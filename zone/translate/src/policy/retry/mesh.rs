@@ -1,4 +1,5 @@
-//! Applies MeshRetry (targetref §4.2). Its section for a protocol replaces a Retry as a whole.
+//! Applies MeshRetry (targetref §4.2). Unlike in Kuma, its section for a protocol overrides a Retry
+//! field by field. Without a Retry, the fields that it omits have Kuma's defaults.
 
 use torii_ir::{self as ir, Duration, Source, Sourced};
 use torii_mesh::Protocol;
@@ -25,7 +26,7 @@ const GRPC_CONDITIONS: [&str; 7] = [
 const STATUS_CODES: &str = "retriable-status-codes";
 const BASE_INTERVAL: Duration = Duration::from_millis(25);
 
-/// Replaces `retry` if the policies have a section for `protocol`. `zone_failover` is whether a
+/// Overrides `retry` if the policies have a section for `protocol`. `zone_failover` is whether a
 /// backend prefers the local zone.
 ///
 /// Unlike in Kuma, HTTP/2 uses the `http` section, and `numRetries: 0` also overrides a Retry and a
@@ -36,15 +37,21 @@ pub(crate) fn apply(
     zone_failover: bool,
     retry: &mut Option<ir::Retry>,
 ) {
+    let base = retry.as_ref();
     let replacement = merged.and_then(|merged| match protocol {
-        Protocol::Http | Protocol::Http2 => Some(for_http(
-            merged.conf.http.as_ref()?,
-            sources(merged, "http"),
-        )),
-        Protocol::Grpc => Some(for_grpc(
-            merged.conf.grpc.as_ref()?,
-            sources(merged, "grpc"),
-        )),
+        Protocol::Http | Protocol::Http2 => {
+            let http = merged.conf.http.as_ref()?;
+            let has_conditions = http.retry_on.is_some()
+                || http.retriable_request_headers.is_some()
+                || http.retriable_response_headers.is_some();
+            let own = for_http(http, sources(merged, "http"));
+            Some(inherit(own, &http.attempts, has_conditions, base))
+        }
+        Protocol::Grpc => {
+            let grpc = merged.conf.grpc.as_ref()?;
+            let own = for_grpc(grpc, sources(merged, "grpc"));
+            Some(inherit(own, &grpc.attempts, grpc.retry_on.is_some(), base))
+        }
         Protocol::Tcp | Protocol::Kafka => None,
     });
     *retry = replacement
@@ -53,6 +60,33 @@ pub(crate) fn apply(
     if let Some(retry) = retry {
         retry.zone_failover = zone_failover;
     }
+}
+
+/// Takes what a section omits from `base`. `has_conditions` is whether the section says which
+/// requests or responses are retried.
+fn inherit(
+    mut own: ir::Retry,
+    attempts: &MeshRetryAttempts,
+    has_conditions: bool,
+    base: Option<&ir::Retry>,
+) -> ir::Retry {
+    let Some(base) = base else {
+        return own;
+    };
+    own.sources.extend_from_slice(&base.sources);
+    own.retries = own.retries.or(base.retries);
+    own.back_off = own.back_off.or(base.back_off);
+    // An explicit zero disables the timeout.
+    if attempts.per_try_timeout.is_none() {
+        own.per_try_timeout = base.per_try_timeout;
+    }
+    if !has_conditions {
+        own.retry_on.clone_from(&base.retry_on);
+        own.safe_methods = base.safe_methods;
+        own.status_codes.clone_from(&base.status_codes);
+        own.methods.clone_from(&base.methods);
+    }
+    own
 }
 
 /// Replaces the number of connection attempts if the policies set one.
