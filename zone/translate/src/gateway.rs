@@ -38,7 +38,7 @@ use torii_resource::{ResourceKey, kinds};
 use crate::gateway_api::{ApiInput, GatewayApiTranslator};
 use crate::kuma::certificate::CertificateCache;
 use crate::kuma::{ineffective, listener, policies};
-use crate::policy::{access_log, proxy_patch, tracing};
+use crate::policy::{access_log, proxy_patch, rate_limit, tracing};
 use crate::targetref::gateway_routes::GatewayRoutes;
 use crate::upstream::name;
 
@@ -182,7 +182,7 @@ impl Translator {
             endpoints,
             secrets: self.secrets.clone(),
             needs_identity: own_ca || all_cas,
-            rate_limits: policies::rate_limits(view),
+            rate_limits: rate_limit::for_gateway(view),
             collector: trace.and_then(|backend| collector(backend, &mesh.name, &mut report)),
             proxy_patches: proxy_patch::mesh::translate(&view.matched, &mut report),
             patches: policies::template(view)

@@ -2,18 +2,23 @@
 //! a policy, `legacy` translates the source/destination policy (policies §4) and `mesh` the targetRef
 //! policy (targetref §4).
 //!
+//! A module's `for_route`, `for_cluster` and similar functions state its precedence. Unless they say
+//! otherwise, the rule's own value overrides the targetRef policy, which overrides the
+//! source/destination policy, which overrides Torii's default.
+//!
 //! A policy may arrive over KDS from a control plane whose validation is less strict than Torii's,
 //! so these modules never produce a value that Envoy would reject. They omit the value, or return
 //! an error if omitting it would change the meaning of the policy.
 
 pub mod access_log;
 pub mod circuit_breaker;
+pub(crate) mod context;
 pub mod enforcement;
 pub mod fault_injection;
 pub mod health_check;
 pub mod inbound;
 pub mod load_balancer;
-pub(crate) mod mesh;
+mod mesh;
 pub mod metrics;
 pub mod outbound;
 pub mod passthrough;
@@ -21,18 +26,35 @@ pub mod permission;
 pub mod proxy_patch;
 pub mod rate_limit;
 pub mod retry;
+pub(crate) mod route;
 pub mod telemetry;
 pub mod timeout;
 pub mod tls;
 pub mod tracing;
 
-use torii_ir::{Duration, HeaderAction, HeaderEdit, ResourceRef, Source};
+use torii_ir::{
+    DiagnosticLocation, Diagnostics, Duration, HeaderAction, HeaderEdit, ResourceRef, Source,
+};
 use torii_resource::Kind;
 use torii_resource::policy::Policy;
 
 /// Returns the source for a field of a policy.
 fn source<K: Kind>(policy: &Policy<K>, field: &'static str) -> Source {
     ResourceRef::from_key::<K>(&policy.key).field(field)
+}
+
+/// Translates a source/destination policy, or reports why Envoy would reject it.
+fn translate_or_report<K: Kind, T>(
+    policy: &Policy<K>,
+    translate: fn(&Policy<K>) -> Result<Option<T>, String>,
+    xds_name: &str,
+    report: &mut Diagnostics,
+) -> Option<T> {
+    translate(policy).unwrap_or_else(|reason| {
+        let resource = &policy.key;
+        report.error(DiagnosticLocation { xds_name, resource }, "conf", reason);
+        None
+    })
 }
 
 /// Converts a duration, which may be zero. Returns `None` if Envoy would reject it.

@@ -5,7 +5,7 @@ use std::cmp::Reverse;
 use torii_ir::{self as ir, Duration, Sourced};
 use torii_mesh::{OutboundView, Protocol};
 use torii_resource::json_kind::JsonKind as _;
-use torii_resource::kinds::{MeshCircuitBreaker, MeshLoadBalancingStrategy, MeshTimeout};
+use torii_resource::kinds::{MeshLoadBalancingStrategy, MeshTimeout};
 use torii_resource::tags::Tags;
 use torii_resource::targetref::{
     Destination, MatchedPolicies, Merged, SpiffeIdMatch, SpiffeIdMatchType,
@@ -47,28 +47,21 @@ impl InboundTraffic {
     pub fn for_sidecar(
         matched: &MatchedPolicies,
         protocol: Protocol,
-        mut defaults: ir::Timeouts,
+        defaults: ir::Timeouts,
     ) -> Self {
         let mut traffic = Self {
             by_client: by_client(matched),
+            circuit_breaker: circuit_breaker::for_inbound(matched),
             ..Self::default()
         };
         if let Some(merged) = matched.inbound::<MeshTimeout>() {
-            let (tcp_idle, request_headers) = timeout::mesh::for_sidecar_listener(&merged);
-            timeout::mesh::apply_to_cluster(&merged, protocol, &mut defaults);
-            timeout::mesh::apply_to_route(&merged, &mut traffic.requests);
-            traffic.upstream = Some(defaults);
-            traffic.tcp_idle = tcp_idle;
-            traffic.request_headers = request_headers;
+            let timeouts = timeout::for_inbound(merged, protocol, defaults);
+            traffic.upstream = Some(timeouts.upstream);
+            traffic.tcp_idle = timeouts.tcp_idle;
+            traffic.request_headers = timeouts.request_headers;
+            traffic.requests.request_timeout = timeouts.requests.request;
+            traffic.requests.stream_idle_timeout = timeouts.requests.stream_idle;
         }
-        traffic.circuit_breaker = matched.inbound::<MeshCircuitBreaker>().map(|merged| {
-            let mut breaker = circuit_breaker::legacy::translate(&[]);
-            // The application is the only endpoint, so it is ejected only if a policy asks for that.
-            breaker.outlier_detection.detection =
-                ir::Detection::Detectors(ir::Detectors::default());
-            circuit_breaker::mesh::apply(&merged, &mut breaker);
-            breaker
-        });
         traffic
     }
 
@@ -114,11 +107,11 @@ fn by_client(matched: &MatchedPolicies) -> Vec<ClientRequestTimeouts> {
             SpiffeIdMatchType::Prefix => client.value.starts_with(&id.value),
         });
         let merged = Merged::new(covering.map(|(_, layer)| *layer).collect())?;
-        let [request, stream_idle] = timeout::mesh::for_requests(&merged);
+        let timeouts = timeout::for_inbound_clients(merged);
         Some(ClientRequestTimeouts {
             client: client.clone(),
-            request,
-            stream_idle,
+            request: timeouts.request,
+            stream_idle: timeouts.stream_idle,
         })
     });
     entries.collect()

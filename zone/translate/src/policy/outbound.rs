@@ -1,18 +1,13 @@
 //! Resolves the timeouts, retries and hash policies of a sidecar's outbound and of its rules.
 
-use std::sync::Arc;
-
-use torii_ir::{self as ir, DiagnosticLocation, Diagnostics, Duration, Sourced};
+use torii_ir::{self as ir, Diagnostics, Duration, Sourced};
 use torii_mesh::Protocol;
-use torii_resource::kinds::{MeshLoadBalancingStrategy, MeshRetry, MeshTimeout, Retry, Timeout};
-use torii_resource::targetref::{
-    Destination, MatchedPolicies, Merged, TargetKind, TargetRefKind, TargetRefPolicy,
-};
+use torii_resource::kinds::MeshLoadBalancingStrategy;
 
 use crate::outbound::{OutboundResolver, OutboundTarget, ServedOutbound};
+use crate::policy::context::{PolicyContext, PolicyScope, PolicyTarget};
 use crate::policy::load_balancer::locality;
-use crate::policy::timeout::legacy::Timeouts;
-use crate::policy::{load_balancer, retry, timeout};
+use crate::policy::{retry, route, timeout};
 
 /// The settings of an outbound's listener, which its own service selects.
 #[derive(Clone, Debug, PartialEq)]
@@ -41,106 +36,52 @@ impl OutboundTraffic {
         report: &mut Diagnostics,
     ) -> Self {
         let (policies, client) = (resolver.policies, resolver.policies.client);
-        let (matched, destination) = (&client.matched, client.upstreams.destination(outbound.tags));
-        let timeouts =
-            Timeouts::for_sidecar(&policies.layers::<Timeout>(outbound.service), protocol);
-        let retries = policies.layers::<Retry>(outbound.service);
         let zone_failover = target.destinations().any(|weighted| {
             let Some((upstream, _)) = resolver.destination_info(weighted) else {
                 return false;
             };
             let destination = upstream.destination(&weighted.destination);
-            let strategy = matched.to::<MeshLoadBalancingStrategy>(destination, &[]);
+            let strategy = client
+                .matched
+                .to::<MeshLoadBalancingStrategy>(destination, &[]);
             locality::needs_zone_failover(
                 strategy.as_ref(),
                 destination,
                 upstream.prefers_local_zone(),
             )
         });
-        let mut for_rule = |routes: &[Arc<TargetRefPolicy>]| {
-            let rule = RulePolicies {
-                matched,
-                outbound,
-                destination,
-                routes,
-            };
-            let strategy = rule.merge::<MeshLoadBalancingStrategy>(report);
-            let mut traffic = ir::TrafficPolicy {
-                request_timeout: Some(timeouts.request.clone()),
-                stream_idle_timeout: Some(timeouts.stream_idle.clone()),
-                retry: retry::legacy::for_route(&retries, protocol, zone_failover),
-                hash: strategy
-                    .as_ref()
-                    .and_then(load_balancer::mesh::request_hash),
-                ..ir::TrafficPolicy::default()
-            };
-            if let Some(merged) = rule.merge::<MeshTimeout>(report) {
-                timeout::mesh::apply_to_route(&merged, &mut traffic);
-            }
-            let merged = rule.merge::<MeshRetry>(report);
-            retry::mesh::apply(merged.as_ref(), protocol, zone_failover, &mut traffic.retry);
-            timeout::report_shorter_idle_timeout(&traffic, &outbound.listener_name(), report);
-            traffic
+        let context = PolicyContext {
+            scope: PolicyScope::Outbound {
+                policies,
+                service: outbound.service,
+                zone_failover,
+            },
+            backends: &[PolicyTarget {
+                destination: outbound.tags,
+                protocol,
+                service: client.upstreams.destination(outbound.tags),
+            }],
+            routes: &[],
+            rule: None,
+            xds_name: &outbound.listener_name(),
         };
-        let requests = for_rule(&[]);
+        let requests = route::translate(&context, report);
         for rule in target
             .rules
             .iter_mut()
             .filter(|rule| !rule.routes.is_empty())
         {
-            rule.traffic = Some(for_rule(&rule.routes)).filter(|traffic| *traffic != requests);
+            let routes = &rule.routes;
+            let traffic = route::translate(&PolicyContext { routes, ..context }, report);
+            rule.traffic = (traffic != requests).then_some(traffic);
         }
-        let (tcp_idle, request_headers) = match matched.to::<MeshTimeout>(destination, &[]) {
-            Some(merged) => timeout::mesh::for_sidecar_listener(&merged),
-            None => (None, None),
-        };
-        let mut max_connect_attempts = retry::legacy::max_connect_attempts(&retries);
-        retry::mesh::apply_to_tcp(
-            matched.to::<MeshRetry>(destination, &[]).as_ref(),
-            &mut max_connect_attempts,
-        );
+        let timeouts = timeout::for_outbound(&context, report);
         Self {
             requests,
-            http_idle: timeouts.upstream.idle,
-            request_headers,
-            tcp_idle: tcp_idle.unwrap_or(timeouts.tcp_idle),
-            max_connect_attempts,
+            http_idle: timeouts.http_idle,
+            request_headers: timeouts.request_headers,
+            tcp_idle: timeouts.tcp_idle,
+            max_connect_attempts: retry::for_outbound(&context, report),
         }
-    }
-}
-
-/// The policies for the requests that match one rule of an outbound.
-struct RulePolicies<'a> {
-    matched: &'a MatchedPolicies,
-    outbound: ServedOutbound<'a>,
-    destination: Destination<'a>,
-    /// The MeshHTTPRoutes that the rule was merged from.
-    routes: &'a [Arc<TargetRefPolicy>],
-}
-
-impl<'a> RulePolicies<'a> {
-    /// Merges the items of kind `K`, and warns about those that name the route in the wrong place.
-    /// Kuma looks for it in `to` for a stored service, and at the top level for a service tag.
-    fn merge<K: TargetRefKind>(&self, report: &mut Diagnostics) -> Option<Merged<'a, K::Conf>> {
-        let mut layers = self
-            .matched
-            .to_layers(K::DESCRIPTOR.name, self.destination, self.routes);
-        layers.retain(|layer| {
-            let (ignored, parent, fix) = match self.destination {
-                Destination::Resource { .. } => (&layer.policy.target, "spec", "a stored service: name the MeshHTTPRoute in spec.to[].targetRef"),
-                _ => (&layer.item.target_ref, &*layer.item.field, "a service tag: name the MeshHTTPRoute in spec.targetRef of a MeshTimeout or MeshRetry, or use MeshServices"),
-            };
-            if ignored.kind != TargetKind::MeshHTTPRoute {
-                return true;
-            }
-            let location = DiagnosticLocation {
-                xds_name: &self.outbound.listener_name(),
-                resource: &layer.policy.key,
-            };
-            let reason = format!("has no effect on requests to '{}', which is {fix}", self.outbound.service);
-            report.note(location, format!("{parent}.targetRef"), reason);
-            false
-        });
-        Merged::new(layers)
     }
 }

@@ -1,4 +1,62 @@
-//! Translates RateLimit and MeshRateLimit.
+//! Decides the limits on requests. As in Kuma, a RateLimit overrides all MeshRateLimits.
 
 pub mod legacy;
 pub mod mesh;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use torii_ir::{self as ir, Diagnostics};
+use torii_mesh::{GatewayGroupView, ListenerPolicies};
+use torii_resource::kinds::RateLimit;
+use torii_resource::policy::{self, Policy};
+
+use crate::policy::context::{PolicyContext, PolicyScope, PolicyTarget};
+use crate::policy::translate_or_report;
+
+/// Returns the limit of a gateway's route. A sidecar's requests are limited at their destination.
+pub(super) fn for_route(
+    context: &PolicyContext<'_>,
+    report: &mut Diagnostics,
+) -> Option<ir::RateLimit> {
+    let PolicyScope::Listener { policies, .. } = context.scope else {
+        return None;
+    };
+    if context.backends.is_empty() {
+        return None;
+    }
+    select_legacy(policies, context.backends)
+        .and_then(|policy| translate_or_report(policy, legacy::translate, context.xds_name, report))
+        .or_else(|| mesh::route(&policies.matched, context.routes, context.xds_name, report))
+}
+
+/// Returns every valid RateLimit that selects a listener of the gateway, oldest first, followed by
+/// the MeshRateLimits. Each name occurs once.
+pub(crate) fn for_gateway(view: &GatewayGroupView) -> Vec<ir::RateLimit> {
+    let listeners = view.listeners.iter().map(|listener| &listener.policies);
+    let all = listeners.chain(view.api.iter().map(|api| &api.policies));
+    let candidates = all.clone().flat_map(|own| own.of_kind::<RateLimit>());
+    let by_age: BTreeMap<_, _> = candidates
+        .map(|candidate| candidate.policy)
+        .map(|policy| ((policy.created, &policy.key.name), policy))
+        .collect();
+    let policies = by_age.into_values();
+    let merged = all.flat_map(|own| mesh::candidates(&own.matched));
+    let mut names = BTreeSet::new();
+    policies
+        .filter_map(|policy| legacy::translate(policy).ok()?)
+        .chain(merged)
+        .filter(|limit| names.insert(limit.source.resource.name.clone()))
+        .collect()
+}
+
+/// Returns the RateLimit that applies to a route.
+fn select_legacy<'a>(
+    policies: &'a ListenerPolicies,
+    backends: &[PolicyTarget<'_>],
+) -> Option<&'a Policy<RateLimit>> {
+    let candidates = policies.of_kind::<RateLimit>();
+    policy::for_route(backends.iter().map(|backend| {
+        let policy = policy::for_destination(&candidates, backend.destination);
+        (backend.destination, policy)
+    }))
+}

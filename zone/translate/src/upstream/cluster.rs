@@ -6,13 +6,12 @@ use std::net::IpAddr;
 use torii_ir::name::trim_trailing_dot;
 use torii_ir::{self as ir, DiagnosticLocation, Diagnostics, ResourceRef, Upstream};
 use torii_mesh::{Protocol, UpstreamView};
-use torii_resource::kinds::{CircuitBreaker, HealthCheck, Mesh};
+use torii_resource::kinds::Mesh;
 use torii_resource::tags::{SERVICE, Tags};
-use torii_resource::targetref::Destination;
 
+use crate::policy::context::{ClusterContext, PolicyTarget};
 use crate::policy::load_balancer::locality;
-use crate::policy::timeout::legacy::Timeouts;
-use crate::policy::{circuit_breaker, health_check, mesh, tls};
+use crate::policy::{circuit_breaker, health_check, load_balancer, timeout, tls};
 use crate::upstream::backend::{self, DestinationInfo, ServiceInfo, UpstreamKind};
 use crate::upstream::policies::PolicySource;
 use crate::upstream::{external, name, resolve, service_backend, sni};
@@ -110,16 +109,17 @@ pub(crate) fn with_policies(
     } else {
         Protocol::Tcp
     };
-    // Source/destination policies have no effect on the clusters of stored services (targetref §2.9).
-    let is_tagged = matches!(view.destination(destination), Destination::Tagged { .. });
-    let legacy = is_tagged.then_some(policy_source);
-    let health_check = legacy.and_then(|source| source.select::<HealthCheck>(destination));
-    let breakers = legacy.map(|source| source.layers::<CircuitBreaker>(destination));
-    let timeouts = match legacy {
-        Some(source) => source.timeouts(destination, protocol),
-        None => Timeouts::for_gateway(&[], protocol),
-    };
     let hostname = common_hostname(&upstream).map(str::to_owned);
+    let context = ClusterContext {
+        source: policy_source,
+        target: PolicyTarget {
+            destination,
+            protocol,
+            service: view.destination(destination),
+        },
+        http: spec.http,
+        hostname: hostname.as_deref(),
+    };
     let mut cluster = ir::Cluster {
         service: name::service(destination).unwrap_or_default().to_owned(),
         tags: destination
@@ -131,17 +131,15 @@ pub(crate) fn with_policies(
             Protocol::Http2 | Protocol::Grpc => ir::Protocol::Http2,
             Protocol::Tcp | Protocol::Kafka => ir::Protocol::Tcp,
         },
-        timeouts: timeouts.upstream,
-        circuit_breaker: circuit_breaker::legacy::translate(&breakers.unwrap_or_default()),
-        health_check: health_check
-            .and_then(|policy| health_check::legacy::translate(policy, hostname.as_deref()))
-            .map(Box::new),
-        balancer: legacy.and_then(|source| source.balancer().cloned()),
+        timeouts: timeout::for_cluster(&context),
+        circuit_breaker: circuit_breaker::for_cluster(&context),
+        health_check: health_check::for_cluster(&context).map(Box::new),
+        balancer: None,
         weighs_localities: false,
         balancer_sources: Vec::new(),
         upstream,
     };
-    mesh::apply_to_cluster(&mut cluster, view, spec, protocol, hostname.as_deref());
+    load_balancer::apply_to_cluster(&context, &mut cluster);
     cluster
 }
 

@@ -5,13 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 
 use torii_ir::{Balancer, format};
-use torii_mesh::{ListenerPolicies, OutboundView, Protocol};
-use torii_resource::kinds::Timeout;
+use torii_mesh::{ListenerPolicies, OutboundView};
 use torii_resource::policy::{self, ConnectionPolicy, Policy};
 use torii_resource::tags::Tags;
 use torii_resource::targetref::MatchedPolicies;
 
-use crate::policy::timeout::legacy::Timeouts;
 use crate::upstream::name;
 
 /// The outbound policies of a sidecar (policies §1.4, M2). A policy matches the sidecar by any of
@@ -97,22 +95,6 @@ impl<'a> PolicySource<'a> {
             }
             Self::Egress(client) => SidecarPolicies { client, proxy: &[] }.layers(service),
             Self::Outbound { policies, .. } => policies.layers(service),
-        }
-    }
-
-    /// Returns the timeouts for a destination. For an outbound they are selected by the outbound's
-    /// own service instead.
-    pub fn timeouts(&self, destination: &Tags, protocol: Protocol) -> Timeouts {
-        match self {
-            Self::Listener(..) => {
-                Timeouts::for_gateway(&self.layers::<Timeout>(destination), protocol)
-            }
-            Self::Egress(_) => {
-                Timeouts::for_sidecar(&self.layers::<Timeout>(destination), protocol)
-            }
-            Self::Outbound {
-                policies, service, ..
-            } => Timeouts::for_sidecar(&policies.layers::<Timeout>(service), protocol),
         }
     }
 

@@ -1,5 +1,4 @@
-//! Decides the timeouts, retries, rate limit and faults of a rule. A field of the rule wins over
-//! Torii's policies, and those win over the defaults (`docs/reference/defaults.md`).
+//! Converts the timeouts and retries of a rule, and combines them with the policies of its listener.
 
 use std::time::Duration;
 
@@ -10,7 +9,8 @@ use torii_resource::targetref::Destination;
 
 use super::TableContext;
 use crate::gateway_api::backends;
-use crate::kuma::policies::{self, PolicyTarget};
+use crate::policy::context::{PolicyContext, PolicyScope, PolicyTarget, RuleValues};
+use crate::policy::{retry, route};
 use crate::upstream::name;
 
 /// The connection errors that a rule's `retry` covers. `reset` includes the timeout of an attempt.
@@ -26,48 +26,23 @@ pub(super) fn translate(
     context: TableContext<'_>,
     report: &mut Diagnostics,
 ) -> ir::TrafficPolicy {
-    let mut traffic = from_policies(rule, grpc, context, report);
-    if let Some(spec) = &rule.retry {
-        let zone_failover = context.view.upstreams.prefers_local_zone();
-        traffic.retry = retry(spec, source("retry"), zone_failover);
-    }
-    if let (Some(retry), Some(timeout)) = (&mut traffic.retry, rule.backend_timeout) {
-        // Without `retry`, the timeout of the request is that of its only attempt.
-        let per_try = duration(timeout).nonzero();
-        retry.per_try_timeout = per_try.filter(|_| rule.retry.is_some());
-    }
-    if let Some((field, timeout)) = total_timeout(rule) {
-        let timeout = Sourced {
+    let own = RuleValues {
+        request_timeout: total_timeout(rule).map(|(field, timeout)| Sourced {
             value: duration(timeout),
             source: Some(source(field)),
-        };
-        // A backend that is silent for a while must not end the request sooner.
-        let idle = traffic.stream_idle_timeout.as_ref();
-        let idle = idle.and_then(|idle| idle.value.nonzero());
-        if idle.is_some_and(|idle| idle < timeout.value) {
-            traffic.stream_idle_timeout = Some(timeout.clone());
-        }
-        traffic.request_timeout = Some(timeout);
-    }
-    traffic
-}
-
-/// Returns the retries of the rules that have no `retry`, unless a policy names their backend.
-pub(super) fn common_retry(context: TableContext<'_>) -> Option<ir::Retry> {
-    let zone_failover = context.view.upstreams.prefers_local_zone();
-    policies::common_retry(context.policies, zone_failover).map(without_implied_conditions)
-}
-
-fn from_policies(
-    rule: &ResolvedRule,
-    grpc: bool,
-    context: TableContext<'_>,
-    report: &mut Diagnostics,
-) -> ir::TrafficPolicy {
+        }),
+        retry: rule
+            .retry
+            .as_ref()
+            .map(|spec| own_retry(spec, source("retry"))),
+        attempt_timeout: rule.backend_timeout.map(duration),
+    };
     let protocol = if grpc { Protocol::Grpc } else { Protocol::Http };
-    let destinations = rule.backends.iter();
-    let destinations = destinations.filter_map(|backend| backends::destination(&backend.target));
-    let destinations: Vec<_> = destinations.collect();
+    let destinations: Vec<_> = rule
+        .backends
+        .iter()
+        .filter_map(|backend| backends::destination(&backend.target))
+        .collect();
     let targets = destinations.iter().map(|destination| PolicyTarget {
         destination,
         protocol,
@@ -76,53 +51,44 @@ fn from_policies(
             zone: &context.view.upstreams.zone,
         },
     });
-    let mut traffic = policies::route(
-        context.policies,
-        &[],
-        &targets.collect::<Vec<_>>(),
-        context.view.upstreams.prefers_local_zone(),
-        context.table,
-        report,
-    );
-    traffic.retry = traffic.retry.map(without_implied_conditions);
-    // A gRPC stream is one request. Neither the default nor the `http` section of a Timeout, which
-    // the default policy of every mesh has, may end it.
-    if let Some(timeout) = traffic.request_timeout.as_mut().filter(|_| grpc) {
-        let source = timeout.source.as_ref();
-        if source.is_none_or(|source| source.field.starts_with("conf.http.")) {
-            *timeout = Sourced {
-                value: ir::Duration::ZERO,
-                source: None,
-            };
-        }
-    }
-    traffic
+    let context = PolicyContext {
+        scope: scope(context),
+        backends: &targets.collect::<Vec<_>>(),
+        routes: &[],
+        rule: Some(&own),
+        xds_name: context.table,
+    };
+    route::translate(&context, report)
 }
 
-/// A request that reached a backend is sent again only if a policy lists the condition.
-fn without_implied_conditions(retry: ir::Retry) -> ir::Retry {
-    ir::Retry {
-        safe_methods: false,
-        ..retry
+/// Returns the retries of the rules that have no `retry`, unless a policy names their backend.
+pub(super) fn common_retry(context: TableContext<'_>) -> Option<ir::Retry> {
+    retry::for_host(scope(context), Some(&RuleValues::default()))
+}
+
+fn scope(context: TableContext<'_>) -> PolicyScope<'_> {
+    PolicyScope::Listener {
+        policies: context.policies,
+        prefers_local_zone: context.view.upstreams.prefers_local_zone(),
     }
 }
 
-fn retry(spec: &ResolvedRetry, source: Source, zone_failover: bool) -> Option<ir::Retry> {
+fn own_retry(spec: &ResolvedRetry, source: Source) -> ir::Retry {
     let codes = (!spec.codes.is_empty()).then_some("retriable-status-codes");
     let conditions = CONNECTION_ERRORS.into_iter().chain(codes);
     let base = spec.backoff.and_then(|time| duration(time).nonzero());
-    (spec.attempts > 0).then(|| ir::Retry {
+    ir::Retry {
         sources: vec![source],
         retries: Some(spec.attempts),
         retry_on: conditions.map(str::to_owned).collect(),
         safe_methods: false,
-        zone_failover,
+        zone_failover: false,
         status_codes: spec.codes.clone(),
         methods: Vec::new(),
         per_try_timeout: None,
         back_off: base.map(|base| ir::BackOff { base, max: None }),
         options: ir::RetryOptions::default(),
-    })
+    }
 }
 
 /// Returns the timeout of the whole request and the field that decides it, if the rule has one.

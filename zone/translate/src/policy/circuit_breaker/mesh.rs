@@ -10,7 +10,7 @@ use torii_resource::targetref::Merged;
 use super::legacy::{MAX_PERCENT, thousandths};
 use crate::policy::mesh::{percentage, positive_duration, sources};
 
-pub(crate) fn apply(merged: &Merged<'_, MeshCircuitBreakerConf>, breaker: &mut ir::CircuitBreaker) {
+pub(super) fn apply(merged: &Merged<'_, MeshCircuitBreakerConf>, breaker: &mut ir::CircuitBreaker) {
     breaker.sources.splice(..0, sources(merged, ""));
     if let Some(limits) = &merged.conf.connection_limits {
         let old = breaker.limits;

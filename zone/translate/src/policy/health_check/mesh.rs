@@ -7,8 +7,8 @@ use torii_resource::kinds::mesh_health_check::{MeshHealthCheckConf, MeshHttpChec
 use torii_resource::targetref::Merged;
 
 use super::legacy::{MAX_HEADERS, payload};
+use crate::policy::context::ClusterContext;
 use crate::policy::mesh::{percentage, positive_duration, sources};
-use crate::upstream::cluster::ClusterSpec;
 use crate::upstream::policies::{PolicySource, tags_header};
 
 /// Kuma's defaults.
@@ -17,26 +17,16 @@ const TIMEOUT: Duration = Duration::from_millis(15_000);
 const UNHEALTHY_THRESHOLD: i32 = 5;
 const HEALTHY_THRESHOLD: i32 = 1;
 
-/// The cluster to check.
-#[derive(Clone, Copy)]
-pub(crate) struct CheckTarget<'a> {
-    /// The protocol that the cluster is used with.
-    pub(crate) protocol: Protocol,
-    pub(crate) spec: ClusterSpec<'a>,
-    /// The default Host header.
-    pub(crate) hostname: Option<&'a str>,
-}
-
 /// Translates the policies. `previous` supplies what they do not set, and the check if they have
 /// none for the protocol.
-pub(crate) fn translate(
+pub(super) fn translate(
     merged: &Merged<'_, MeshHealthCheckConf>,
-    target: CheckTarget<'_>,
+    context: &ClusterContext<'_>,
     previous: Option<ir::HealthCheck>,
 ) -> ir::HealthCheck {
     let (conf, previous) = (&merged.conf, previous.unwrap_or_default());
     let threshold = |value: Option<i32>, default| value.unwrap_or(default).max(1).unsigned_abs();
-    let probe = request(conf, target).map(|request| ir::Probe {
+    let probe = request(conf, context).map(|request| ir::Probe {
         request,
         interval: positive_duration(conf.interval).unwrap_or(INTERVAL),
         timeout: positive_duration(conf.timeout).unwrap_or(TIMEOUT),
@@ -65,7 +55,7 @@ pub(crate) fn translate(
 
 /// Selects the check for the protocol. `tcp` applies to HTTP and gRPC only if their own check is
 /// explicitly disabled.
-fn request(conf: &MeshHealthCheckConf, target: CheckTarget<'_>) -> Option<ProbeRequest> {
+fn request(conf: &MeshHealthCheckConf, context: &ClusterContext<'_>) -> Option<ProbeRequest> {
     let tcp = || {
         conf.tcp
             .as_ref()
@@ -74,12 +64,11 @@ fn request(conf: &MeshHealthCheckConf, target: CheckTarget<'_>) -> Option<ProbeR
     };
     let http = || match conf.http.as_ref()? {
         http if http.disabled => tcp(),
-        http => Some(http_request(http, target)),
+        http => Some(http_request(http, context)),
     };
     // Kuma treats all services behind an HTTP listener as HTTP.
-    let is_http_listener =
-        target.spec.http && matches!(target.spec.policy_source, PolicySource::Listener(..));
-    match (target.protocol, &conf.grpc) {
+    let is_http_listener = context.http && matches!(context.source, PolicySource::Listener(..));
+    match (context.target.protocol, &conf.grpc) {
         (Protocol::Grpc, Some(grpc)) if grpc.disabled => tcp(),
         (Protocol::Grpc, Some(grpc)) => Some(ProbeRequest::Grpc {
             service: grpc.service_name.clone(),
@@ -103,14 +92,14 @@ fn tcp_request(tcp: &MeshTcpCheck) -> ProbeRequest {
     }
 }
 
-fn http_request(http: &MeshHttpCheck, target: CheckTarget<'_>) -> ProbeRequest {
+fn http_request(http: &MeshHttpCheck, context: &ClusterContext<'_>) -> ProbeRequest {
     let lists = &http.request_headers_to_add;
     let added = lists.add.iter().map(|entry| (entry, HeaderAction::Add));
     let entries = added.chain(lists.set.iter().map(|entry| (entry, HeaderAction::Set)));
     let host = entries
         .clone()
         .rfind(|(entry, _)| header::is_host(&entry.name));
-    let tags = tags_header(&target.spec.policy_source.proxy_tags());
+    let tags = tags_header(&context.source.proxy_tags());
     let tags = (!tags.is_empty()).then_some((header::TAGS, &*tags, HeaderAction::Add));
     let values = entries.flat_map(|(entry, action)| {
         // Kuma would overwrite each value of a list with the next.
@@ -131,7 +120,7 @@ fn http_request(http: &MeshHttpCheck, target: CheckTarget<'_>) -> ProbeRequest {
     ProbeRequest::Http {
         host: host
             .map(|(entry, _)| &*entry.value)
-            .or(target.hostname)
+            .or(context.hostname)
             .map(str::to_owned),
         path: http
             .path

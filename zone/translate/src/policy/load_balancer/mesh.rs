@@ -14,7 +14,7 @@ use crate::policy::mesh::{duration, source, sources};
 pub(crate) type MergedStrategy<'a> = Merged<'a, MeshLoadBalancingStrategyConf>;
 
 /// Sets the load balancer of a cluster. The algorithm overrides that of a TrafficRoute.
-pub(crate) fn apply(merged: &MergedStrategy<'_>, cluster: &mut ir::Cluster) {
+pub(super) fn apply(merged: &MergedStrategy<'_>, cluster: &mut ir::Cluster) {
     if let Some(choice) = &merged.conf.load_balancer {
         cluster.balancer = balancer(choice);
         cluster.balancer_sources = sources(merged, "loadBalancer");
@@ -30,7 +30,7 @@ pub(crate) fn apply(merged: &MergedStrategy<'_>, cluster: &mut ir::Cluster) {
 }
 
 /// Translates the algorithm. Returns `None` for round robin.
-pub(crate) fn balancer(choice: &LoadBalancerChoice) -> Option<Balancer> {
+pub(super) fn balancer(choice: &LoadBalancerChoice) -> Option<Balancer> {
     Some(match choice.algorithm {
         LoadBalancerAlgorithm::RoundRobin => return None,
         LoadBalancerAlgorithm::Random => Balancer::Random,

@@ -26,19 +26,14 @@ const GRPC_CONDITIONS: [&str; 7] = [
 const STATUS_CODES: &str = "retriable-status-codes";
 const BASE_INTERVAL: Duration = Duration::from_millis(25);
 
-/// Overrides `retry` if the policies have a section for `protocol`. `zone_failover` is whether a
-/// backend prefers the local zone.
-///
-/// Unlike in Kuma, HTTP/2 uses the `http` section, and `numRetries: 0` also overrides a Retry and a
-/// less specific MeshRetry.
-pub(crate) fn apply(
-    merged: Option<&Merged<'_, MeshRetryConf>>,
+/// Returns `base` with the values of the section for `protocol`, or `None` if there is no such
+/// section. Unlike in Kuma, HTTP/2 uses the `http` section.
+pub(super) fn for_route(
+    merged: &Merged<'_, MeshRetryConf>,
     protocol: Protocol,
-    zone_failover: bool,
-    retry: &mut Option<ir::Retry>,
-) {
-    let base = retry.as_ref();
-    let replacement = merged.and_then(|merged| match protocol {
+    base: Option<&ir::Retry>,
+) -> Option<ir::Retry> {
+    match protocol {
         Protocol::Http | Protocol::Http2 => {
             let http = merged.conf.http.as_ref()?;
             let has_conditions = http.retry_on.is_some()
@@ -53,12 +48,6 @@ pub(crate) fn apply(
             Some(inherit(own, &grpc.attempts, grpc.retry_on.is_some(), base))
         }
         Protocol::Tcp | Protocol::Kafka => None,
-    });
-    *retry = replacement
-        .or_else(|| retry.take())
-        .filter(|retry| retry.retries != Some(0));
-    if let Some(retry) = retry {
-        retry.zone_failover = zone_failover;
     }
 }
 
@@ -89,18 +78,12 @@ fn inherit(
     own
 }
 
-/// Replaces the number of connection attempts if the policies set one.
-pub(crate) fn apply_to_tcp(
-    merged: Option<&Merged<'_, MeshRetryConf>>,
-    attempts: &mut Option<Sourced<u32>>,
-) {
-    let replacement = merged.and_then(|merged| {
-        Some(Sourced {
-            value: merged.conf.tcp.as_ref()?.max_connect_attempt?.max(1),
-            source: Some(source(merged, "tcp.maxConnectAttempt")),
-        })
-    });
-    *attempts = replacement.or_else(|| attempts.take());
+/// Returns the number of connection attempts if the policies set one.
+pub(super) fn max_connect_attempts(merged: &Merged<'_, MeshRetryConf>) -> Option<Sourced<u32>> {
+    Some(Sourced {
+        value: merged.conf.tcp.as_ref()?.max_connect_attempt?.max(1),
+        source: Some(source(merged, "tcp.maxConnectAttempt")),
+    })
 }
 
 fn for_http(http: &MeshRetryHttp, sources: Vec<Source>) -> ir::Retry {

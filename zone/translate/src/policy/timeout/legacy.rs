@@ -1,11 +1,12 @@
 //! Resolves Timeout policies into connection, request and stream timeouts (policies §4.12).
 
-use torii_ir::{self as ir, Duration, ResourceRef, Sourced};
+use torii_ir::{self as ir, DiagnosticLocation, Diagnostics, Duration, ResourceRef, Sourced};
 use torii_mesh::Protocol;
 use torii_proto::kuma::mesh::v1alpha1::timeout::Conf;
 use torii_resource::defaults;
 use torii_resource::kinds::Timeout;
 use torii_resource::policy::Policy;
+use torii_resource::tags::{ANY, SERVICE};
 
 use crate::policy::duration;
 
@@ -78,6 +79,34 @@ impl Timeouts {
             request: lookup(request_timeout),
             stream_idle: lookup(stream_idle_timeout),
         }
+    }
+}
+
+/// Reports a Timeout that has only a `grpc` section, for named services that do not use gRPC.
+pub(super) fn report_unused_grpc_section(
+    timeouts: &[&Policy<Timeout>],
+    table: &str,
+    report: &mut Diagnostics,
+) {
+    let unused = timeouts.iter().filter(|policy| {
+        let mut destinations = policy.spec.destinations.iter();
+        let conf = policy.spec.conf.unwrap_or_default();
+        conf.grpc.is_some()
+            && conf.http.is_none()
+            && destinations.all(|selector| {
+                selector
+                    .r#match
+                    .get(SERVICE)
+                    .is_some_and(|name| name != ANY)
+            })
+    });
+    for policy in unused {
+        let location = DiagnosticLocation {
+            xds_name: table,
+            resource: &policy.key,
+        };
+        let reason = "has no effect on a destination whose protocol is not grpc: tag the service with kuma.io/protocol: grpc, or use conf.http";
+        report.note(location, "conf.grpc", reason);
     }
 }
 

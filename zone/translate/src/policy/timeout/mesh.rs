@@ -1,7 +1,6 @@
-//! Applies MeshTimeout (targetref §4.1). Unlike in Kuma, it changes only the values that it sets.
+//! Reads the values that MeshTimeouts set (targetref §4.1).
 
 use torii_ir::{self as ir, Duration, Sourced};
-use torii_mesh::Protocol;
 use torii_resource::json_kind::GoDuration;
 use torii_resource::kinds::MeshTimeout;
 use torii_resource::kinds::mesh_timeout::MeshTimeoutConf;
@@ -9,22 +8,24 @@ use torii_resource::targetref::{MatchedPolicies, Merged};
 
 use crate::policy::mesh::{duration, source};
 
-type MergedTimeouts<'a> = Merged<'a, MeshTimeoutConf>;
-
-/// The values that the policies set.
+/// The values that the policies set. Zero disables a timeout.
 #[derive(Default)]
-struct Values {
-    connect: Option<Sourced<Duration>>,
-    idle: Option<Sourced<Duration>>,
-    request: Option<Sourced<Duration>>,
-    stream_idle: Option<Sourced<Duration>>,
-    max_stream: Option<Sourced<Duration>>,
-    max_connection: Option<Sourced<Duration>>,
-    request_headers: Option<Sourced<Duration>>,
+pub(super) struct Values {
+    /// Never zero.
+    pub(super) connect: Option<Sourced<Duration>>,
+    pub(super) idle: Option<Sourced<Duration>>,
+    pub(super) request: Option<Sourced<Duration>>,
+    pub(super) stream_idle: Option<Sourced<Duration>>,
+    pub(super) max_stream: Option<Sourced<Duration>>,
+    pub(super) max_connection: Option<Sourced<Duration>>,
+    pub(super) request_headers: Option<Sourced<Duration>>,
 }
 
 impl Values {
-    fn of(merged: &MergedTimeouts<'_>) -> Self {
+    pub(super) fn of(merged: Option<Merged<'_, MeshTimeoutConf>>) -> Self {
+        let Some(merged) = &merged else {
+            return Self::default();
+        };
         let (conf, http) = (&merged.conf, merged.conf.http.clone().unwrap_or_default());
         let sourced = |path: &str, value: Option<GoDuration>| {
             Some(Sourced {
@@ -44,53 +45,13 @@ impl Values {
     }
 }
 
-fn is_nonzero(time: &Sourced<Duration>) -> bool {
+pub(super) fn is_nonzero(time: &Sourced<Duration>) -> bool {
     time.value != Duration::ZERO
-}
-
-/// Overrides the timeouts of a cluster. As in Kuma, gRPC gets only the connect timeout, so that a
-/// limit that is meant for requests does not end streams.
-pub(crate) fn apply_to_cluster(
-    merged: &MergedTimeouts<'_>,
-    protocol: Protocol,
-    timeouts: &mut ir::Timeouts,
-) {
-    let (values, base) = (Values::of(merged), timeouts.clone());
-    timeouts.connect = values.connect.unwrap_or(base.connect);
-    if protocol != Protocol::Grpc {
-        timeouts.idle = values.idle.unwrap_or(base.idle);
-        timeouts.max_stream = values.max_stream.unwrap_or(base.max_stream);
-        timeouts.max_connection = values.max_connection.or(base.max_connection);
-    }
-}
-
-/// Overrides the timeouts of a route.
-pub(crate) fn apply_to_route(merged: &MergedTimeouts<'_>, traffic: &mut ir::TrafficPolicy) {
-    let values = Values::of(merged);
-    traffic.request_timeout = values.request.or_else(|| traffic.request_timeout.take());
-    traffic.stream_idle_timeout = values
-        .stream_idle
-        .or_else(|| traffic.stream_idle_timeout.take());
-}
-
-/// Returns the idle timeout of a sidecar's TCP listener, and the timeout for the request headers on
-/// an HTTP listener.
-pub(crate) fn for_sidecar_listener(
-    merged: &MergedTimeouts<'_>,
-) -> (Option<Sourced<Duration>>, Option<Sourced<Duration>>) {
-    let values = Values::of(merged);
-    (values.idle, values.request_headers.filter(is_nonzero))
-}
-
-/// Returns the request and stream idle timeouts that the policies set.
-pub(crate) fn for_requests(merged: &MergedTimeouts<'_>) -> [Option<Sourced<Duration>>; 2] {
-    let values = Values::of(merged);
-    [values.request, values.stream_idle]
 }
 
 /// Returns the timeouts of the clients of a gateway's listener, if a policy has `rules` for it.
 pub(crate) fn client_timeouts(matched: &MatchedPolicies) -> Option<ir::ClientTimeouts> {
-    let values = Values::of(&matched.inbound::<MeshTimeout>()?);
+    let values = Values::of(Some(matched.inbound::<MeshTimeout>()?));
     Some(ir::ClientTimeouts {
         idle: values.idle,
         request_headers: values.request_headers,
