@@ -184,6 +184,9 @@ fn evaluate_request<'a>(
         return outcome;
     }
     reached.route = Some(route);
+    explanation
+        .notes
+        .extend(crate::other_policies::notes(&route.rule));
     if let Some(reply) = route
         .cors()
         .and_then(|rules| cors::preflight_reply(rules, &headers))

@@ -25,6 +25,7 @@ mod limits;
 mod matching;
 mod normalize;
 mod observations;
+mod other_policies;
 mod outbound;
 mod pattern;
 mod query;

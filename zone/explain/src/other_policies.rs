@@ -1,0 +1,74 @@
+//! Shows the values of the policies that no other module describes. A new node on a rule therefore
+//! appears in explanations without any code here.
+
+use serde_json::Value;
+
+use torii_ir::{self as ir, Action};
+
+/// The serialized fields of a rule and of its traffic policy that have their own description.
+const DESCRIBED: [&str; 10] = [
+    "action",
+    "cors",
+    "fault",
+    "hash",
+    "rateLimit",
+    "request",
+    "requestTimeout",
+    "response",
+    "retry",
+    "streamIdleTimeout",
+];
+
+/// Returns one note for each other node of a rule, with the values that `torii translate --ir` shows.
+pub(crate) fn notes(rule: &ir::Rule) -> Vec<String> {
+    let traffic = match &rule.action {
+        Action::Forward(forward) => Some(serde_json::to_value(&*forward.traffic)),
+        Action::Redirect(_) | Action::Fail(_) => None,
+    };
+    [serde_json::to_value(rule)]
+        .into_iter()
+        .chain(traffic)
+        .flatten()
+        .flat_map(|parent| describe(&parent))
+        .collect()
+}
+
+fn describe(parent: &Value) -> Vec<String> {
+    parent
+        .as_object()
+        .into_iter()
+        .flatten()
+        .filter(|(name, _)| !DESCRIBED.contains(&name.as_str()))
+        .map(|(name, node)| {
+            let mut values = node.clone();
+            let source = values.as_object_mut().and_then(|all| all.remove("source"));
+            match source
+                .as_ref()
+                .and_then(|source| source["resource"].as_str())
+            {
+                Some(policy) => format!("{name}: {values} ({policy})"),
+                None => format!("{name}: {values}"),
+            }
+        })
+        .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::describe;
+
+    #[test]
+    fn only_node_without_description_is_shown() {
+        let source = json!({"resource": "MeshBuffer default/uploads", "field": "spec.to[0]"});
+        let traffic = json!({
+            "buffer": {"source": source, "maxBytes": 1024},
+            "rateLimit": {"source": source, "requests": 1},
+        });
+        assert_eq!(
+            describe(&traffic),
+            [r#"buffer: {"maxBytes":1024} (MeshBuffer default/uploads)"#]
+        );
+    }
+}
