@@ -38,8 +38,8 @@ use torii_resource::{ResourceKey, kinds};
 use crate::gateway_api::{ApiInput, GatewayApiTranslator};
 use crate::kuma::certificate::CertificateCache;
 use crate::kuma::{ineffective, listener, policies};
+use crate::mesh_routes::gateway_routes::GatewayRoutes;
 use crate::policy::{access_log, proxy_patch, rate_limit, tracing};
-use crate::targetref::gateway_routes::GatewayRoutes;
 use crate::upstream::name;
 
 use clusters::ClusterCache;

@@ -2,7 +2,7 @@
 //!
 //! [`Translator`] turns the index's view of a gateway group into an [`ir::Gateway`]. The `kuma`
 //! module holds the rules of Kuma's API: listeners, hostnames, routes and policy selection, and
-//! `targetref` those of MeshHTTPRoute and MeshTCPRoute, and `gateway_api` those of the Kubernetes
+//! `mesh_routes` those of MeshHTTPRoute and MeshTCPRoute, and `gateway_api` those of the Kubernetes
 //! Gateway API. The `gateway` module assembles their results
 //! and caches them, so that the cost of a translation is proportional to the change.
 //!
@@ -17,9 +17,9 @@ mod gateway;
 mod gateway_api;
 mod kuma;
 pub mod last_known_good;
+mod mesh_routes;
 pub mod outbound;
 pub mod policy;
-mod targetref;
 pub mod tls;
 pub mod upstream;
 

@@ -11,8 +11,8 @@ use crate::gateway::diff::difference;
 use crate::gateway::virtual_host::Context;
 use crate::kuma::backend::BackendPosition;
 use crate::kuma::virtual_hosts::Host;
-use crate::targetref::http_route;
-use crate::targetref::listener_rules::HostRule;
+use crate::mesh_routes::http_route;
+use crate::mesh_routes::listener_rules::HostRule;
 
 /// The rules of a virtual host, by key.
 #[derive(Debug, Default)]

@@ -20,8 +20,8 @@ use crate::gateway::{Translator, ViewChanges};
 use crate::kuma::listener::{self, ListenerGroup, ListenerPort};
 use crate::kuma::virtual_hosts::RoutesByHostname;
 use crate::kuma::{certificate, virtual_hosts};
+use crate::mesh_routes;
 use crate::policy::{fault_injection, rate_limit, timeout};
-use crate::targetref;
 use crate::tls::covers_hostname;
 
 /// The inputs for translating a port.
@@ -115,7 +115,7 @@ impl Translator {
                 None => &cached[listener].by_hostname,
             };
             let hosts = virtual_hosts::hosts(group, routes, served, report);
-            let hosts = targetref::hosts::add(hosts, group, &self.policy_routes, served);
+            let hosts = mesh_routes::hosts::add(hosts, group, &self.policy_routes, served);
             let context = Context {
                 table: &name,
                 view,

@@ -10,7 +10,7 @@ use crate::gateway::clusters::{ClusterCache, ClusterUse};
 use crate::kuma::backend::BackendPosition;
 use crate::kuma::listener::ListenerGroup;
 use crate::kuma::tcp;
-use crate::targetref::gateway_routes::GatewayRoutes;
+use crate::mesh_routes::gateway_routes::GatewayRoutes;
 
 /// The cluster references held by one group of TCP or TLS listeners.
 #[derive(Debug, Default)]

@@ -15,8 +15,8 @@ use torii_resource::{ResourceKey, hostname};
 
 use crate::kuma::listener::{ListenerGroup, ListenerPort};
 use crate::last_known_good;
-use crate::targetref::gateway_routes;
-use crate::targetref::listener_rules::gateway_items;
+use crate::mesh_routes::gateway_routes;
+use crate::mesh_routes::listener_rules::gateway_items;
 use crate::tls::{CertificateSource, ServerCertificate, covers_hostname, secret_name};
 
 /// A certificate that Envoy accepts.

@@ -9,8 +9,8 @@ use torii_resource::kinds::MeshGatewayRoute;
 use crate::kuma::backend::{self, BackendPosition, ClusterRef};
 use crate::kuma::listener::ListenerGroup;
 use crate::kuma::policies;
-use crate::targetref::backend::weighted;
-use crate::targetref::gateway_routes::GatewayRoutes;
+use crate::mesh_routes::backend::weighted;
+use crate::mesh_routes::gateway_routes::GatewayRoutes;
 use crate::upstream::name;
 
 /// Translates the routes of a listener group. Returns `None` if no backend receives traffic. Also

@@ -17,7 +17,7 @@ use torii_mesh::{IndexedRoute, ListenerView};
 use torii_resource::hostname;
 
 use crate::kuma::listener::ListenerGroup;
-use crate::targetref::listener_rules::HostRule;
+use crate::mesh_routes::listener_rules::HostRule;
 
 /// Routes sorted by name, without duplicates.
 type Routes = Vec<Arc<IndexedRoute>>;

@@ -9,8 +9,8 @@ use torii_ir::{
 };
 use torii_resource::kinds::mesh_http_route::{HttpRouteMatch, HttpRoutePathType};
 
-use crate::targetref::http_route;
-use crate::targetref::http_rule::MergedRule;
+use crate::mesh_routes::http_route;
+use crate::mesh_routes::http_rule::MergedRule;
 
 /// Kuma's sort key of a match on a sidecar. Unlike on a gateway, a match without a path comes after
 /// all others.

@@ -13,14 +13,14 @@ use torii_resource::tags::{MESH, Tags};
 use torii_resource::targetref::{Layer, MatchedPolicies, TargetKind, TargetRefPolicy};
 use torii_resource::{JsonKind as _, defaults};
 
+use crate::mesh_routes::backend::RouteBackend;
+use crate::mesh_routes::http_rule::{self, MergedRule, RuleOrigin};
+use crate::mesh_routes::tcp_route;
 use crate::outbound::model::ServedOutbound;
 use crate::outbound::route_rule;
 use crate::outbound::target::{
     NO_WEIGHT, OutboundTarget, TargetRule, WeightedDestination, weighted_destination,
 };
-use crate::targetref::backend::RouteBackend;
-use crate::targetref::http_rule::{self, MergedRule, RuleOrigin};
-use crate::targetref::tcp_route;
 use crate::upstream::backend::ServiceInfo;
 use crate::upstream::name;
 

@@ -17,7 +17,7 @@ use torii_resource::kinds::mesh_http_route::{
 use torii_resource::targetref::TargetRefPolicy;
 
 use crate::kuma::backend::BackendPosition;
-use crate::targetref::backend::RouteBackend;
+use crate::mesh_routes::backend::RouteBackend;
 
 /// A rule of a MeshHTTPRoute that can be served.
 #[derive(Clone, Debug, PartialEq)]

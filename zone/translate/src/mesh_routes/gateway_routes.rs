@@ -11,9 +11,9 @@ use torii_resource::kinds::{MeshHTTPRoute, MeshTCPRoute};
 use torii_resource::targetref::{TargetKind, TargetRefPolicy};
 use torii_resource::{ResourceKey, hostname};
 
-use crate::targetref::backend::RouteBackend;
-use crate::targetref::listener_rules::ListenerRules;
-use crate::targetref::{gateway_warnings, tcp_route};
+use crate::mesh_routes::backend::RouteBackend;
+use crate::mesh_routes::listener_rules::ListenerRules;
+use crate::mesh_routes::{gateway_warnings, tcp_route};
 
 /// The routes of all listeners as of the previous translation.
 #[derive(Debug, Default)]

@@ -12,7 +12,7 @@ use torii_resource::hostname;
 use torii_resource::kinds::mesh_http_route::HttpRouteItem;
 use torii_resource::targetref::{TargetKind, TargetRefPolicy};
 
-use crate::targetref::http_rule::{self, MergedRule, RuleOrigin};
+use crate::mesh_routes::http_rule::{self, MergedRule, RuleOrigin};
 
 /// The merged rule for one hostname and one list of matches.
 #[derive(Debug, PartialEq)]

@@ -10,8 +10,8 @@ use torii_resource::kinds::mesh_http_route::HttpRouteRedirect;
 
 use crate::kuma::backend::{ClusterRef, merge};
 use crate::kuma::route::{RouteContext, traffic_policy};
-use crate::targetref::backend::{self, RouteBackend};
-use crate::targetref::listener_rules::HostRule;
+use crate::mesh_routes::backend::{self, RouteBackend};
+use crate::mesh_routes::listener_rules::HostRule;
 
 /// Translates a rule. Also returns the clusters that it references, each with its backend.
 ///

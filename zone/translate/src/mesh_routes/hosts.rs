@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::kuma::listener::ListenerGroup;
 use crate::kuma::virtual_hosts::{Host, match_sni};
-use crate::targetref::gateway_routes::GatewayRoutes;
-use crate::targetref::listener_rules::covering;
+use crate::mesh_routes::gateway_routes::GatewayRoutes;
+use crate::mesh_routes::listener_rules::covering;
 
 /// Adds the hosts of MeshHTTPRoutes to `hosts`, which are those of the listeners and their
 /// MeshGatewayRoutes in descending hostname order.

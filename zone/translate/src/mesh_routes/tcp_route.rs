@@ -8,7 +8,7 @@ use torii_resource::kinds::MeshTCPRoute;
 use torii_resource::targetref::TargetRefPolicy;
 
 use crate::kuma::backend::BackendPosition;
-use crate::targetref::backend::RouteBackend;
+use crate::mesh_routes::backend::RouteBackend;
 
 /// Returns the backends of the `to` item at index `item`. Returns none if it has no rule, and
 /// `None` after reporting a rule that cannot be served.
