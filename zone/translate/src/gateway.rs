@@ -1,18 +1,9 @@
 //! Translates gateways incrementally. The output depends only on the view, and the cost is
 //! proportional to what changed.
 //!
-//! A translated route depends only on the route, the merged tags of its listener and the policies
-//! that match them, the properties of its destinations, and whether the listener terminates TLS.
-//! The cache is organized by these inputs:
-//!
-//! - A change of the proxies' tags clears it.
-//! - Each route table and virtual host has its own entry.
-//! - Routes, policies and services are compared by `Arc` identity. The cache holds those `Arc`s, so
-//!   their addresses cannot be reused.
+//! The route tables and clusters of all APIs are cached in [`crate::routing`]. A change of the
+//! proxies' tags clears all caches. The submodules complete the translation of a MeshGateway.
 
-mod attached_rules;
-mod clusters;
-mod diff;
 mod http_settings;
 mod listener_routes;
 mod port;
@@ -22,38 +13,31 @@ mod route_warnings;
 mod secrets;
 mod tcp;
 mod telemetry;
-mod virtual_host;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use imbl::OrdMap;
-
 use torii_ir::{self as ir, Diagnostic, DiagnosticLocation, Diagnostics, ResourceRef};
-use torii_mesh::{GatewayGroupView, ListenerPolicies};
+use torii_mesh::GatewayGroupView;
 use torii_proto::kuma::mesh::v1alpha1::TracingBackend;
-use torii_resource::tags::Tags;
 use torii_resource::{ResourceKey, kinds};
 
 use crate::gateway_api::{ApiInput, GatewayApiTranslator};
 use crate::kuma::certificate::CertificateCache;
-use crate::kuma::{ineffective, listener, policies};
+use crate::kuma::listener::{self, ListenerPort};
+use crate::kuma::{ineffective, policies};
 use crate::mesh_routes::gateway_routes::GatewayRoutes;
 use crate::policy::{access_log, proxy_patch, rate_limit, tracing};
+use crate::routing::{GatewayListeners, RoutingCache};
 use crate::upstream::name;
 
-use clusters::ClusterCache;
-use diff::difference;
 use listener_routes::ListenerRoutes;
 use port::PortContext;
-use route_table::CachedRouteTable;
 use route_warnings::RouteWarnings;
 use tcp::CachedTcpRoute;
 use telemetry::GatewayTelemetry;
 
-pub(crate) use clusters::set;
 pub use proxy::ProxyTranslator;
-pub(crate) use route_table::tags_header;
 
 /// The IR of a gateway group, and what could not be translated.
 #[derive(Clone, Debug)]
@@ -77,38 +61,17 @@ pub struct Translation {
 #[derive(Debug, Default)]
 pub struct Translator {
     view: Option<Arc<GatewayGroupView>>,
-    /// Keyed by route table name, which includes the gateway name and the port.
-    route_tables: BTreeMap<Arc<str>, CachedRouteTable>,
+    routing: RoutingCache,
     /// Keyed by listener group name.
     tcp_routes: BTreeMap<Arc<str>, CachedTcpRoute>,
     /// In the order of the view's listeners.
     listener_routes: Vec<ListenerRoutes>,
     route_warnings: RouteWarnings,
     policy_routes: GatewayRoutes,
-    clusters: ClusterCache,
     certificates: CertificateCache,
     secrets: BTreeMap<ir::SecretName, Arc<ir::Secret>>,
     proxies: Arc<ProxyTranslator>,
     api: GatewayApiTranslator,
-}
-
-/// The fields of [`ir::Gateway`] that depend on the gateway's API.
-pub(crate) struct Routing {
-    pub(crate) source: Option<ir::Source>,
-    pub(crate) listeners: Arc<[ir::Listener]>,
-    pub(crate) route_tables: BTreeMap<Arc<str>, Arc<ir::RouteTable>>,
-    pub(crate) clusters: OrdMap<Arc<str>, Arc<ir::Cluster>>,
-    pub(crate) endpoints: OrdMap<Arc<str>, Arc<ir::Endpoints>>,
-    /// Without the CA bundles of meshes.
-    pub(crate) secrets: BTreeMap<ir::SecretName, Arc<ir::Secret>>,
-    /// Whether a cluster may connect to another proxy.
-    pub(crate) sends_to_mesh: bool,
-}
-
-/// Changes since the previous translation, other than those to virtual hosts and routes.
-struct ViewChanges {
-    changed_clusters: BTreeSet<Arc<str>>,
-    policies: BTreeMap<Arc<Tags>, Arc<ListenerPolicies>>,
 }
 
 impl Translator {
@@ -120,7 +83,7 @@ impl Translator {
             *self = Self::default();
         }
         let mut translation = self.update(view);
-        if self.clusters.has_name_conflict() {
+        if self.routing.clusters.has_name_conflict() {
             // Two destinations have the same cluster name. Translate again with an empty cache, so
             // that the winner does not depend on earlier views.
             *self = Self::default();
@@ -132,21 +95,21 @@ impl Translator {
 
     fn update(&mut self, view: &GatewayGroupView) -> Translation {
         let mut report = Diagnostics::default();
-        let Routing {
+        let GatewayListeners {
             source,
             listeners,
-            route_tables,
-            clusters,
-            endpoints,
             mut secrets,
             sends_to_mesh,
         } = match ApiInput::of(view) {
             Some(input) => {
                 let previous = self.view.as_deref().and_then(ApiInput::of);
-                self.api.update(previous, input, &mut report)
+                self.api
+                    .update(previous, input, &mut self.routing, &mut report)
             }
             None => self.update_mesh_gateway(view, &mut report),
         };
+        self.routing.report(&mut report);
+        secrets.extend(self.routing.clusters.trust_bundles());
         let mesh = &view.upstreams.mesh;
         let own_ca = mesh.mtls().is_some() && sends_to_mesh;
         let mut chains = listeners.iter().flat_map(|listener| &listener.chains);
@@ -177,9 +140,9 @@ impl Translator {
             zone: view.upstreams.zone.clone(),
             http: http_settings::translate(view),
             listeners: self.proxies.listeners.clone(),
-            route_tables,
-            clusters,
-            endpoints,
+            route_tables: self.routing.route_tables(view),
+            clusters: self.routing.clusters.clusters.clone(),
+            endpoints: self.routing.clusters.endpoints.clone(),
             secrets: self.secrets.clone(),
             needs_identity: own_ca || all_cas,
             rate_limits: rate_limit::for_gateway(view),
@@ -204,8 +167,10 @@ impl Translator {
         &mut self,
         view: &GatewayGroupView,
         report: &mut Diagnostics,
-    ) -> Routing {
-        let changes = self.diff_view(view);
+    ) -> GatewayListeners {
+        if let Some(previous) = &self.view {
+            self.routing.invalidate(previous, view);
+        }
         self.update_routes(view);
         self.policy_routes
             .update(self.view.as_deref(), view, report);
@@ -213,22 +178,21 @@ impl Translator {
             .gateway
             .as_ref()
             .map(|gateway| ResourceRef::from_key::<kinds::MeshGateway>(&gateway.key));
-        let (listeners, secrets) = self.update_listeners(view, resource.as_ref(), &changes, report);
-        self.clusters.flush(view, &changes.policies);
-        self.report_cached_diagnostics(report);
-        let tables = self.route_tables.iter();
-        Routing {
+        let (listeners, secrets) = self.update_listeners(view, resource.as_ref(), report);
+        let clusters = &mut self.routing.clusters;
+        clusters.flush(view);
+        for (name, route) in &self.tcp_routes {
+            route.report_unusable(name, clusters, report);
+        }
+        self.route_warnings.report(report);
+        GatewayListeners {
             source: resource.map(|resource| resource.field("conf")),
             listeners: listeners.into(),
-            route_tables: tables
-                .map(|(name, table)| (name.clone(), table.ir()))
-                .collect(),
-            clusters: self.clusters.clusters.clone(),
-            endpoints: self.clusters.endpoints.clone(),
-            secrets: (secrets.into_iter())
+            secrets: secrets
+                .into_iter()
                 .map(|(name, secret)| (name, Arc::new(secret)))
                 .collect(),
-            sends_to_mesh: self.clusters.any_in_mesh(),
+            sends_to_mesh: clusters.any_in_mesh(),
         }
     }
 
@@ -248,28 +212,9 @@ impl Translator {
         &mut self,
         view: &GatewayGroupView,
         gateway: Option<&ResourceRef>,
-        changes: &ViewChanges,
         report: &mut Diagnostics,
     ) -> (Vec<ir::Listener>, BTreeMap<ir::SecretName, ir::Secret>) {
         let ports = listener::ports(view, report);
-        let active: BTreeSet<(&str, bool)> = ports
-            .iter()
-            .flat_map(|port| {
-                port.groups
-                    .iter()
-                    .map(|group| (&*group.routes, port.is_http()))
-            })
-            .collect();
-        let tables = self.route_tables.keys().map(|name| (name, true));
-        let tcp_routes = self.tcp_routes.keys().map(|name| (name, false));
-        let stale: Vec<Arc<str>> = tables
-            .chain(tcp_routes)
-            .filter(|(name, http)| !active.contains(&(&***name, *http)))
-            .map(|(name, _)| name.clone())
-            .collect();
-        for name in stale {
-            self.remove_group(&name);
-        }
         self.certificates.mark_unused();
         let (mut listeners, mut secrets) = (Vec::new(), BTreeMap::new());
         if let Some(gateway) = gateway {
@@ -278,96 +223,38 @@ impl Translator {
                     view,
                     gateway,
                     port,
-                    changes,
                 };
                 listeners.extend(self.translate_port(context, &mut secrets, report));
             }
         }
         self.certificates.evict_unused();
+        self.remove_unserved(&ports, &listeners);
         (listeners, secrets)
     }
 
-    /// Compares `view` with the previous view and marks the affected clusters as dirty.
-    fn diff_view(&mut self, view: &GatewayGroupView) -> ViewChanges {
-        let policies: BTreeMap<_, _> = view
-            .listeners
+    /// Removes the route tables that no filter chain of `listeners` uses, and the TCP routes of the
+    /// listener groups that no longer exist.
+    fn remove_unserved(&mut self, ports: &[ListenerPort<'_>], listeners: &[ir::Listener]) {
+        let tables: BTreeSet<&str> = listeners
             .iter()
-            .map(|listener| (listener.tags.clone(), listener.policies.clone()))
+            .flat_map(|listener| &listener.chains)
+            .filter_map(|chain| match &chain.traffic {
+                ir::Traffic::Http { route_table } => Some(&**route_table),
+                _ => None,
+            })
             .collect();
-        let Some(previous) = &self.view else {
-            return ViewChanges {
-                changed_clusters: BTreeSet::new(),
-                policies,
-            };
-        };
-        for listener in &previous.listeners {
-            let current = policies.get(&listener.tags);
-            if current.is_some_and(|current| !Arc::ptr_eq(current, &listener.policies)) {
-                self.clusters.invalidate_policies(&listener.tags);
-            }
-        }
-        let changed_clusters = match changed_services(previous, view) {
-            Some(services) if services.is_empty() => BTreeSet::new(),
-            services => self.clusters.invalidate_services(services.as_ref(), view),
-        };
-        ViewChanges {
-            changed_clusters,
-            policies,
+        self.routing.retain_tables(|name| tables.contains(name));
+        let groups: BTreeSet<&str> = ports
+            .iter()
+            .filter(|port| !port.is_http())
+            .flat_map(|port| &port.groups)
+            .map(|group| &*group.routes)
+            .collect();
+        let is_removed = |name: &Arc<str>, _: &mut _| !groups.contains(&**name);
+        for (_, route) in self.tcp_routes.extract_if(.., is_removed) {
+            route.release_clusters(&mut self.routing.clusters);
         }
     }
-
-    /// Removes all cached state of a listener group.
-    fn remove_group(&mut self, group: &str) {
-        if let Some(table) = self.route_tables.remove(group) {
-            table.release_clusters(&mut self.clusters);
-        }
-        if let Some(route) = self.tcp_routes.remove(group) {
-            route.release_clusters(&mut self.clusters);
-        }
-    }
-
-    fn report_cached_diagnostics(&self, report: &mut Diagnostics) {
-        self.clusters.report(report);
-        self.route_warnings.report(report);
-        let unusable = self.clusters.any_unusable().then_some(&self.clusters);
-        for (name, table) in &self.route_tables {
-            table.report(name, unusable, report);
-        }
-        if let Some(clusters) = unusable {
-            for (name, route) in &self.tcp_routes {
-                route.report_unusable(name, clusters, report);
-            }
-        }
-    }
-}
-
-/// Returns the mesh services whose clusters or endpoints may differ between two views, or `None` if
-/// those of all services may.
-pub(crate) fn changed_services(
-    previous: &GatewayGroupView,
-    view: &GatewayGroupView,
-) -> Option<BTreeSet<Arc<str>>> {
-    let all_changed = previous.upstreams.mesh != view.upstreams.mesh
-        || previous.upstreams.egresses != view.upstreams.egresses
-        || previous.upstreams.remote_ingress_count != view.upstreams.remote_ingress_count
-        || previous.upstreams.local_addresses != view.upstreams.local_addresses
-        || previous.upstreams.hosts != view.upstreams.hosts
-        || previous.upstreams.secrets != view.upstreams.secrets
-        || previous.upstreams.externals != view.upstreams.externals
-        || !previous.has_same_permissions(view);
-    let local = difference(&previous.upstreams.services, &view.upstreams.services);
-    let remote = difference(
-        &previous.upstreams.remote_services,
-        &view.upstreams.remote_services,
-    );
-    let backends = difference(&previous.upstreams.backends, &view.upstreams.backends);
-    let services: BTreeSet<Arc<str>> = local
-        .into_iter()
-        .map(|(service, _)| service)
-        .chain(remote.into_iter().map(|(service, _)| service))
-        .chain(backends.into_iter().map(|(service, _)| service))
-        .collect();
-    (!all_changed).then_some(services)
 }
 
 /// Returns whether the cache built for `previous` is valid for `view`.

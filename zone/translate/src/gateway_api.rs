@@ -21,9 +21,8 @@ use torii_mesh::{GatewayGroupView, ListenerPolicies};
 use torii_resource::gateway_api;
 use torii_resource::json_kind::JsonKind as _;
 
-use crate::gateway::Routing;
+use crate::routing::{GatewayListeners, RoutingCache};
 
-use clusters::BackendClusters;
 use http::{HttpChain, HttpTables};
 use listeners::TranslatedPorts;
 
@@ -65,23 +64,23 @@ impl<'a> ApiInput<'a> {
 pub(crate) struct GatewayApiTranslator {
     ports: TranslatedPorts,
     http: HttpTables,
-    clusters: BackendClusters,
 }
 
 impl GatewayApiTranslator {
-    /// Translates the Gateway. `previous` is the input of the last call, if there was one.
+    /// Translates the Gateway's listeners, and updates its route tables and clusters in `routing`.
+    /// `previous` is the input of the last call, if there was one.
     pub(crate) fn update(
         &mut self,
         previous: Option<ApiInput<'_>>,
         input: ApiInput<'_>,
+        routing: &mut RoutingCache,
         report: &mut Diagnostics,
-    ) -> Routing {
+    ) -> GatewayListeners {
         if previous.is_none_or(|previous| listeners::have_changed(previous, input)) {
             self.ports = TranslatedPorts::new(input);
         }
         self.ports.report(report);
-        self.clusters.update(previous, input);
-        self.clusters.report(report);
+        clusters::update(&mut routing.clusters, previous, input);
         let listeners = &input.gateway.listeners;
         let chains = self.ports.http_chains.iter();
         let chains = chains.map(|(table, indexes)| HttpChain {
@@ -89,18 +88,15 @@ impl GatewayApiTranslator {
             listeners: indexes.iter().map(|index| &listeners[*index]).collect(),
         });
         let chains: Vec<_> = chains.collect();
+        self.http.update(routing, input.view, &chains);
 
         let mut secrets = self.ports.secrets.clone();
-        secrets.extend(self.clusters.trust_bundles());
         secrets.extend(input.gateway.client_certificate.as_deref().map(certificate));
-        Routing {
+        GatewayListeners {
             source: Some(input.resource().field("spec")),
             listeners: self.ports.listeners.clone(),
-            route_tables: self.http.update(input.view, &chains, report),
-            clusters: self.clusters.clusters.clone(),
-            endpoints: self.clusters.endpoints.clone(),
             secrets,
-            sends_to_mesh: !self.clusters.clusters.is_empty(),
+            sends_to_mesh: !routing.clusters.clusters.is_empty(),
         }
     }
 }

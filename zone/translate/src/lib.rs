@@ -3,8 +3,8 @@
 //! [`Translator`] turns the index's view of a gateway group into an [`ir::Gateway`]. The `kuma`
 //! module holds the rules of Kuma's API: listeners, hostnames, routes and policy selection, and
 //! `mesh_routes` those of MeshHTTPRoute and MeshTCPRoute, and `gateway_api` those of the Kubernetes
-//! Gateway API. The `gateway` module assembles their results
-//! and caches them, so that the cost of a translation is proportional to the change.
+//! Gateway API. The `routing` module builds the route tables and clusters of all three, and `gateway`
+//! assembles the result. The cost of a translation is proportional to the change.
 //!
 //! Sidecars, zone ingresses and zone egresses have no complete IR yet. Their renderers call
 //! [`policy`], [`upstream`] and [`outbound`] for the nodes that they share with gateways.
@@ -13,6 +13,7 @@
 //!
 //! [`ir::Gateway`]: torii_ir::Gateway
 
+mod diagnostics;
 mod gateway;
 mod gateway_api;
 mod kuma;
@@ -20,8 +21,10 @@ pub mod last_known_good;
 mod mesh_routes;
 pub mod outbound;
 pub mod policy;
+mod routing;
 pub mod tls;
 pub mod upstream;
+mod wildcard;
 
 pub use gateway::{ProxyTranslator, Translation, Translator};
 pub use gateway_api::xds_names::{listener_uses, route_uses};

@@ -136,6 +136,30 @@ fn route_changes_only_table_of_its_host() {
 }
 
 #[test]
+fn hosts_share_matches_of_narrowest_covering_hostname_of_route() {
+    let mut zone = Zone::new("{name: l0, port: 80, protocol: HTTP}");
+    for (name, hostnames) in [("both", "'*.com', a.b.com"), ("between", "'*.b.com'")] {
+        zone.write(&route("HTTPRoute", name, "l0", hostnames, &["a"]), true);
+    }
+    zone.render();
+    let table = &zone.group.gateway().unwrap().route_tables["edge.ns:TCP:80:*"];
+    let routes = |domain: &str| {
+        let host = table.all_hosts().find(|host| host.domain == domain);
+        &host.unwrap().routes
+    };
+    for (domain, expected) in [
+        ("a.b.com", ["both.ns", "between.ns"]),
+        ("*.b.com", ["between.ns", "both.ns"]),
+    ] {
+        let names = routes(domain).iter().map(|route| &*route.id.resource.name);
+        assert_eq!(Vec::from_iter(names), expected, "{domain}");
+    }
+    assert!(Arc::ptr_eq(&routes("*.com")[0], &routes("*.b.com")[1]));
+    let [exact, wildcard] = ["a.b.com", "*.com"].map(|domain| &routes(domain)[0].rule);
+    assert!(Arc::ptr_eq(exact, wildcard));
+}
+
+#[test]
 fn shadowed_stream_route_names_route_that_takes_its_traffic() {
     for (protocol, kind, hostnames, scope) in [
         ("TCP", "TCPRoute", "", ""),

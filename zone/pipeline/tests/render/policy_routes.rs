@@ -258,6 +258,15 @@ fn redirect_keeps_listener_port_unless_scheme_changes() {
 }
 
 #[test]
+fn gateway_reports_warnings_of_its_clusters() {
+    let strategy = "type: MeshLoadBalancingStrategy\nname: near\nspec: {targetRef: {kind: Mesh}, to: [{targetRef: \
+        {kind: Mesh}, default: {localityAwareness: {localZone: {affinityTags: [{key: rack}]}}}}]}";
+    let route = http(("r", GATEWAY, ANY), &[rule("/", &backend("blue"))]);
+    let notes = translate(&index(&[strategy, &route])).notes;
+    assert_reported(&problem_lines(&notes), "'rack' has no effect");
+}
+
+#[test]
 fn redirect_to_own_listener_is_reported_as_loop() {
     let conf = "filters: [{type: RequestRedirect, requestRedirect: {scheme: http}}]";
     let translation = translate(&index(&[&http(("r", GATEWAY, ANY), &[rule("/", conf)])]));

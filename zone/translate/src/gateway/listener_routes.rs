@@ -6,8 +6,8 @@ use std::sync::Arc;
 
 use torii_mesh::IndexedRoute;
 
-use crate::gateway::diff::difference;
 use crate::kuma::virtual_hosts::RoutesByHostname;
+use crate::routing::difference;
 
 /// The routes of one listener as of the previous translation.
 #[derive(Debug, Default)]

@@ -14,9 +14,8 @@ use torii_proto::kuma::mesh::v1alpha1::mesh_gateway::tls::Mode;
 use torii_proto::torii::status::v1::Severity;
 use torii_resource::kinds::MeshTimeout;
 
-use crate::gateway::route_table::CachedRouteTable;
-use crate::gateway::virtual_host::Context;
-use crate::gateway::{Translator, ViewChanges};
+use crate::gateway::Translator;
+use crate::gateway::route_table::{self, GroupContext};
 use crate::kuma::listener::{self, ListenerGroup, ListenerPort};
 use crate::kuma::virtual_hosts::RoutesByHostname;
 use crate::kuma::{certificate, virtual_hosts};
@@ -31,7 +30,6 @@ pub(super) struct PortContext<'a> {
     /// The MeshGateway.
     pub(super) gateway: &'a ResourceRef,
     pub(super) port: &'a ListenerPort<'a>,
-    pub(super) changes: &'a ViewChanges,
 }
 
 impl Translator {
@@ -55,7 +53,9 @@ impl Translator {
             .collect();
         let chains = groups.into_iter().filter_map(|(group, tls)| {
             let Some(tls) = tls else {
-                self.remove_group(&group.routes);
+                if let Some(route) = self.tcp_routes.remove(&*group.routes) {
+                    route.release_clusters(&mut self.routing.clusters);
+                }
                 return None;
             };
             let matched = group
@@ -100,7 +100,6 @@ impl Translator {
             view,
             gateway,
             port,
-            changes,
         }: PortContext<'_>,
         group: &ListenerGroup<'_>,
         served: &BTreeSet<&str>,
@@ -116,23 +115,21 @@ impl Translator {
             };
             let hosts = virtual_hosts::hosts(group, routes, served, report);
             let hosts = mesh_routes::hosts::add(hosts, group, &self.policy_routes, served);
-            let context = Context {
-                table: &name,
+            let context = GroupContext {
                 view,
                 gateway,
+                group,
                 secure: port.is_secure(),
-                changed_clusters: &changes.changed_clusters,
             };
-            let table = self.route_tables.entry(name.clone());
-            let table = table.or_insert_with(CachedRouteTable::new);
-            table.update(context, &hosts, &mut self.clusters);
+            route_table::update(&mut self.routing.table(&name, view), context, &hosts);
             return Some(Traffic::Http { route_table: name });
         }
         let cached = self.tcp_routes.entry(name).or_default();
         let route = cached.update(
             group,
-            (view, &self.policy_routes),
-            &mut self.clusters,
+            view,
+            &self.policy_routes,
+            &mut self.routing.clusters,
             report,
         );
         // Envoy would accept a chain without upstreams and then close every connection

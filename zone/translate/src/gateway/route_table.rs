@@ -1,116 +1,143 @@
-//! Caches the virtual hosts of a route table.
+//! Describes the virtual hosts of a MeshGateway's listener group to the route table builder.
 
 use std::collections::BTreeMap;
-use std::fmt::Write as _;
 use std::sync::Arc;
 
-use torii_ir::{self as ir, Diagnostics};
-use torii_mesh::GatewayGroupView;
+use torii_ir::{self as ir, Diagnostics, Fallback, HeaderAction, HeaderEdit, ResourceRef};
+use torii_mesh::{GatewayGroupView, IndexedRoute, ListenerView};
 
-use crate::gateway::clusters::ClusterCache;
-use crate::gateway::virtual_host::{CachedVirtualHost, Context};
+use crate::kuma::backend::RouteResource;
+use crate::kuma::listener::{self, ListenerGroup};
+use crate::kuma::policies;
+use crate::kuma::route::{self, RouteContext};
 use crate::kuma::virtual_hosts::Host;
+use crate::mesh_routes::http_route;
+use crate::mesh_routes::listener_rules::HostRule;
+use crate::policy::permission::cross_mesh;
+use crate::routing::{RouteSource, TableBuilder, TableListener, TranslatedRoute};
 
-/// The cached route table of one listener group.
-#[derive(Debug)]
-pub(super) struct CachedRouteTable {
-    table: Arc<ir::RouteTable>,
-    /// Keyed by hostname.
-    hosts: BTreeMap<String, CachedVirtualHost>,
+/// The inputs of a route table other than its hosts.
+#[derive(Clone, Copy)]
+pub(super) struct GroupContext<'a> {
+    pub(super) view: &'a GatewayGroupView,
+    /// The MeshGateway.
+    pub(super) gateway: &'a ResourceRef,
+    pub(super) group: &'a ListenerGroup<'a>,
+    /// Whether the listeners terminate TLS.
+    pub(super) secure: bool,
 }
 
-impl CachedRouteTable {
-    /// Creates a table without hosts.
-    pub(super) fn new() -> Self {
-        Self {
-            table: Arc::new(ir::RouteTable {
-                tags_header: Arc::default(),
-                hosts: Vec::new(),
-                exact_hosts: None,
-            }),
-            hosts: BTreeMap::new(),
+/// Makes `hosts` the virtual hosts of a table. They must be in descending hostname order.
+pub(super) fn update(table: &mut TableBuilder<'_>, context: GroupContext<'_>, hosts: &[Host<'_>]) {
+    let listeners = &context.group.listeners;
+    let hostnames: BTreeMap<usize, Arc<str>> = listeners
+        .iter()
+        .map(|(hostname, listener)| (listener.index, hostname.as_str().into()))
+        .collect();
+    table.set_listeners(listeners.iter().map(|(_, listener)| {
+        let hostname = hostnames[&listener.index].clone();
+        (hostname, settings(context, listener))
+    }));
+    let removed: Vec<Arc<str>> = table
+        .domains()
+        .filter(|domain| {
+            let found = hosts.binary_search_by(|host| str::cmp(domain, &host.hostname));
+            found.is_err()
+        })
+        .cloned()
+        .collect();
+    for host in hosts {
+        let hostname = &hostnames[&host.listener.index];
+        let source = RouteContext {
+            table: &context.group.routes,
+            listener: host.listener,
+            upstreams: &context.view.upstreams,
+            secure: context.secure,
+        };
+        if host.misdirected {
+            let source = listener::source(context.gateway, host.listener);
+            table.set_misdirected(&host.hostname, source, Some(hostname));
+        } else if host.rules.is_empty() {
+            table.set_host(&host.hostname, hostname, &host.routes, &source);
+        } else {
+            table.set_host(&host.hostname, hostname, &host.rules, &source);
         }
     }
-
-    /// Returns the table, which stays the same `Arc` while no host changes.
-    pub(super) fn ir(&self) -> Arc<ir::RouteTable> {
-        self.table.clone()
+    for domain in removed {
+        table.remove_host(&domain);
     }
+}
 
-    /// Updates the virtual hosts to match `hosts`, which must be in descending hostname order.
-    pub(super) fn update(
-        &mut self,
-        context: Context<'_>,
-        hosts: &[Host<'_>],
-        clusters: &mut ClusterCache,
-    ) {
-        let tags_header = tags_header(context.view);
-        let mut changed = *self.table.tags_header != tags_header;
-        let removed = self.hosts.extract_if(.., |hostname, cached| {
-            let host = hosts.binary_search_by(|host| hostname.cmp(&host.hostname));
-            !host.is_ok_and(|i| cached.is_reusable(&hosts[i], context))
-        });
-        for (_, host) in removed {
-            host.release_clusters(clusters);
-            changed = true;
-        }
-        for host in hosts {
-            if let Some(cached) = self.hosts.get_mut(&host.hostname) {
-                changed |= cached.update(host, context, clusters);
-            } else {
-                let mut cached = CachedVirtualHost::new(host, context);
-                cached.update(host, context, clusters);
-                self.hosts.insert(host.hostname.clone(), cached);
-                changed = true;
-            }
-        }
-        if changed {
-            self.table = Arc::new(ir::RouteTable {
-                tags_header: tags_header.into(),
-                hosts: self
-                    .hosts
-                    .values()
-                    .rev()
-                    .map(CachedVirtualHost::ir)
-                    .collect(),
-                exact_hosts: None,
-            });
-        }
+fn settings(context: GroupContext<'_>, listener: &ListenerView) -> TableListener {
+    // Browsers cache this for a year, so it does not include subdomains and does not override the
+    // service's own header (gateway-xds §3.2).
+    let hsts = HeaderEdit::new(
+        "Strict-Transport-Security",
+        "max-age=31536000",
+        HeaderAction::AddIfAbsent,
+    );
+    let zone_failover = context.view.upstreams.prefers_local_zone();
+    TableListener {
+        source: listener::source(context.gateway, listener),
+        port: listener.spec.port,
+        secure: context.secure,
+        tags: listener.tags.clone(),
+        policies: listener.policies.clone(),
+        allowed_clients: cross_mesh::allowed_clients(context.view, listener),
+        response: ir::HeaderEdits {
+            values: hsts.into_iter().filter(|_| context.secure).collect(),
+            remove: Vec::new(),
+        },
+        common_retry: policies::common_retry(&listener.policies, zone_failover).map(Arc::new),
+        fallback: Some(Fallback::NotFound),
     }
+}
 
-    /// Releases all cluster references.
-    pub(super) fn release_clusters(self, clusters: &mut ClusterCache) {
-        for host in self.hosts.into_values() {
-            host.release_clusters(clusters);
-        }
-    }
-
-    /// Copies the cached diagnostics into `report`. `name` is the name of the table. Unusable
-    /// backends are looked up in `clusters`, which is `None` if there are none.
-    pub(super) fn report(
-        &self,
-        name: &str,
-        clusters: Option<&ClusterCache>,
+/// MeshGatewayRoutes.
+impl RouteSource<IndexedRoute> for RouteContext<'_> {
+    fn translate<'a>(
+        &'a self,
+        route: &'a Arc<IndexedRoute>,
+        traffic: &mut Arc<ir::TrafficPolicy>,
         report: &mut Diagnostics,
-    ) {
-        for host in self.hosts.values() {
-            host.report(report);
-            if let Some(clusters) = clusters {
-                host.report_unusable(name, clusters, report);
-            }
-        }
+    ) -> TranslatedRoute<'a> {
+        let (matches, references) = route::translate(route, *self, traffic, report);
+        let clusters = references
+            .into_iter()
+            .map(|reference| (RouteResource::Legacy(route.clone()), reference))
+            .collect();
+        TranslatedRoute { matches, clusters }
+    }
+
+    fn redirect_loop_warning(&self) -> String {
+        redirect_loop_warning(self.secure)
     }
 }
 
-/// Sidecars parse `&key=value&` for each tag, sorted by key (gateway-xds §3.1).
-pub(crate) fn tags_header(view: &GatewayGroupView) -> String {
-    let mut header = String::new();
-    for (key, value) in view.tags.iter() {
-        // Writing to a string cannot fail.
-        let _ = write!(header, "&{key}={value}&");
+/// The merged rules of MeshHTTPRoutes.
+impl RouteSource<HostRule> for RouteContext<'_> {
+    fn translate<'a>(
+        &'a self,
+        rule: &'a Arc<HostRule>,
+        traffic: &mut Arc<ir::TrafficPolicy>,
+        report: &mut Diagnostics,
+    ) -> TranslatedRoute<'a> {
+        let (matches, references) = http_route::translate(rule, *self, traffic, report);
+        let clusters = references
+            .into_iter()
+            .map(|(backend, reference)| (RouteResource::Policy(backend.policy.clone()), reference))
+            .collect();
+        TranslatedRoute { matches, clusters }
     }
-    if view.access.mesh.has_client_faults {
-        header.push_str(ir::header::GATEWAY_TAG);
+
+    fn redirect_loop_warning(&self) -> String {
+        redirect_loop_warning(self.secure)
     }
-    header
+}
+
+fn redirect_loop_warning(secure: bool) -> String {
+    let scheme = if secure { "HTTPS" } else { "HTTP" };
+    format!(
+        "redirect loop: {scheme} requests are redirected to their own URL. Restrict the selectors to the other listeners, or set a different scheme, hostname, port or path"
+    )
 }

@@ -1,20 +1,21 @@
 //! Caches the warnings that would otherwise need a pass over all routes for each change.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use torii_ir::{Diagnostic, Diagnostics};
 use torii_mesh::GatewayGroupView;
 use torii_resource::gateway_warnings;
 
+use crate::diagnostics::CachedDiagnostics;
 use crate::gateway::listener_routes::RouteVersions;
 use crate::kuma::ineffective;
 
 /// The warnings about routes that have no effect, or not the expected one.
 #[derive(Debug, Default)]
 pub(super) struct RouteWarnings {
-    /// By route name. Only routes with warnings have an entry.
-    unmatched: BTreeMap<Arc<str>, Vec<Diagnostic>>,
+    /// By route name.
+    unmatched: CachedDiagnostics<Arc<str>>,
     combinations: Vec<Diagnostic>,
 }
 
@@ -37,12 +38,9 @@ impl RouteWarnings {
             names.extend(routes.map(|route| &route.name));
         }
         for name in names {
-            let notes = notes(|report| ineffective::report_route(view, name, report));
-            if notes.is_empty() {
-                self.unmatched.remove(name);
-            } else {
-                self.unmatched.insert(name.clone(), notes);
-            }
+            let mut found = Diagnostics::default();
+            ineffective::report_route(view, name, &mut found);
+            self.unmatched.set(name.clone(), found);
         }
         let has_same_policies = previous.is_some_and(|previous| {
             let mut listeners = previous.listeners.iter().zip(&view.listeners);
@@ -55,20 +53,15 @@ impl RouteWarnings {
             versions.is_none_or(|(old, new)| gateway_warnings::depend_on_change(old, new))
         };
         if !has_same_policies || changes.iter().any(|(_, versions)| matters(versions)) {
-            self.combinations = notes(|report| ineffective::report_combinations(view, report));
+            let mut found = Diagnostics::default();
+            ineffective::report_combinations(view, &mut found);
+            (_, self.combinations) = found.finish();
         }
     }
 
     /// Copies the warnings into `report`.
     pub(super) fn report(&self, report: &mut Diagnostics) {
-        for notes in self.unmatched.values().chain([&self.combinations]) {
-            report.extend_notes(notes);
-        }
+        self.unmatched.report(report);
+        report.extend_notes(&self.combinations);
     }
-}
-
-fn notes(fill: impl FnOnce(&mut Diagnostics)) -> Vec<Diagnostic> {
-    let mut report = Diagnostics::default();
-    fill(&mut report);
-    report.finish().1
 }

@@ -1,111 +1,78 @@
-//! Keeps the clusters of a Gateway's backends up to date. Only those whose inputs changed are
-//! translated again.
+//! Translates the clusters of a Gateway's backends whose inputs changed.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use imbl::OrdMap;
 use imbl::ordmap::DiffItem;
 
-use torii_gateway_api::{BackendTarget, BackendUse, ResolvedService};
-use torii_ir::{self as ir, Diagnostic, DiagnosticLocation, Diagnostics, SecretName};
+use torii_gateway_api::{
+    BackendTarget, BackendUse, ResolvedGateway, ResolvedListener, ResolvedService,
+};
+use torii_ir::{self as ir, DiagnosticLocation, Diagnostics};
 use torii_mesh::Protocol;
 use torii_proto::torii::status::v1::{Category, Severity};
 use torii_resource::tags::Tags;
 
 use super::{ApiInput, backends, certificate_name, listeners, service, stream, trust_bundle};
-use crate::gateway::{changed_services, set};
-use crate::kuma::backend::UnusableBackend;
+use crate::routing::{ClusterCache, ClusterParts, changed_services};
 use crate::upstream::backend::{DestinationInfo, UpstreamKind, destination_info};
-use crate::upstream::cluster::{self, ClusterSpec};
+use crate::upstream::cluster::ClusterSpec;
 use crate::upstream::policies::PolicySource;
 
-/// The clusters of a Gateway. All maps are keyed by cluster name.
-#[derive(Debug, Default)]
-pub(super) struct BackendClusters {
-    pub(super) clusters: OrdMap<Arc<str>, Arc<ir::Cluster>>,
-    pub(super) endpoints: OrdMap<Arc<str>, Arc<ir::Endpoints>>,
-    /// The CA bundles of BackendTLSPolicies.
-    bundles: BTreeMap<Arc<str>, (SecretName, Arc<ir::Secret>)>,
-    /// The errors and warnings of the clusters that have any.
-    problems: BTreeMap<Arc<str>, (Vec<Diagnostic>, Vec<Diagnostic>)>,
-    /// The clusters of UDP listeners.
-    udp: BTreeSet<Arc<str>>,
+/// Updates `clusters`, which are those of `previous`.
+pub(super) fn update(
+    clusters: &mut ClusterCache,
+    previous: Option<ApiInput<'_>>,
+    input: ApiInput<'_>,
+) {
+    for backend in changed_backends(previous, input) {
+        if let Some(name) = backends::cluster_name(&backend) {
+            let parts = translate(input, &name, &backend).unwrap_or_default();
+            clusters.set(name, parts);
+        }
+    }
+    // A Gateway has few UDP listeners, so all are translated.
+    let mut removed: BTreeSet<Arc<str>> = previous
+        .into_iter()
+        .flat_map(|previous| udp_listeners(previous.gateway))
+        .map(|(name, _)| name)
+        .collect();
+    for (name, listener) in udp_listeners(input.gateway) {
+        removed.remove(&name);
+        let parts = translate_udp(input, &name, listener);
+        clusters.set(name, parts);
+    }
+    for name in removed {
+        clusters.set(name, ClusterParts::default());
+    }
 }
 
-/// Everything that belongs to one cluster. The default removes it.
-#[derive(Default)]
-struct ClusterParts {
-    cluster: Option<ir::Cluster>,
-    endpoints: Option<ir::Endpoints>,
-    bundle: Option<(SecretName, Arc<ir::Secret>)>,
-    report: Diagnostics,
+/// Returns the UDP listeners, each with the name of its cluster.
+fn udp_listeners(gateway: &ResolvedGateway) -> impl Iterator<Item = (Arc<str>, &ResolvedListener)> {
+    gateway
+        .listeners
+        .iter()
+        .filter(|listener| listeners::is_udp(listener))
+        .map(|listener| (listeners::port_name(gateway, listener).into(), listener))
 }
 
-impl BackendClusters {
-    pub(super) fn update(&mut self, previous: Option<ApiInput<'_>>, input: ApiInput<'_>) {
-        for backend in changed_backends(previous, input) {
-            if let Some(name) = backends::cluster_name(&backend) {
-                let parts = translate(input, &name, &backend).unwrap_or_default();
-                self.store(name, parts);
-            }
-        }
-        self.update_udp(input);
+fn translate_udp(input: ApiInput<'_>, name: &str, listener: &ResolvedListener) -> ClusterParts {
+    let mut report = Diagnostics::default();
+    let endpoints = service::udp_endpoints(input, name, listener, &mut report);
+    if let Some(reason) = endpoints
+        .no_endpoints
+        .filter(|_| !listener.routes.is_empty())
+    {
+        let reason = format!("{reason}; datagrams are dropped");
+        let source = stream::udp_source(listener);
+        report_unusable(name, &source, Category::Endpoints, reason, &mut report);
     }
-
-    /// Returns the CA bundles that the clusters reference, possibly with duplicates.
-    pub(super) fn trust_bundles(&self) -> impl Iterator<Item = (SecretName, Arc<ir::Secret>)> {
-        self.bundles.values().cloned()
-    }
-
-    pub(super) fn report(&self, report: &mut Diagnostics) {
-        for (errors, notes) in self.problems.values() {
-            report.extend_errors(errors);
-            report.extend_notes(notes);
-        }
-    }
-
-    /// Translates the clusters of all UDP listeners, of which a Gateway has few.
-    fn update_udp(&mut self, input: ApiInput<'_>) {
-        let stale = std::mem::take(&mut self.udp);
-        let all = input.gateway.listeners.iter();
-        for listener in all.filter(|listener| listeners::is_udp(listener)) {
-            let name: Arc<str> = listeners::port_name(input.gateway, listener).into();
-            let mut report = Diagnostics::default();
-            let endpoints = service::udp_endpoints(input, &name, listener, &mut report);
-            if let Some(reason) = endpoints
-                .no_endpoints
-                .filter(|_| !listener.routes.is_empty())
-            {
-                let reason = format!("{reason}; datagrams are dropped");
-                let source = stream::udp_source(listener);
-                report_unusable(&name, &source, Category::Endpoints, reason, &mut report);
-            }
-            let parts = ClusterParts {
-                cluster: Some(service::udp_cluster(&name)),
-                endpoints: Some(endpoints),
-                bundle: None,
-                report,
-            };
-            self.udp.insert(name.clone());
-            self.store(name, parts);
-        }
-        for name in &stale - &self.udp {
-            self.store(name, ClusterParts::default());
-        }
-    }
-
-    fn store(&mut self, name: Arc<str>, parts: ClusterParts) {
-        set(&mut self.clusters, &name, parts.cluster);
-        set(&mut self.endpoints, &name, parts.endpoints);
-        match parts.bundle {
-            Some(bundle) => self.bundles.insert(name.clone(), bundle),
-            None => self.bundles.remove(&name),
-        };
-        match parts.report.is_empty() {
-            true => self.problems.remove(&name),
-            false => self.problems.insert(name, parts.report.finish()),
-        };
+    ClusterParts {
+        cluster: Some(service::udp_cluster(name)),
+        endpoints: Some(endpoints),
+        report,
+        ..ClusterParts::default()
     }
 }
 
@@ -164,9 +131,10 @@ fn translate(input: ApiInput<'_>, name: &str, backend: &BackendTarget) -> Option
             let service = input.gateway.services.get(port)?;
             let info = DestinationInfo {
                 kind: UpstreamKind::Mesh,
-                protocol: match service.is_http2 {
-                    true => Protocol::Http2,
-                    false => Protocol::Http,
+                protocol: if service.is_http2 {
+                    Protocol::Http2
+                } else {
+                    Protocol::Http
                 },
             };
             let spec = spec(input, (name, destination), info, port.usage)?;
@@ -226,6 +194,7 @@ fn translate_service(
             let bundle = trust_bundle(&tls.source, tls.ca.as_ref()?);
             Some((service::ca_name(tls), bundle))
         }),
+        unusable: None,
         report,
     }
 }
@@ -235,28 +204,21 @@ fn translate_mesh_service(
     spec: ClusterSpec<'_>,
     service: &str,
 ) -> ClusterParts {
-    let mut report = Diagnostics::default();
-    let (cluster, endpoints) = cluster::translate(&input.view.upstreams, spec, &mut report).unzip();
-    let endpoints = endpoints.flatten();
-    let unusable = endpoints.as_ref();
-    if let Some(unusable) = unusable.and_then(|all| UnusableBackend::find(input.view, all)) {
+    let mut parts = ClusterParts::translate(input.view, spec);
+    if let Some(unusable) = parts.unusable.take() {
         let (category, cause) = unusable.cause();
         let reason = format!("service '{service}': {cause}; traffic to it fails");
         let source = input.resource().field("spec");
-        report_unusable(spec.name, &source, category, reason, &mut report);
+        report_unusable(spec.name, &source, category, reason, &mut parts.report);
     }
-    ClusterParts {
-        cluster,
-        endpoints,
-        bundle: None,
-        report,
-    }
+    parts
 }
 
 fn outcome(spec: ClusterSpec<'_>) -> &'static str {
-    match spec.http {
-        true => "requests sent to it fail with 503",
-        false => "connections sent to it are closed",
+    if spec.http {
+        "requests sent to it fail with 503"
+    } else {
+        "connections sent to it are closed"
     }
 }
 

@@ -11,11 +11,14 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use torii_gateway_api::ResolvedListener;
-use torii_ir::{self as ir, Diagnostics, Source};
+use torii_ir::Source;
 use torii_mesh::{Egress, ExternalServiceView, GatewayGroupView, ListenerPolicies, MeshSettings};
 use torii_resource::hostname::covers;
 
-use table::{HostTable, covering};
+use crate::routing::RoutingCache;
+use crate::wildcard::covering;
+
+use table::ChainHosts;
 
 /// Maximum number of hostnames that the chains of a port list in total. Each chain lists all of them
 /// for up to 64 listeners, which is the most that a Gateway can have without ListenerSets.
@@ -30,17 +33,17 @@ pub(crate) struct HttpChain<'a> {
     pub(crate) listeners: Vec<&'a ResolvedListener>,
 }
 
-/// The route tables of one Gateway.
+/// The inputs of the route tables of one Gateway as of the previous translation.
 #[derive(Debug, Default)]
 pub(crate) struct HttpTables {
     shared: Option<SharedInputs>,
-    tables: BTreeMap<Arc<str>, HostTable>,
+    /// By the name of the route table.
+    chains: BTreeMap<Arc<str>, ChainHosts>,
 }
 
-/// What all routes depend on, other than the tags of the proxies.
+/// What all routes depend on, other than their listener.
 #[derive(Debug, PartialEq)]
 struct SharedInputs {
-    policies: Arc<ListenerPolicies>,
     mesh: Arc<MeshSettings>,
     externals: BTreeMap<Arc<str>, Arc<ExternalServiceView>>,
     egresses: Arc<[Egress]>,
@@ -50,24 +53,23 @@ struct SharedInputs {
 #[derive(Clone, Copy)]
 struct TableContext<'a> {
     view: &'a GatewayGroupView,
-    policies: &'a ListenerPolicies,
+    policies: &'a Arc<ListenerPolicies>,
     table: &'a str,
 }
 
 impl HttpTables {
-    /// Returns the table of each chain. Unchanged tables and hosts keep their `Arc`.
+    /// Makes the route tables of `routing` those of `chains`.
     pub(crate) fn update(
         &mut self,
+        routing: &mut RoutingCache,
         view: &GatewayGroupView,
         chains: &[HttpChain<'_>],
-        report: &mut Diagnostics,
-    ) -> BTreeMap<Arc<str>, Arc<ir::RouteTable>> {
-        let mut previous = std::mem::take(&mut self.tables);
+    ) {
+        let mut previous = std::mem::take(&mut self.chains);
         let Some(api) = &view.api else {
-            return BTreeMap::new();
+            return;
         };
         let shared = Some(SharedInputs {
-            policies: api.policies.clone(),
             mesh: view.upstreams.mesh.clone(),
             externals: view.upstreams.externals.clone(),
             egresses: view.upstreams.egresses.clone(),
@@ -75,6 +77,7 @@ impl HttpTables {
         if self.shared != shared {
             self.shared = shared;
             previous.clear();
+            routing.retain_tables(|_| false);
         }
         let mut tls_ports: BTreeMap<u32, Vec<&ResolvedListener>> = BTreeMap::new();
         for listener in api
@@ -85,11 +88,11 @@ impl HttpTables {
         {
             tls_ports.entry(listener.port).or_default().push(listener);
         }
-        let tls_ports: BTreeMap<_, _> = (tls_ports.into_iter())
+        let tls_ports: BTreeMap<_, _> = tls_ports
+            .into_iter()
             .map(|(port, listeners)| (port, TlsPort::new(listeners)))
             .collect();
-        let tags_header: Arc<str> = crate::gateway::tags_header(view).into();
-        let tables = chains.iter().map(|chain| {
+        for chain in chains {
             let context = TableContext {
                 view,
                 policies: &api.policies,
@@ -98,16 +101,15 @@ impl HttpTables {
             let secure = chain.listeners.iter().find(|own| own.protocol.is_tls());
             let port = secure.and_then(|own| Some((own, tls_ports.get(&own.port)?)));
             let misdirected = port.map(|(own, port)| port.misdirected_hosts(own));
+            let misdirected = misdirected.unwrap_or_default();
+            let mut table = routing.table(&chain.table, view);
             // A chain with one exact hostname has nothing to split.
-            let is_split = secure.is_none_or(|own| own.hostname.starts_with('*'));
-            let mut table = previous.remove(&chain.table).unwrap_or_default();
-            table.update(&chain.listeners, misdirected.unwrap_or_default(), context);
-            table.report(report);
-            let translated = table.ir(&tags_header, is_split);
-            self.tables.insert(chain.table.clone(), table);
-            (chain.table.clone(), translated)
-        });
-        tables.collect()
+            table.set_split(secure.is_none_or(|own| own.hostname.starts_with('*')));
+            let mut hosts = previous.remove(&chain.table).unwrap_or_default();
+            hosts.update(&mut table, &chain.listeners, misdirected, context);
+            self.chains.insert(chain.table.clone(), hosts);
+        }
+        routing.retain_tables(|name| self.chains.contains_key(name));
     }
 }
 
@@ -122,7 +124,9 @@ struct TlsPort<'a> {
 impl<'a> TlsPort<'a> {
     fn new(listeners: Vec<&'a ResolvedListener>) -> Self {
         let limit = (MAX_LISTED_HOSTNAMES / listeners.len()).max(1);
-        let mut listed: BTreeMap<_, _> = (listeners.iter().copied())
+        let mut listed: BTreeMap<_, _> = listeners
+            .iter()
+            .copied()
             .map(|own| (own.hostname.clone(), Some(&own.source)))
             .collect();
         let labels = |name: &str| name.split('.').filter(|label| *label != "*").count();

@@ -4,12 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use torii_gateway_api::{ResolvedBackend, ResolvedListener, ResolvedRoute};
-use torii_ir::name::ANY_HOST;
 use torii_ir::{self as ir, DiagnosticLocation, Diagnostics, Target, Traffic};
 use torii_resource::hostname::specificity;
 
 use super::{ApiInput, backends, listeners};
 use crate::kuma::{backend, policies};
+use crate::wildcard::best_match;
 
 /// Returns the route that gets the traffic of a TCP or UDP listener.
 pub(super) fn oldest_route(listener: &ResolvedListener) -> Option<&ResolvedRoute> {
@@ -76,7 +76,7 @@ pub(super) fn tls<'a>(
             let hostnames = route.hostnames_on(&listener.hostname);
             hostnames.map(move |(served, own)| (&**served, &**own, &**route))
         })
-        .filter(|(served, ..)| owner(served, port_hostnames) == &*listener.hostname)
+        .filter(|(served, ..)| best_match(served, port_hostnames) == Some(&*listener.hostname))
         .collect();
     claims
         .sort_by_cached_key(|&(served, own, route)| (served, specificity(own), route.precedence()));
@@ -123,15 +123,6 @@ fn report_shadowed<'a>(
     }
 }
 
-/// Returns the most specific of `hostnames` that covers `name`.
-fn owner<'a>(name: &str, hostnames: &BTreeSet<&'a str>) -> &'a str {
-    let parents = name.match_indices('.');
-    let wildcards = parents.map(|(dot, _)| format!("*{}", &name[dot..]));
-    let mut candidates = [name.to_owned()].into_iter().chain(wildcards);
-    let found = candidates.find_map(|candidate| hostnames.get(&*candidate).copied());
-    found.unwrap_or(ANY_HOST)
-}
-
 fn forward(input: ApiInput<'_>, route: &ResolvedRoute) -> Traffic {
     let resolved = backends_of(route);
     if resolved.is_empty() {
@@ -153,25 +144,4 @@ fn forward(input: ApiInput<'_>, route: &ResolvedRoute) -> Traffic {
         max_connect_attempts,
         idle_timeout,
     })
-}
-
-#[cfg(test)]
-mod tests {
-    use super::owner;
-
-    #[test]
-    fn server_name_belongs_to_most_specific_listener() {
-        let hostnames = ["*", "*.com", "*.example.com", "a.example.com"].into();
-        for (name, expected) in [
-            ("a.example.com", "a.example.com"),
-            ("b.a.example.com", "*.example.com"),
-            ("*.a.example.com", "*.example.com"),
-            ("*.example.com", "*.example.com"),
-            ("example.com", "*.com"),
-            ("example.org", "*"),
-            ("*", "*"),
-        ] {
-            assert_eq!(owner(name, &hostnames), expected, "{name}");
-        }
-    }
 }

@@ -5,11 +5,12 @@ use std::sync::Arc;
 
 use torii_ir::name::UNRESOLVED_CLUSTER;
 use torii_ir::{self as ir, DiagnosticLocation, Diagnostics, NoEndpointsReason, Source, Target};
-use torii_mesh::{GatewayGroupView, MissingSecretPolicy, UpstreamView};
+use torii_mesh::{GatewayGroupView, IndexedRoute, MissingSecretPolicy, UpstreamView};
 use torii_proto::torii::status::v1::{Category, Severity};
 use torii_resource::kinds::mesh_traffic_permission::PermissionAction;
 use torii_resource::tags::Tags;
-use torii_resource::{Kind as _, kinds};
+use torii_resource::targetref::TargetRefPolicy;
+use torii_resource::{Kind as _, ResourceKey, kinds};
 
 use crate::policy::permission::{AccessDecision, Authorizer, is_external_at_egress};
 use crate::upstream::backend::{UpstreamKind, destination_info};
@@ -23,6 +24,25 @@ pub(crate) struct ClusterRef<'a> {
     /// Merged tags of the route's listener, which select the cluster's policies.
     pub(crate) listener_tags: &'a Arc<Tags>,
     pub(crate) position: BackendPosition,
+}
+
+/// The route that a backend is written in.
+#[derive(Debug)]
+pub(crate) enum RouteResource {
+    /// A MeshGatewayRoute.
+    Legacy(Arc<IndexedRoute>),
+    /// A MeshHTTPRoute or MeshTCPRoute.
+    Policy(Arc<TargetRefPolicy>),
+}
+
+impl RouteResource {
+    /// Returns the key of the route.
+    pub(crate) fn key(&self) -> &ResourceKey {
+        match self {
+            Self::Legacy(route) => &route.key,
+            Self::Policy(route) => &route.key,
+        }
+    }
 }
 
 /// The position of a backend in its route.

@@ -1,10 +1,7 @@
-//! Translates a redirect filter, and detects redirects that loop (gateway-xds §3.7, including its
-//! DO lines).
+//! Translates a redirect filter (gateway-xds §3.7, including its DO lines).
 
 use torii_ir::header::validate_text;
-use torii_ir::{
-    self as ir, Action, PathMatch, PathRewrite, RedirectPort, RedirectStatus, TieBreak,
-};
+use torii_ir::{self as ir, RedirectPort, RedirectStatus};
 use torii_proto::kuma::mesh::v1alpha1::mesh_gateway_route::http_route::filter::Redirect as Spec;
 
 use crate::kuma::filter::FieldError;
@@ -43,12 +40,8 @@ pub(super) fn translate(
     })
 }
 
-fn listener_scheme(secure: bool) -> &'static str {
-    if secure { "https" } else { "http" }
-}
-
 fn port(spec: &Spec, secure: bool) -> RedirectPort {
-    let own_scheme = listener_scheme(secure);
+    let own_scheme = if secure { "https" } else { "http" };
     let scheme = if spec.scheme.is_empty() {
         own_scheme
     } else {
@@ -62,42 +55,6 @@ fn port(spec: &Spec, secure: bool) -> RedirectPort {
         443 if is_scheme("https") => RedirectPort::SchemeDefault,
         number => RedirectPort::Number(number),
     }
-}
-
-/// Returns whether a route of the virtual host `domain` redirects a request to its own URL.
-///
-/// The explicit port of a MeshGatewayRoute never counts as a loop, because the listener's `port` may
-/// be mapped to a different external port. Neither does a match on headers: load balancers report
-/// the client's scheme in a header, which changes after the redirect.
-pub(crate) fn is_loop(route: &ir::Route, domain: &str, (secure, port): (bool, u32)) -> bool {
-    let Action::Redirect(redirect) = &route.rule.action else {
-        return false;
-    };
-    let is_kept = |value: &Option<String>, current: &str| {
-        value
-            .as_ref()
-            .is_none_or(|value| value.eq_ignore_ascii_case(current))
-    };
-    let keeps_port = match route.tie_break {
-        TieBreak::Age(_) => RedirectPort::FromRequest,
-        TieBreak::Policy { .. } => RedirectPort::Number(port),
-        TieBreak::GatewayApi(_) if port == if secure { 443 } else { 80 } => {
-            RedirectPort::SchemeDefault
-        }
-        TieBreak::GatewayApi(_) => RedirectPort::Number(port),
-    };
-    route.matcher.headers.is_empty()
-        && is_kept(&redirect.scheme, listener_scheme(secure))
-        && is_kept(&redirect.host, domain)
-        && redirect.port == keeps_port
-        && match (&route.rewrite, &route.matcher.path) {
-            (None, _) => true,
-            (Some(PathRewrite::Full(replacement)), PathMatch::Exact(path))
-            | (Some(PathRewrite::Prefix(replacement)), PathMatch::Prefix(path)) => {
-                replacement == path
-            }
-            _ => false,
-        }
 }
 
 #[cfg(test)]

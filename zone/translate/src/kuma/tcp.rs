@@ -3,10 +3,9 @@
 
 use torii_ir::{self as ir, DiagnosticLocation, Diagnostics, ResourceRef};
 use torii_mesh::UpstreamView;
-use torii_resource::ResourceKey;
 use torii_resource::kinds::MeshGatewayRoute;
 
-use crate::kuma::backend::{self, BackendPosition, ClusterRef};
+use crate::kuma::backend::{self, BackendPosition, ClusterRef, RouteResource};
 use crate::kuma::listener::ListenerGroup;
 use crate::kuma::policies;
 use crate::mesh_routes::backend::weighted;
@@ -23,7 +22,7 @@ pub(crate) fn translate<'a>(
     policy_routes: &'a GatewayRoutes,
     upstreams: &UpstreamView,
     report: &mut Diagnostics,
-) -> (Option<ir::TcpRoute>, Vec<(&'a ResourceKey, ClusterRef<'a>)>) {
+) -> (Option<ir::TcpRoute>, Vec<(RouteResource, ClusterRef<'a>)>) {
     let (mut backends, mut destinations, mut references) = (Vec::new(), Vec::new(), Vec::new());
     for (_, listener) in &group.listeners {
         if let Some(configured) = policy_routes.tcp(listener.index) {
@@ -33,7 +32,7 @@ pub(crate) fn translate<'a>(
                 backends.push((backend.source(), target, weight));
                 if let Some(reference) = reference {
                     destinations.push((reference.destination, &*listener.policies));
-                    references.push((&backend.policy.key, reference));
+                    references.push((RouteResource::Policy(backend.policy.clone()), reference));
                 }
             }
             continue;
@@ -70,7 +69,7 @@ pub(crate) fn translate<'a>(
             references.extend(
                 route_references
                     .into_iter()
-                    .map(|found| (&route.key, found)),
+                    .map(|found| (RouteResource::Legacy(route.clone()), found)),
             );
         }
     }

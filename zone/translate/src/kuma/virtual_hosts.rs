@@ -18,6 +18,7 @@ use torii_resource::hostname;
 
 use crate::kuma::listener::ListenerGroup;
 use crate::mesh_routes::listener_rules::HostRule;
+use crate::wildcard::best_match;
 
 /// Routes sorted by name, without duplicates.
 type Routes = Vec<Arc<IndexedRoute>>;
@@ -104,7 +105,7 @@ pub(crate) fn hosts<'a>(
         }
     }
     let hosts = drafts.into_iter().rev().map(|(hostname, mut draft)| {
-        let misdirected = match_sni(hostname, served) != Some(&*group.hostname);
+        let misdirected = best_match(hostname, served) != Some(&*group.hostname);
         if misdirected {
             draft.routes.clear();
         }
@@ -122,20 +123,6 @@ pub(crate) fn hosts<'a>(
         }
     });
     hosts.collect()
-}
-
-/// Returns the served hostname that SNI matching selects for `hostname`: an exact match, or else
-/// the most specific wildcard.
-pub(crate) fn match_sni<'s>(hostname: &str, served: &BTreeSet<&'s str>) -> Option<&'s str> {
-    let mut rest = hostname.strip_prefix("*.").unwrap_or(hostname);
-    let mut found = served.get(hostname);
-    while found.is_none()
-        && let Some((_, parent)) = rest.split_once('.')
-    {
-        found = served.get(&*format!("*.{parent}"));
-        rest = parent;
-    }
-    found.or_else(|| served.get(ANY)).copied()
 }
 
 /// Attaches the routes of the `*` listener that name a wildcard to the hosts below it.

@@ -4,13 +4,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use torii_ir::{Diagnostic, Diagnostics};
+use torii_ir::Diagnostics;
 use torii_mesh::{GatewayGroupView, ListenerView};
 use torii_proto::kuma::mesh::v1alpha1::mesh_gateway::listener::Protocol;
 use torii_resource::kinds::{MeshHTTPRoute, MeshTCPRoute};
 use torii_resource::targetref::{TargetKind, TargetRefPolicy};
 use torii_resource::{ResourceKey, hostname};
 
+use crate::diagnostics::CachedDiagnostics;
 use crate::mesh_routes::backend::RouteBackend;
 use crate::mesh_routes::listener_rules::ListenerRules;
 use crate::mesh_routes::{gateway_warnings, tcp_route};
@@ -20,8 +21,8 @@ use crate::mesh_routes::{gateway_warnings, tcp_route};
 pub(crate) struct GatewayRoutes {
     /// In the order of the view's listeners.
     listeners: Vec<ListenerState>,
-    /// The errors and warnings of each route that has any.
-    diagnostics: BTreeMap<ResourceKey, (Vec<Diagnostic>, Vec<Diagnostic>)>,
+    /// By route.
+    diagnostics: CachedDiagnostics<ResourceKey>,
 }
 
 #[derive(Debug, Default)]
@@ -74,16 +75,9 @@ impl GatewayRoutes {
         for (key, policy) in changed {
             let mut found = Diagnostics::default();
             gateway_warnings::report_route(view, &policy, &mut found);
-            if found.is_empty() {
-                self.diagnostics.remove(&key);
-            } else {
-                self.diagnostics.insert(key, found.finish());
-            }
+            self.diagnostics.set(key, found);
         }
-        for (errors, notes) in self.diagnostics.values() {
-            report.extend_errors(errors);
-            report.extend_notes(notes);
-        }
+        self.diagnostics.report(report);
         gateway_warnings::report_replaced(view, report);
     }
 

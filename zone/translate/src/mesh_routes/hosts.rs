@@ -3,9 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::kuma::listener::ListenerGroup;
-use crate::kuma::virtual_hosts::{Host, match_sni};
+use crate::kuma::virtual_hosts::Host;
 use crate::mesh_routes::gateway_routes::GatewayRoutes;
-use crate::mesh_routes::listener_rules::covering;
+use crate::wildcard::{best_match, covering};
 
 /// Adds the hosts of MeshHTTPRoutes to `hosts`, which are those of the listeners and their
 /// MeshGatewayRoutes in descending hostname order.
@@ -37,7 +37,7 @@ pub(crate) fn add<'a>(
             listener,
             routes: Vec::new(),
             rules: Vec::new(),
-            misdirected: match_sni(domain, served) != Some(&*group.hostname),
+            misdirected: best_match(domain, served) != Some(&*group.hostname),
         }));
     }
     hosts.sort_by(|left, right| right.hostname.cmp(&left.hostname));

@@ -1,7 +1,6 @@
 //! Keeps the merged rules of one gateway listener, by hostname (targetref §3.3, §3.4). A changed
 //! route costs only the merging of its own rules.
 
-use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -13,6 +12,7 @@ use torii_resource::kinds::mesh_http_route::HttpRouteItem;
 use torii_resource::targetref::{TargetKind, TargetRefPolicy};
 
 use crate::mesh_routes::http_rule::{self, MergedRule, RuleOrigin};
+use crate::wildcard::covering;
 
 /// The merged rule for one hostname and one list of matches.
 #[derive(Debug, PartialEq)]
@@ -147,16 +147,4 @@ pub(crate) fn hostnames(item: &HttpRouteItem) -> Vec<Option<String>> {
 /// Returns whether two normalized hostnames have a host in common.
 pub(crate) fn overlaps(left: &str, right: &str) -> bool {
     hostname::covers(left, right) || hostname::covers(right, left)
-}
-
-/// Returns the hostnames that cover `domain`, from most to least specific.
-pub(crate) fn covering(domain: &str) -> impl Iterator<Item = Cow<'_, str>> {
-    let name = domain.strip_prefix("*.").unwrap_or(domain);
-    let dots = name.match_indices('.');
-    let wildcards = dots.map(move |(dot, _)| Cow::Owned(format!("*{}", &name[dot..])));
-    let any = (domain != ANY_HOST).then_some(Cow::Borrowed(ANY_HOST));
-    [Cow::Borrowed(domain)]
-        .into_iter()
-        .chain(wildcards)
-        .chain(any)
 }

@@ -1,4 +1,4 @@
-//! Caches the translated routes of one listener by hostname.
+//! Indexes the routes of one listener by hostname, and translates them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -7,60 +7,29 @@ use imbl::OrdMap;
 use imbl::ordmap::DiffItem;
 
 use torii_gateway_api::{ListenerProtocol, ResolvedListener, ResolvedRoute, RouteKind};
-use torii_ir::{self as ir, Diagnostic, Diagnostics, ResourceRef, Source};
-use torii_resource::hostname::specificity;
+use torii_ir::{self as ir, Diagnostics, ResourceRef};
+use torii_resource::hostname::{covers, specificity};
 
 use super::TableContext;
 use super::rule::{self, ListenerAddress};
-
-/// The matches of each route resource that serves a hostname, sorted by resource. Most hostnames
-/// have one.
-pub(super) type HostnameRoutes = Vec<(ResourceRef, Vec<Arc<ir::Route>>)>;
-
-/// Returns the index of a resource, or the index at which it belongs.
-pub(super) fn position(routes: &HostnameRoutes, resource: &ResourceRef) -> Result<usize, usize> {
-    routes.binary_search_by_key(&resource, |(other, _)| other)
-}
+use crate::routing::{RouteSource, TranslatedRoute};
+use crate::wildcard::covering;
 
 /// The routes of one HTTP or HTTPS listener.
-#[derive(Debug)]
-pub(super) struct CachedListener {
-    pub(super) source: Source,
-    pub(super) address: ListenerAddress,
-    /// Keyed by the intersection of a route's hostname and the listener's. No value is empty.
-    pub(super) by_hostname: BTreeMap<Arc<str>, HostnameRoutes>,
+#[derive(Debug, Default)]
+pub(super) struct ListenerRoutes {
+    address: ListenerAddress,
+    /// Keyed by the intersection of a route's hostname and the listener's. Each list is sorted by
+    /// resource and not empty. Most have one route.
+    by_hostname: BTreeMap<Arc<str>, Vec<Arc<ResolvedRoute>>>,
     routes: OrdMap<ResourceRef, Arc<ResolvedRoute>>,
-    /// The errors and warnings of the routes that have any.
-    diagnostics: BTreeMap<ResourceRef, (Vec<Diagnostic>, Vec<Diagnostic>)>,
-    /// The most recently translated traffic policy, for the next rule to share.
-    traffic: Arc<ir::TrafficPolicy>,
 }
 
-impl CachedListener {
-    /// Creates a listener without routes.
-    pub(super) fn new(listener: &ResolvedListener) -> Self {
-        Self {
-            source: listener.source.clone(),
-            address: address(listener),
-            by_hostname: BTreeMap::new(),
-            routes: OrdMap::new(),
-            diagnostics: BTreeMap::new(),
-            traffic: Arc::default(),
-        }
-    }
-
-    /// Returns whether this entry is valid for a listener with its hostname, apart from the routes.
-    pub(super) fn is_reusable(&self, listener: &ResolvedListener) -> bool {
-        self.source == listener.source && self.address == address(listener)
-    }
-
-    /// Translates the routes that changed, and adds their old and new hostnames to `changed`.
-    pub(super) fn update(
-        &mut self,
-        listener: &ResolvedListener,
-        context: TableContext<'_>,
-        changed: &mut BTreeSet<Arc<str>>,
-    ) {
+impl ListenerRoutes {
+    /// Indexes the routes that changed, and adds their old and new hostnames to `changed`. The
+    /// listener must have the same hostname in all calls.
+    pub(super) fn update(&mut self, listener: &ResolvedListener, changed: &mut BTreeSet<Arc<str>>) {
+        self.address = address(listener);
         let before = std::mem::replace(&mut self.routes, listener.routes.clone());
         for change in before.diff(&listener.routes) {
             let (old, new) = match change {
@@ -72,16 +41,15 @@ impl CachedListener {
             let hostnames = both.flat_map(|route| route.hostnames_on(&listener.hostname));
             changed.extend(hostnames.map(|(hostname, _)| hostname.clone()));
             if let Some(old) = old {
-                self.detach(old, &listener.hostname);
+                self.remove(old, &listener.hostname);
             }
             if let Some(new) = new {
-                self.attach(new, &listener.hostname, context);
+                self.insert(new, &listener.hostname);
             }
         }
     }
 
-    fn detach(&mut self, route: &ResolvedRoute, listener: &Arc<str>) {
-        self.diagnostics.remove(&route.resource);
+    fn remove(&mut self, route: &ResolvedRoute, listener: &Arc<str>) {
         for (hostname, _) in route.hostnames_on(listener) {
             if let Some(routes) = self.by_hostname.get_mut(hostname)
                 && let Ok(index) = position(routes, &route.resource)
@@ -94,39 +62,110 @@ impl CachedListener {
         }
     }
 
-    fn attach(&mut self, route: &ResolvedRoute, listener: &Arc<str>, context: TableContext<'_>) {
-        let mut report = Diagnostics::default();
-        let rules = (0..route.rules.len()).map(|index| {
-            let rule = (route, index);
-            rule::translate(rule, self.address, context, &mut self.traffic, &mut report)
-        });
-        let rules: Vec<_> = rules.map(Arc::new).collect();
-        if !report.is_empty() {
-            self.diagnostics
-                .insert(route.resource.clone(), report.finish());
-        }
-        // Several of the route's hostnames can have the same intersection. The narrowest counts.
-        let mut hostnames: Vec<_> = route.hostnames_on(listener).collect();
-        hostnames.sort_by_key(|(_, own)| specificity(own));
-        for (hostname, own) in hostnames {
-            let routes = self.by_hostname.entry(hostname.clone());
-            let routes = routes.or_insert_with(|| Vec::with_capacity(1));
+    fn insert(&mut self, route: &Arc<ResolvedRoute>, listener: &Arc<str>) {
+        for (hostname, _) in route.hostnames_on(listener) {
+            let routes = self
+                .by_hostname
+                .entry(hostname.clone())
+                .or_insert_with(|| Vec::with_capacity(1));
             if let Err(index) = position(routes, &route.resource) {
-                routes.insert(index, (route.resource.clone(), matches(route, &rules, own)));
+                routes.insert(index, route.clone());
             }
         }
     }
 
-    /// Copies the cached diagnostics into `report`.
-    pub(super) fn report(&self, report: &mut Diagnostics) {
-        for (errors, notes) in self.diagnostics.values() {
-            report.extend_errors(errors);
-            report.extend_notes(notes);
+    /// Returns the hostnames that have routes.
+    pub(super) fn hostnames(&self) -> impl Iterator<Item = &Arc<str>> {
+        self.by_hostname.keys()
+    }
+
+    /// Returns whether `domain` is one of [`Self::hostnames`].
+    pub(super) fn names(&self, domain: &str) -> bool {
+        self.by_hostname.contains_key(domain)
+    }
+
+    /// Returns the routes of all hostnames that cover `domain`, sorted by resource.
+    pub(super) fn for_domain(&self, domain: &str) -> Vec<&Arc<ResolvedRoute>> {
+        let lists: Vec<_> = covering(domain)
+            .filter_map(|hostname| self.by_hostname.get(&*hostname))
+            .collect();
+        let mut routes: Vec<_> = lists.iter().copied().flatten().collect();
+        if lists.len() > 1 {
+            routes.sort_by(|left, right| left.resource.cmp(&right.resource));
+            routes.dedup_by(|next, kept| next.resource == kept.resource);
         }
+        routes
     }
 }
 
-fn address(listener: &ResolvedListener) -> ListenerAddress {
+/// Returns the index of a resource, or the index at which it belongs.
+fn position(routes: &[Arc<ResolvedRoute>], resource: &ResourceRef) -> Result<usize, usize> {
+    routes.binary_search_by(|route| route.resource.cmp(resource))
+}
+
+/// The HTTPRoutes and GRPCRoutes of a listener.
+pub(super) struct ListenerSource<'a> {
+    /// The hostname of the listener.
+    pub(super) hostname: &'a Arc<str>,
+    pub(super) routes: &'a ListenerRoutes,
+    pub(super) context: TableContext<'a>,
+}
+
+impl RouteSource<ResolvedRoute> for ListenerSource<'_> {
+    /// Repeats the matches for each of the route's hostnames, because the hostname is part of their
+    /// precedence.
+    fn translate<'a>(
+        &'a self,
+        route: &'a Arc<ResolvedRoute>,
+        traffic: &mut Arc<ir::TrafficPolicy>,
+        report: &mut Diagnostics,
+    ) -> TranslatedRoute<'a> {
+        let rules = (0..route.rules.len()).map(|index| {
+            let rule = (&**route, index);
+            rule::translate(rule, self.routes.address, self.context, traffic, report)
+        });
+        let rules: Vec<_> = rules.map(Arc::new).collect();
+        TranslatedRoute {
+            matches: route
+                .hostnames_on(self.hostname)
+                .flat_map(|(_, own)| matches(route, &rules, own))
+                .collect(),
+            clusters: Vec::new(),
+        }
+    }
+
+    /// Selects the matches for the narrowest of the route's hostnames that covers `domain`.
+    fn matches_on<'m>(
+        &self,
+        domain: &str,
+        route: &ResolvedRoute,
+        matches: &'m [Arc<ir::Route>],
+    ) -> &'m [Arc<ir::Route>] {
+        let count: usize = route.rules.iter().map(|rule| rule.matches.len()).sum();
+        route
+            .hostnames_on(self.hostname)
+            .enumerate()
+            .filter(|(_, (_, own))| covers(own, domain))
+            .min_by_key(|&(_, (_, own))| specificity(own))
+            .map_or(&[], |(index, _)| &matches[index * count..][..count])
+    }
+
+    /// Warns only about the routes that name the host, because a narrower route is meant to take a
+    /// broader one's requests.
+    fn warns_on(&self, domain: &str, route: &ir::Route) -> bool {
+        let own = self.routes.by_hostname.get(domain);
+        own.is_some_and(|routes| position(routes, &route.id.resource).is_ok())
+    }
+
+    fn redirect_loop_warning(&self) -> String {
+        format!(
+            "redirect loop: requests to port {} are redirected to their own URL. Attach the route only to the other listeners with sectionName, or set a different scheme, hostname, port or path",
+            self.routes.address.port
+        )
+    }
+}
+
+pub(super) fn address(listener: &ResolvedListener) -> ListenerAddress {
     ListenerAddress {
         secure: listener.protocol == ListenerProtocol::Https,
         port: listener.port,
@@ -134,17 +173,13 @@ fn address(listener: &ResolvedListener) -> ListenerAddress {
 }
 
 /// Returns one IR route per match, for the requests that the route's `hostname` selects.
-fn matches(
-    route: &ResolvedRoute,
-    rules: &[Arc<ir::Rule>],
-    hostname: &Arc<str>,
-) -> Vec<Arc<ir::Route>> {
+fn matches(route: &ResolvedRoute, rules: &[Arc<ir::Rule>], hostname: &Arc<str>) -> Vec<ir::Route> {
     let name: Arc<str> = route.name.to_string().into();
     let mut routes = Vec::new();
     for (index, (resolved, rule)) in route.rules.iter().zip(rules).enumerate() {
         routes.extend(resolved.matches.iter().map(|found| {
             let field = format!("spec.rules[{index}].matches[{}]", found.index);
-            Arc::new(ir::Route {
+            ir::Route {
                 id: ir::RouteId {
                     resource: route.resource.clone(),
                     rule: index,
@@ -160,7 +195,7 @@ fn matches(
                 matcher: found.matcher.clone(),
                 rewrite: resolved.path.clone(),
                 rule: rule.clone(),
-            })
+            }
         }));
     }
     routes

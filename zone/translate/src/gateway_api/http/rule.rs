@@ -13,7 +13,7 @@ use super::{TableContext, cors, traffic};
 use crate::gateway_api::backends;
 
 /// What a redirect needs to know about the listener.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default)]
 pub(super) struct ListenerAddress {
     pub(super) secure: bool,
     pub(super) port: u32,

@@ -1,0 +1,169 @@
+//! Caches the translated routes of one listener, and applies its policies to its virtual hosts.
+
+use std::any::Any;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use torii_ir::{self as ir, Diagnostics, Fallback, Source};
+use torii_mesh::{GatewayGroupView, ListenerPolicies};
+use torii_resource::tags::Tags;
+
+use super::RouteSource;
+use super::clusters::{ClusterCache, ClusterLease, ClusterUse};
+use crate::diagnostics::CachedDiagnostics;
+use crate::policy::fault_injection;
+
+/// What the hosts and routes of a listener depend on. If it changes, all are translated again.
+#[derive(Debug, PartialEq)]
+pub(crate) struct TableListener {
+    pub(crate) source: Source,
+    pub(crate) port: u32,
+    /// Whether the listener terminates TLS.
+    pub(crate) secure: bool,
+    /// The tags that policies select the listener by.
+    pub(crate) tags: Arc<Tags>,
+    pub(crate) policies: Arc<ListenerPolicies>,
+    /// `None` if any client that can connect may send requests.
+    pub(crate) allowed_clients: Option<ir::AllowedClients>,
+    /// Edits of every response.
+    pub(crate) response: ir::HeaderEdits,
+    /// The retries that most routes have.
+    pub(crate) common_retry: Option<Arc<ir::Retry>>,
+    /// The response of a host without routes. `None` leaves it to Envoy.
+    pub(crate) fallback: Option<Fallback>,
+}
+
+/// Identifies a version of a route by the address of its `Arc`. The cache holds that `Arc`, so the
+/// address cannot be reused. The order is arbitrary and must not affect the output.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct RouteVersion(usize);
+
+impl RouteVersion {
+    pub(super) fn of<R>(route: &Arc<R>) -> Self {
+        Self(Arc::as_ptr(route).addr())
+    }
+}
+
+/// A listener and the routes that its hosts serve.
+#[derive(Debug)]
+pub(super) struct CachedListener {
+    pub(super) settings: TableListener,
+    faults: Vec<ir::FaultInjection>,
+    routes: BTreeMap<RouteVersion, CachedRoute>,
+    /// The cluster references of the routes that have any.
+    leases: BTreeMap<RouteVersion, Box<[ClusterLease]>>,
+    diagnostics: CachedDiagnostics<RouteVersion>,
+    /// The most recently translated traffic policy, for the next rule to share.
+    traffic: Arc<ir::TrafficPolicy>,
+}
+
+#[derive(Debug)]
+struct CachedRoute {
+    /// Keeps the [`RouteVersion`] unique.
+    _input: Arc<dyn Any + Send + Sync>,
+    matches: Box<[Arc<ir::Route>]>,
+    /// Number of hosts that serve the route.
+    hosts: usize,
+}
+
+impl CachedListener {
+    /// Creates a listener of the route table `table`, without routes.
+    pub(super) fn new(settings: TableListener, table: &str) -> Self {
+        // The filter chain reports invalid faults.
+        let ignored = &mut Diagnostics::default();
+        let faults = fault_injection::mesh::listener(&settings.policies.matched, table, ignored);
+        Self {
+            settings,
+            faults: faults.unwrap_or_default(),
+            routes: BTreeMap::new(),
+            leases: BTreeMap::new(),
+            diagnostics: CachedDiagnostics::default(),
+            traffic: Arc::default(),
+        }
+    }
+
+    /// Returns a virtual host without routes that has the listener's policies.
+    pub(super) fn host(&self, domain: &str) -> ir::VirtualHost {
+        ir::VirtualHost {
+            source: self.settings.source.clone(),
+            domain: domain.to_owned(),
+            require_tls: self.settings.secure,
+            allowed_clients: self.settings.allowed_clients.clone(),
+            faults: self.faults.clone(),
+            response: self.settings.response.clone(),
+            common_retry: None,
+            routes: Vec::new(),
+            fallback: self.settings.fallback,
+        }
+    }
+
+    /// Records that one more host serves a route, and returns the route's matches. Translates the
+    /// route if no host served it.
+    pub(super) fn acquire<R: Any + Send + Sync>(
+        &mut self,
+        route: &Arc<R>,
+        source: &impl RouteSource<R>,
+        view: &GatewayGroupView,
+        clusters: &mut ClusterCache,
+    ) -> &[Arc<ir::Route>] {
+        let version = RouteVersion::of(route);
+        let cached = self.routes.entry(version).or_insert_with(|| {
+            let mut report = Diagnostics::default();
+            let translated = source.translate(route, &mut self.traffic, &mut report);
+            self.diagnostics.set(version, report);
+            if !translated.clusters.is_empty() {
+                let leases = translated.clusters.into_iter().map(|(route, reference)| {
+                    clusters.acquire(route, &reference, ClusterUse::Http, view)
+                });
+                self.leases.insert(version, leases.collect());
+            }
+            CachedRoute {
+                _input: Arc::<R>::clone(route),
+                matches: translated.matches.into_iter().map(Arc::new).collect(),
+                hosts: 0,
+            }
+        });
+        cached.hosts += 1;
+        &cached.matches
+    }
+
+    /// Returns the matches of a route that a host serves.
+    pub(super) fn matches(&self, version: RouteVersion) -> &[Arc<ir::Route>] {
+        self.routes
+            .get(&version)
+            .map_or(&[], |cached| &cached.matches)
+    }
+
+    /// Records that one host fewer serves a route, and forgets the route if none does.
+    pub(super) fn release(&mut self, version: RouteVersion, clusters: &mut ClusterCache) {
+        let Some(cached) = self.routes.get_mut(&version) else {
+            return;
+        };
+        cached.hosts -= 1;
+        if cached.hosts == 0 {
+            self.routes.remove(&version);
+            self.diagnostics.remove(&version);
+            clusters.release(self.leases.remove(&version).unwrap_or_default());
+        }
+    }
+
+    /// Releases the cluster references of all routes.
+    pub(super) fn release_clusters(self, clusters: &mut ClusterCache) {
+        clusters.release(self.leases.into_values().flatten());
+    }
+
+    /// Returns the routes that reference any of `clusters`.
+    pub(super) fn routes_to(&self, clusters: &BTreeSet<Arc<str>>) -> BTreeSet<RouteVersion> {
+        self.leases
+            .iter()
+            .filter(|(_, leases)| leases.iter().any(|lease| clusters.contains(lease.name())))
+            .map(|(version, _)| *version)
+            .collect()
+    }
+
+    /// Copies the diagnostics of all routes into `report`, and reports their unusable backends.
+    pub(super) fn report(&self, table: &str, clusters: &ClusterCache, report: &mut Diagnostics) {
+        self.diagnostics.report(report);
+        clusters.report_unusable(table, self.leases.values().flatten(), report);
+    }
+}

@@ -1,0 +1,83 @@
+//! Finds the shadowed matches and the redirect loops of a virtual host.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use torii_ir::{
+    self as ir, Action, DiagnosticLocation, Diagnostics, PathMatch, PathRewrite, RedirectPort,
+    TieBreak,
+};
+
+use super::{RouteSource, TableListener};
+
+/// Returns warnings for shadowed matches and for the first redirect loop of each route resource.
+/// `table` is the name of the route table.
+pub(super) fn find<R>(
+    host: &ir::VirtualHost,
+    listener: &TableListener,
+    table: &str,
+    source: &impl RouteSource<R>,
+) -> Diagnostics {
+    let shadowed = ir::shadowed_routes(&host.domain, &host.routes);
+    // A shadowed redirect never runs, so it cannot loop.
+    let shadowed_ids: BTreeSet<_> = shadowed.iter().map(|(route, _)| &route.id).collect();
+    let mut loops = BTreeMap::new();
+    for route in &host.routes {
+        if is_loop(route, &host.domain, listener.secure, listener.port)
+            && !shadowed_ids.contains(&route.id)
+        {
+            loops.entry(&route.id.resource).or_insert(&**route);
+        }
+    }
+    // The message omits the hostname so that the mistake is reported once, not once per virtual
+    // host.
+    let loops = loops
+        .into_values()
+        .map(|route| (route, source.redirect_loop_warning()));
+    let mut report = Diagnostics::default();
+    for (route, reason) in shadowed.into_iter().chain(loops) {
+        if source.warns_on(&host.domain, route) {
+            let location = DiagnosticLocation {
+                xds_name: table,
+                resource: &route.source.resource.key(),
+            };
+            report.note(location, &*route.source.field, reason);
+        }
+    }
+    report
+}
+
+/// Returns whether a route of the virtual host `domain` redirects a request to its own URL.
+///
+/// The explicit port of a MeshGatewayRoute never counts as a loop, because the listener's `port` may
+/// be mapped to a different external port. Neither does a match on headers: load balancers report
+/// the client's scheme in a header, which changes after the redirect.
+fn is_loop(route: &ir::Route, domain: &str, secure: bool, port: u32) -> bool {
+    let Action::Redirect(redirect) = &route.rule.action else {
+        return false;
+    };
+    let is_kept = |value: &Option<String>, current: &str| {
+        value
+            .as_ref()
+            .is_none_or(|value| value.eq_ignore_ascii_case(current))
+    };
+    let keeps_port = match route.tie_break {
+        TieBreak::Age(_) => RedirectPort::FromRequest,
+        TieBreak::Policy { .. } => RedirectPort::Number(port),
+        TieBreak::GatewayApi(_) if port == if secure { 443 } else { 80 } => {
+            RedirectPort::SchemeDefault
+        }
+        TieBreak::GatewayApi(_) => RedirectPort::Number(port),
+    };
+    route.matcher.headers.is_empty()
+        && is_kept(&redirect.scheme, if secure { "https" } else { "http" })
+        && is_kept(&redirect.host, domain)
+        && redirect.port == keeps_port
+        && match (&route.rewrite, &route.matcher.path) {
+            (None, _) => true,
+            (Some(PathRewrite::Full(replacement)), PathMatch::Exact(path))
+            | (Some(PathRewrite::Prefix(replacement)), PathMatch::Prefix(path)) => {
+                replacement == path
+            }
+            _ => false,
+        }
+}
