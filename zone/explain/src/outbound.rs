@@ -275,9 +275,13 @@ fn route_outcome(
     }
     let destinations = matched.map_or(&target.default_destinations, |rule| &rule.destinations);
     if destinations.is_empty() {
-        return refused(
-            "the rule for the prefix / has no usable backend, so the sidecar answers 404",
-        );
+        return refused(if matched.is_some() {
+            "all backends of the rule have weight 0, so the sidecar answers 500"
+        } else if protocol.is_http() {
+            "the rule for the prefix / has no usable backend, so the sidecar answers 404"
+        } else {
+            "all backends of the rule have weight 0, so the sidecar closes the connection"
+        });
     }
     if protocol.is_http() {
         let requests = matched

@@ -371,3 +371,34 @@ fn sidecar_rule_whose_labels_select_nothing_goes_to_called_service() {
     assert_eq!(targets[0], "http blue green blue");
     assert_reported(&notes, "no MeshService has these labels");
 }
+
+#[test]
+fn gateway_sends_nothing_to_backends_whose_weights_are_all_zero() {
+    let zeros = backend("blue, weight: 0}, {kind: MeshService, name: green, weight: 0");
+    let rules = [rule("/a", &zeros), rule("/", &backend("rpc"))];
+    let translation = translate(&index(&[
+        &http(("h", GATEWAY, ANY), &rules),
+        &tcp(("t", GATEWAY, ANY), "cache, weight: 0"),
+    ]));
+    assert_eq!(served(&translation)[2..], ["* h/0 fail", "* h/1 rpc"]);
+    assert_eq!(translation.gateway.listeners[1].chains, []);
+    let mut clusters = translation.gateway.clusters.values();
+    assert!(clusters.all(|cluster| cluster.service == "rpc"));
+    for outcome in ["requests fail with 500", "connections fail"] {
+        let expected =
+            format!("backendRefs[0]: all backends of the rule have weight 0, so its {outcome}");
+        assert_reported(&problem_lines(&translation.notes), &expected);
+    }
+}
+
+#[test]
+fn sidecar_reports_backends_whose_weights_are_all_zero() {
+    let zero = "green, weight: 0";
+    for route in [
+        http(("r", SIDECARS, TO_BLUE), &[rule("/a", &backend(zero))]),
+        tcp(("r", SIDECARS, TO_BLUE), zero),
+    ] {
+        let (_, notes) = outbounds(&[&route]);
+        assert_reported(&notes, "all backends of the rule have weight 0");
+    }
+}

@@ -8,15 +8,15 @@ use torii_resource::kinds::MeshGatewayRoute;
 use crate::kuma::backend::{self, BackendPosition, ClusterRef, RouteResource};
 use crate::kuma::listener::ListenerGroup;
 use crate::kuma::policies;
-use crate::mesh_routes::backend::weighted;
+use crate::mesh_routes::backend::{report_zero_weights, weighted};
 use crate::mesh_routes::gateway_routes::GatewayRoutes;
 use crate::upstream::name;
 
 /// Translates the routes of a listener group. Returns `None` if no backend receives traffic. Also
 /// returns the cluster references, each with its route.
 ///
-/// If no backend of a rule has a weight, each gets weight 1. Otherwise backends with weight 0 are
-/// skipped (choices §1).
+/// If no backend of a MeshGatewayRoute's rule has a weight, each gets weight 1. Otherwise backends
+/// with weight 0 are skipped (choices §1).
 pub(crate) fn translate<'a>(
     group: &ListenerGroup<'a>,
     policy_routes: &'a GatewayRoutes,
@@ -26,6 +26,7 @@ pub(crate) fn translate<'a>(
     let (mut backends, mut destinations, mut references) = (Vec::new(), Vec::new(), Vec::new());
     for (_, listener) in &group.listeners {
         if let Some(configured) = policy_routes.tcp(listener.index) {
+            report_zero_weights(configured, &group.routes, report);
             for (backend, weight) in weighted(configured) {
                 let at = (&*group.routes, *listener);
                 let (target, reference) = backend.gateway_target(at, upstreams, report);

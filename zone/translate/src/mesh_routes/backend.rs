@@ -10,6 +10,9 @@ use torii_resource::targetref::{BackendRef, TargetRefPolicy};
 
 use crate::kuma::backend::{self, BackendPosition, ClusterRef};
 
+/// Why the traffic of a rule fails if [`report_zero_weights`] returns `true`.
+pub(crate) const ZERO_WEIGHTS: &str = "all backends of the rule have weight 0";
+
 /// A backend or mirror of a route, and the destination that it refers to.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct RouteBackend {
@@ -121,11 +124,29 @@ impl RouteBackend {
     }
 }
 
-/// Returns the backends that get traffic on a gateway, each with its weight. If all weights are
-/// zero, each backend gets weight 1, as in a MeshGatewayRoute.
+/// Returns the backends that get traffic, each with its weight.
 pub(crate) fn weighted(backends: &[RouteBackend]) -> impl Iterator<Item = (&RouteBackend, u32)> {
-    let minimum = u32::from(backends.iter().all(|backend| backend.weight == 0));
-    let all = backends.iter();
-    all.map(move |backend| (backend, backend.weight.max(minimum)))
+    backends
+        .iter()
+        .map(|backend| (backend, backend.weight))
         .filter(|(_, weight)| *weight > 0)
+}
+
+/// Reports a rule whose backends all have weight 0, and returns whether it is one. Its traffic must
+/// fail: unlike in a MeshGatewayRoute, an absent weight is 1, so the zeros are deliberate.
+pub(crate) fn report_zero_weights(
+    backends: &[RouteBackend],
+    xds_name: &str,
+    report: &mut Diagnostics,
+) -> bool {
+    let (Some(first), None) = (backends.first(), weighted(backends).next()) else {
+        return false;
+    };
+    let outcome = match first.position {
+        BackendPosition::RuleTcp(..) => "its connections fail",
+        _ => "its requests fail with 500",
+    };
+    let reason = format!("{ZERO_WEIGHTS}, so {outcome}: give a backend a weight above 0");
+    first.report(Category::Configuration, xds_name, reason, report);
+    true
 }

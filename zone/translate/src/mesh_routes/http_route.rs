@@ -28,6 +28,11 @@ pub(crate) fn translate<'a>(
     let mut references = Vec::new();
     let action = if let Some(spec) = &filters.redirect {
         Action::Redirect(redirect(spec, default_port(spec, context)))
+    } else if backend::report_zero_weights(&merged.backends, context.table, report) {
+        Action::Fail(ir::FailedRule {
+            status: 500,
+            reason: backend::ZERO_WEIGHTS.to_owned(),
+        })
     } else {
         let backends = || backend::weighted(&merged.backends);
         let resolved = backends()

@@ -13,13 +13,13 @@ use torii_resource::tags::{MESH, Tags};
 use torii_resource::targetref::{Layer, MatchedPolicies, TargetKind, TargetRefPolicy};
 use torii_resource::{JsonKind as _, defaults};
 
-use crate::mesh_routes::backend::RouteBackend;
+use crate::mesh_routes::backend::{RouteBackend, report_zero_weights};
 use crate::mesh_routes::http_rule::{self, MergedRule, RuleOrigin};
 use crate::mesh_routes::tcp_route;
 use crate::outbound::model::ServedOutbound;
 use crate::outbound::route_rule;
 use crate::outbound::target::{
-    NO_WEIGHT, OutboundTarget, TargetRule, WeightedDestination, weighted_destination,
+    OutboundTarget, TargetRule, WeightedDestination, weighted_destination,
 };
 use crate::upstream::backend::ServiceInfo;
 use crate::upstream::name;
@@ -121,9 +121,11 @@ impl<'a> OutboundRoutes<'a, '_> {
             let Some(merged) = MergedRule::new(&origins[&key], self.upstreams) else {
                 continue;
             };
+            let is_forwarded = merged.filters.redirect.is_none()
+                && !report_zero_weights(&merged.backends, &listener, report);
             let mut usable = |backend| self.http_backend(backend, &mut target.consulted, report);
             let (mut destinations, mut mirrors) = (Vec::new(), Vec::new());
-            if merged.filters.redirect.is_none() {
+            if is_forwarded {
                 let backends = merged.backends.iter().filter(|backend| backend.weight > 0);
                 destinations.extend(backends.filter_map(&mut usable));
                 let all = merged.filters.mirrors.iter();
@@ -184,7 +186,7 @@ impl<'a> OutboundRoutes<'a, '_> {
     }
 
     /// Connections stay with the outbound's own service if the rule is invalid or has no usable
-    /// backend.
+    /// backend, unless all backends have weight 0.
     fn tcp_target(&self, layer: Layer<'a>, report: &mut Diagnostics) -> OutboundTarget<'a> {
         let (listener, item) = (self.outbound.listener_name(), layer.item.index);
         let backends = tcp_route::backends((layer.policy, item), self.upstreams, &listener, report);
@@ -199,17 +201,9 @@ impl<'a> OutboundRoutes<'a, '_> {
                 }
             }
         }
-        if !backends.is_empty() && backends.iter().all(|backend| backend.weight == 0) {
-            let location = DiagnosticLocation {
-                xds_name: &listener,
-                resource: &layer.policy.key,
-            };
-            let field = format!("spec.to[{item}].rules[0].default.backendRefs");
-            report.error(location, field, NO_WEIGHT);
-        }
         let mut target = OutboundTarget::direct(self.outbound);
         target.protocol = Some(Protocol::Tcp);
-        if !destinations.is_empty() {
+        if report_zero_weights(&backends, &listener, report) || !destinations.is_empty() {
             target.route = Some(&layer.policy.key);
             target.default_destinations = destinations;
         }

@@ -22,7 +22,7 @@ use crate::upstream::name;
 /// Distinguishes the name of a service's cluster for pod addresses. Not a valid tag, so that no
 /// subset has the same name.
 const POD_VARIANT: &str = "pod address";
-pub(super) const NO_WEIGHT: &str = "at least one destination must have a weight greater than 0";
+const NO_WEIGHT: &str = "at least one destination must have a weight greater than 0";
 
 /// The routing rules and destinations of an outbound.
 #[derive(Debug)]
@@ -31,7 +31,8 @@ pub struct OutboundTarget<'a> {
     pub route: Option<&'a ResourceKey>,
     /// HTTP rules in order. The first match wins.
     pub rules: Vec<TargetRule>,
-    /// Destinations of traffic that matches no rule. Empty if such requests get 404.
+    /// Destinations of traffic that matches no rule. Empty if such requests get 404, or if
+    /// connections are closed.
     pub default_destinations: Vec<WeightedDestination>,
     /// Load balancing policy. `None` means round robin.
     pub balancer: Option<Balancer>,
@@ -47,7 +48,7 @@ pub struct OutboundTarget<'a> {
 pub struct TargetRule {
     /// The conditions and the changes to the request.
     pub rule: OutboundRule,
-    /// Empty if and only if the rule redirects.
+    /// Empty if the rule redirects, or if its requests get 500 because all backends have weight 0.
     pub destinations: Vec<WeightedDestination>,
     /// Receivers of copies of the requests, each with its share of them.
     pub mirrors: Vec<(WeightedDestination, Percentage)>,

@@ -13,7 +13,7 @@ use torii_proto::envoy::config::route::v3::route_action::{
 use torii_proto::envoy::config::route::v3::route_match::PathSpecifier;
 use torii_proto::envoy::config::route::v3::weighted_cluster::ClusterWeight;
 use torii_proto::envoy::config::route::v3::{
-    RedirectAction, Route, RouteAction, RouteConfiguration, RouteMatch, VirtualHost, WeightedCluster,
+    DirectResponseAction, RedirectAction, Route, RouteAction, RouteConfiguration, RouteMatch, VirtualHost, WeightedCluster,
 };
 use torii_proto::envoy::extensions::filters::http::grpc_stats::v3::FilterConfig as GrpcStats;
 use torii_proto::envoy::extensions::filters::http::router::v3::Router;
@@ -194,6 +194,10 @@ fn rule_route(target: &TargetRule, settings: &OutboundSettings<'_>) -> Route {
                 } => PathRewriteSpecifier::RegexRewrite(replacement(pattern, substitution)),
             }),
             ..redirect::action(spec)
+        }),
+        None if target.destinations.is_empty() => Action::DirectResponse(DirectResponseAction {
+            status: 500,
+            ..DirectResponseAction::default()
         }),
         None => Action::Route(rule_action(target, settings)),
     };

@@ -108,11 +108,15 @@ fn tcp_proxy(
     target: &OutboundTarget<'_>,
     settings: &OutboundSettings<'_>,
 ) -> TcpProxy {
-    let weights: Vec<_> = target
+    let mut weights: Vec<_> = target
         .default_destinations
         .iter()
         .map(|destination| (&*destination.cluster, destination.weight))
         .collect();
+    if weights.is_empty() {
+        // Envoy closes the connections to a cluster that does not exist.
+        weights.push((ir::name::UNRESOLVED_CLUSTER, 1));
+    }
     let attempts = settings.traffic.max_connect_attempts.as_ref();
     TcpProxy {
         stat_prefix: stats::name(outbound.service),

@@ -1,5 +1,9 @@
 //! The filters of a MeshHTTPRoute on a sidecar.
 
+use std::io::{Read as _, Write as _};
+use std::net::TcpStream;
+use std::time::Duration;
+
 use super::app::{App, wait_until};
 use super::network::Network;
 use super::{client, instance};
@@ -64,4 +68,45 @@ fn sidecar_redirects_rewrites_and_mirrors() {
         assert_eq!(blue.count(&format!("GET {path} ")), 1, "{path}");
     }
     wait_until("the copy arrives", || green.count("GET /?copy=1 ") == 1);
+}
+
+#[test]
+#[ignore = "needs Envoy"]
+fn sidecar_sends_nothing_to_backends_whose_weights_are_all_zero() {
+    let route = |kind: &str, service: &str, matches: &str| {
+        let backends = format!("backendRefs: [{{kind: MeshService, name: {service}, weight: 0}}]");
+        format!(
+            "type: {kind}\nname: r\nspec: {{to: [{{targetRef: {{kind: MeshService, name: {service}}}, \
+             rules: [{{{matches}default: {{{backends}}}}}]}}]}}"
+        )
+    };
+    let api = "matches: [{path: {type: PathPrefix, value: /api}}], ";
+    let mut network = Network::new();
+    let [blue, green] = [7000, 7010].map(|port| App::start(network.address(port)));
+    let zone = network.zone(
+        "east",
+        &[
+            &client("default", "web", 8081, "kuma.io/service: blue"),
+            &client("default", "job", 8082, "kuma.io/service: green"),
+            &instance("blue", "blue", 7000, ""),
+            &instance("green", "green", 7010, ""),
+            &route("MeshHTTPRoute", "blue", api),
+            &route("MeshTCPRoute", "green", ""),
+        ],
+    );
+    network.start(&zone, "web", "web");
+    network.start(&zone, "job", "job");
+
+    assert_eq!(network.status(8081, "GET /api/a", &[]), 500);
+    assert_eq!(network.status(8081, "GET /other", &[]), 200);
+    let mut stream = TcpStream::connect(network.address(8082)).unwrap();
+    let timeout = Some(Duration::from_secs(60));
+    stream.set_read_timeout(timeout).unwrap();
+    // The sidecar may reset the connection before or after the request.
+    let sent = stream.write_all(b"GET /api/a HTTP/1.1\r\nhost: a\r\n\r\n");
+    match sent.and_then(|()| stream.read(&mut [0])) {
+        Ok(bytes) => assert_eq!(bytes, 0),
+        Err(error) => assert_ne!(error.kind(), std::io::ErrorKind::WouldBlock),
+    }
+    assert_eq!([&blue, &green].map(|app| app.count("GET /api")), [0, 0]);
 }
