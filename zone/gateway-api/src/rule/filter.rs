@@ -1,7 +1,7 @@
 //! Converts the filters of rules and backends. A filter that cannot be applied makes its rule
 //! invalid, because skipping it could bypass a check.
 
-use torii_ir::header::{validate_name, validate_text};
+use torii_ir::header::{is_host, validate_name, validate_text};
 use torii_ir::{HeaderAction, HeaderEdit, HeaderEdits, PathMatch, PathRewrite, RedirectStatus};
 use torii_resource::{gateway_api as api, hostname};
 
@@ -139,6 +139,19 @@ fn edit_headers(
         }
         other => return Err(format!("{field}.type: {other:?} is not supported here")),
     };
+    let host_fix = if filter.r#type == "RequestHeaderModifier" {
+        "set hostname in a URLRewrite filter of the rule instead"
+    } else {
+        "responses have none, so remove this entry"
+    };
+    let check_name = |name: &str, field: String| {
+        if is_host(name) {
+            return Err(format!(
+                "{field}: cannot modify the Host header: {host_fix}"
+            ));
+        }
+        validate_name(name).map_err(|cause| format!("{field}: {cause}"))
+    };
     for (list, headers, action) in [
         ("set", &spec.set, HeaderAction::Set),
         ("add", &spec.add, HeaderAction::Add),
@@ -151,6 +164,7 @@ fn edit_headers(
             {
                 continue;
             }
+            check_name(&header.name, format!("{field}.{list}[{index}].name"))?;
             // Envoy would expand format operators, which can read the proxy's environment.
             let edit = HeaderEdit::new(&header.name, &header.value.replace('%', "%%"), action);
             let edit =
@@ -159,7 +173,7 @@ fn edit_headers(
         }
     }
     for (index, name) in spec.remove.iter().enumerate() {
-        validate_name(name).map_err(|cause| format!("{field}.remove[{index}]: {cause}"))?;
+        check_name(name, format!("{field}.remove[{index}]"))?;
         edits.remove.push(name.clone());
     }
     Ok(())

@@ -76,6 +76,27 @@ fn rule_that_envoy_would_reject_fails_alone_and_is_named() {
 }
 
 #[test]
+fn error_for_host_header_names_fix() {
+    let request = "RequestHeaderModifier, requestHeaderModifier";
+    let response = "ResponseHeaderModifier, responseHeaderModifier";
+    for (filter, edit, fix) in [
+        (request, "set: [{name: host, value: a}]", "URLRewrite"),
+        (request, "add: [{name: Host, value: a}]", "URLRewrite"),
+        (request, "remove: [Host]", "URLRewrite"),
+        (response, "set: [{name: Host, value: a}]", "remove this"),
+    ] {
+        let filters = format!("filters: [{{type: {filter}: {{{edit}}}}}]");
+        let of_backend = format!("backendRefs: [{{name: shop, port: 80, {filters}}}]");
+        for rule in [filters, of_backend] {
+            let mut zone = zone();
+            zone.put(ROUTE, &format!("{PARENT}\nrules: [{{{rule}}}, {{}}]"));
+            let message = &zone.condition(ROUTE, PARTIALLY_INVALID).message;
+            assert!(message.contains(fix), "{message}");
+        }
+    }
+}
+
+#[test]
 fn header_values_are_literal() {
     let mut zone = zone();
     let filter = "{type: RequestHeaderModifier, requestHeaderModifier: {set: [{name: a, value: '%HOSTNAME% 5%'}]}}";
