@@ -4,6 +4,7 @@
 //! The engine only hands over a persistent map, after it has published the snapshots. All other
 //! work happens in the readers, so status never delays a change of traffic.
 
+mod certificates;
 mod conditions;
 mod tracker;
 
@@ -22,10 +23,12 @@ use torii_mesh::ProxyId;
 use torii_resource::gateway_api::{GATEWAY_TAG, NamespacedName};
 use torii_resource::kinds::Dataplane;
 use torii_resource::{Resource, Revision};
+use torii_runtime::clock;
 use torii_store::{Error, Proposal, Store, View};
 
 use crate::engine::snapshot_cache::SnapshotCache;
 use crate::engine::{EngineHandle, EngineStatus};
+use certificates::CertificateChecker;
 use conditions::GatewayProxies;
 pub(crate) use tracker::ResolvedStatuses;
 use tracker::StatusTracker;
@@ -36,6 +39,9 @@ const RECONNECT_WAIT: Duration = Duration::from_secs(60);
 /// How long changes are collected for the watchers. An ACK usually takes less, so most changes are
 /// published once, with their final conditions.
 const BATCH_DELAY: Duration = Duration::from_millis(20);
+/// How often the dates of certificates are checked while nothing changes. They follow the wall clock,
+/// which can jump, so a single sleep until the next date would not do.
+const CERTIFICATE_CHECK_INTERVAL: Duration = Duration::from_secs(60);
 /// Metadata key of the [`GatewayDeployment`]s as JSON. Only a zone on Kubernetes has it.
 const DEPLOYMENTS_KEY: &str = "gateway-deployments";
 
@@ -54,6 +60,7 @@ pub(crate) struct GatewayApiStatus {
 #[derive(Debug, Default)]
 struct State {
     tracker: StatusTracker,
+    certificates: CertificateChecker,
     /// The engine status whose problems the tracker has.
     engine_status: Arc<EngineStatus>,
     dataplanes: BTreeMap<ProxyId, GatewayDataplane>,
@@ -125,6 +132,12 @@ impl GatewayApiStatus {
             state.tracker.set_problems(&engine_status.problems);
             state.engine_status = engine_status;
         }
+        let listeners = resolved
+            .gateways
+            .values()
+            .flat_map(|gateway| &gateway.listeners);
+        let warnings = state.certificates.check(listeners, clock::now());
+        state.tracker.set_listener_warnings(warnings);
         let resource = |key: &_| view.get(key).cloned();
         Some(state.tracker.update(&resolved, proxies, resource))
     }
@@ -147,6 +160,7 @@ impl GatewayApiStatus {
                 Ok(()) = engine_status.changed() => {}
                 Ok(()) = proxies.changed() => {}
                 () = sleep_until(self.reconnect_deadline), if is_starting => {}
+                () = sleep(CERTIFICATE_CHECK_INTERVAL) => {}
             }
             sleep(BATCH_DELAY).await;
         }

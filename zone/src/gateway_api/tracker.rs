@@ -11,13 +11,14 @@ use torii_gateway_api::{ResolvedGateway, RouteKind};
 use torii_ir::ResourceRef;
 use torii_proto::torii::status::v1::{Category, Problem};
 use torii_resource::gateway_api::status::{
-    ACCEPTED, ApiCondition, ObjectStatus, PROGRAMMED, ParentStatus, SERVED, find,
+    ACCEPTED, ApiCondition, ObjectStatus, PROGRAMMED, ParentStatus, RESOLVED_REFS, SERVED, find,
 };
 use torii_resource::gateway_api::{self, ListenerSet, NamespacedName, SourceMeta};
 use torii_resource::{Resource, ResourceKey, Revision};
 
 use torii_translate::{listener_uses, route_uses};
 
+use super::certificates::ListenerWarnings;
 use super::conditions::{GatewayProxies, MAX_MESSAGE_CHARS};
 
 const GATEWAY: &str = "Gateway";
@@ -69,6 +70,7 @@ pub(super) struct StatusTracker {
     invalid_listeners: BTreeMap<ApiObjectId, InvalidListeners>,
     /// The diagnostics of each route, as one message.
     notes: BTreeMap<ResourceKey, String>,
+    listener_warnings: ListenerWarnings,
     dirty: BTreeSet<Arc<ResourceKey>>,
     statuses: StatusMap,
 }
@@ -96,6 +98,14 @@ impl StatusTracker {
         let changed = keys.filter(|key| notes.get(key) != self.notes.get(key));
         self.dirty.extend(changed.cloned().map(Arc::new));
         self.notes = notes;
+    }
+
+    /// Sets the warnings that the `ResolvedRefs` condition of each listener shows.
+    pub(super) fn set_listener_warnings(&mut self, warnings: ListenerWarnings) {
+        let keys = warnings.keys().chain(self.listener_warnings.keys());
+        let changed = keys.filter(|key| warnings.get(key) != self.listener_warnings.get(key));
+        self.dirty.extend(changed.cloned().map(Arc::new));
+        self.listener_warnings = warnings;
     }
 
     /// Returns the statuses for new inputs. `resource` reads from a store that is no older than
@@ -227,7 +237,11 @@ impl StatusTracker {
                 parent.conditions.push(served);
             }
         } else if let Some((_, gateway)) = object.parents.first() {
+            let warnings = self.listener_warnings.get(&**key);
             for listener in &mut status.listeners {
+                if let Some(warning) = warnings.and_then(|all| all.get(&*listener.name)) {
+                    append_message(&mut listener.conditions, RESOLVED_REFS, warning);
+                }
                 let programmed = delivery(gateway, Some(&listener.name)).programmed(gateway, since);
                 add_if_missing(&mut listener.conditions, programmed);
             }
@@ -346,6 +360,15 @@ fn invalid_listeners(status: &ObjectStatus) -> Option<InvalidListeners> {
 fn add_if_missing(conditions: &mut Vec<ApiCondition>, condition: ApiCondition) {
     if find(conditions, &condition.r#type).is_none() {
         conditions.push(condition);
+    }
+}
+
+fn append_message(conditions: &mut [ApiCondition], r#type: &str, text: &str) {
+    let mut conditions = conditions.iter_mut();
+    if let Some(condition) = conditions.find(|condition| condition.r#type == r#type) {
+        let message = &mut condition.message;
+        message.push_str(if message.is_empty() { "" } else { "; " });
+        message.extend(text.chars().take(MAX_MESSAGE_CHARS));
     }
 }
 

@@ -88,7 +88,7 @@ impl GatewayApiTranslator {
             listeners: indexes.iter().map(|index| &listeners[*index]).collect(),
         });
         let chains: Vec<_> = chains.collect();
-        self.http.update(routing, input.view, &chains);
+        self.http.update(routing, input.view, &chains, report);
 
         let mut secrets = self.ports.secrets.clone();
         secrets.extend(input.gateway.client_certificate.as_deref().map(certificate));

@@ -1,7 +1,9 @@
-//! The certificates of Kuma's resources, and the names of their SDS secrets.
+//! The hostname checks of listener certificates, and the SDS names of those of Kuma's resources.
 
+mod hostnames;
 mod secret_name;
 
+pub use hostnames::listener_mismatch;
+pub(crate) use hostnames::{certified_hosts, hostname_mismatch, route_mismatch};
 pub use secret_name::{CertificateSource, secret_name};
-pub(crate) use torii_ir::tls::covers_hostname;
 pub use torii_ir::tls::{CaBundle, KeyType, ServerCertificate};

@@ -9,6 +9,7 @@ use tokio::sync::watch;
 use torii_auth::{Principal, Validity};
 use torii_proto::kuma::system::v1alpha1::DataSource;
 use torii_proto::kuma::system::v1alpha1::data_source::Type;
+use torii_resource::gateway_api::{Gateway, ListenerSet, NamespacedName, SourceMeta, TLSSecret};
 use torii_resource::json_kind::JsonKind as _;
 use torii_resource::kinds::{ExternalService, Mesh, MeshExternalService, MeshGateway, Secret};
 use torii_resource::mesh_ca::{self, CaDataSource};
@@ -221,7 +222,14 @@ struct CertificateUsage {
     validity: Option<Validity>,
     /// Secrets that the resource references.
     secret_refs: Vec<ResourceKey>,
+    /// Set for a TLSSecret, which objects refer to by this name instead of its key.
+    tls_secret: Option<ScopedName>,
+    /// TLSSecrets that a Gateway or ListenerSet references.
+    tls_secret_refs: Vec<ScopedName>,
 }
+
+/// The name of a TLSSecret, and whether it, or the object that refers to it, is global.
+type ScopedName = (NamespacedName, bool);
 
 /// Publishes certificate expiry times to `sender` and to the metrics as the store changes. Runs
 /// until the store stops.
@@ -282,10 +290,22 @@ impl Certificates {
     /// Returns the certificates that are in use. Unreferenced Secrets are ignored.
     fn in_use(&self) -> Vec<ExpiringCredential> {
         let mut in_use: BTreeMap<&ResourceKey, CredentialKind> = BTreeMap::new();
+        let tls_secrets: BTreeMap<&ScopedName, &ResourceKey> = self
+            .0
+            .iter()
+            .filter_map(|(key, usage)| Some((usage.tls_secret.as_ref()?, key)))
+            .collect();
+        // A zone's own Secret hides a global one, which only global objects can refer to.
+        let find_tls_secret = |reference: &ScopedName| {
+            let own = tls_secrets.get(&(reference.0.clone(), false));
+            own.or_else(|| tls_secrets.get(reference)).copied()
+        };
         for (key, usage) in &self.0 {
             let kind = credential_kind(key);
             in_use.extend(usage.secret_refs.iter().map(|secret| (secret, kind)));
-            if key.kind.as_str() != Secret::DESCRIPTOR.name {
+            let referenced = usage.tls_secret_refs.iter().filter_map(find_tls_secret);
+            in_use.extend(referenced.map(|secret| (secret, kind)));
+            if key.kind.as_str() != Secret::DESCRIPTOR.name && usage.tls_secret.is_none() {
                 in_use.insert(key, kind);
             }
         }
@@ -317,12 +337,13 @@ fn credential_kind(key: &ResourceKey) -> CredentialKind {
 
 impl CertificateUsage {
     fn is_relevant(&self) -> bool {
-        self.validity.is_some() || !self.secret_refs.is_empty()
+        self.validity.is_some() || !self.secret_refs.is_empty() || !self.tls_secret_refs.is_empty()
     }
 
     fn from_resource(resource: &Resource) -> Self {
         let mut validity = Validity::common_to_pem(&resource.spec);
         let mut secret_refs = Vec::new();
+        let mut tls_secret = None;
         let key = &resource.key;
         let secret_key = |source: &DataSource| match &source.r#type {
             Some(Type::Secret(name)) => Some(ResourceKey::of::<Secret>(&key.mesh, name)),
@@ -366,19 +387,58 @@ impl CertificateUsage {
                     None => None,
                 };
             }
+            kind if kind == TLSSecret::DESCRIPTOR.name => {
+                // JSON escapes the line breaks of PEM, so the spec must be decoded.
+                let spec = TLSSecret::decode(&resource.spec).unwrap_or_default();
+                validity = Validity::common_to_pem(spec.certificate.as_bytes());
+                let meta = SourceMeta::of(resource);
+                tls_secret = Some((meta.name, meta.is_global));
+            }
             _ => {}
         }
         Self {
             validity,
             secret_refs,
+            tls_secret,
+            tls_secret_refs: tls_secret_refs(resource),
         }
     }
+}
+
+/// Returns the listener certificates and the client certificate of a Gateway or ListenerSet.
+fn tls_secret_refs(resource: &Resource) -> Vec<ScopedName> {
+    let (listeners, client) = match resource.key.kind.as_str() {
+        kind if kind == Gateway::DESCRIPTOR.name => {
+            let spec = Gateway::decode(&resource.spec).unwrap_or_default();
+            let client = spec.tls.and_then(|tls| tls.backend?.client_certificate_ref);
+            (spec.listeners, client)
+        }
+        kind if kind == ListenerSet::DESCRIPTOR.name => {
+            let spec = ListenerSet::decode(&resource.spec).unwrap_or_default();
+            (spec.listeners, None)
+        }
+        _ => return Vec::new(),
+    };
+    let meta = SourceMeta::of(resource);
+    listeners
+        .into_iter()
+        .filter_map(|listener| listener.tls)
+        .flat_map(|tls| tls.certificate_refs)
+        .chain(client)
+        .map(|reference| {
+            let namespace = reference.namespace.as_deref();
+            let namespace = namespace.unwrap_or(&meta.name.namespace);
+            let name = NamespacedName::new(namespace, &reference.name);
+            (name, meta.is_global)
+        })
+        .collect()
 }
 
 #[cfg(test)]
 mod tests {
     use std::time::Duration;
 
+    use serde_json::json;
     use torii_auth::tls::Ca;
     use torii_proto::kuma::mesh::v1alpha1 as kuma;
     use torii_proto::kuma::mesh::v1alpha1::mesh_gateway::{Conf, Listener, tls};
@@ -451,6 +511,41 @@ mod tests {
         // Deleting the gateway leaves the Secret unreferenced.
         assert!(certificates.update(&gateway("site").key, None));
         assert_eq!(certificates.in_use(), []);
+    }
+
+    #[test]
+    fn tls_secret_is_reported_while_gateway_api_object_refers_to_it() {
+        let object = |kind: &str, name: &str, origin: &str, spec: serde_json::Value| Resource {
+            key: ResourceKey::new(kind, "", name),
+            labels: [("kuma.io/origin".into(), origin.into())].into(),
+            spec: spec.to_string().into(),
+            ..gateway("")
+        };
+        let tls_secret = |name: &str, origin: &str, days: u32| {
+            let pem = secret("", days).decode::<Secret>().unwrap().data.unwrap();
+            let spec = json!({"certificate": String::from_utf8(pem).unwrap()});
+            object("TLSSecret", name, origin, spec)
+        };
+        let site = json!({"name": "site", "namespace": "shop"});
+        let listeners = json!({"listeners": [{"tls": {"certificateRefs": [site]}}]});
+        let client = json!({"tls": {"backend": {"clientCertificateRef": {"name": "site"}}}});
+        for (kind, name, spec) in [
+            ("Gateway", "edge.infra", &listeners),
+            ("ListenerSet", "more.infra", &listeners),
+            ("Gateway", "edge.shop", &client),
+        ] {
+            let mut certificates = Certificates::default();
+            let mut problems = |resource: Resource| {
+                certificates.update(&resource.key, Some(&resource));
+                report(&certificates.in_use(), at(5)).1
+            };
+            assert_eq!(problems(tls_secret("site.shop", "global", 1)), []);
+            assert_eq!(problems(object(kind, name, "zone", spec.clone())), []);
+            let found = problems(object(kind, name, "global", spec.clone()));
+            assert_eq!(found[0].resource, "TLSSecret site.shop");
+            assert!(found[0].reason.contains("expired"), "{found:?}");
+            assert_eq!(problems(tls_secret("site.shop", "zone", 90)), []);
+        }
     }
 
     #[test]

@@ -196,6 +196,40 @@ fn mirror_of_rule_without_backends_is_reported() {
     assert!(notes[0].reason.contains("RequestMirror"), "{notes:?}");
 }
 
+#[test]
+fn hostnames_that_no_certificate_matches_are_reported_until_it_is_replaced() {
+    let tls = "tls: {certificateRefs: [{name: cert}]}";
+    let mut zone = Zone::new(&format!(
+        "{{name: l0, port: 443, protocol: HTTPS, {tls}}}, \
+         {{name: l1, port: 444, protocol: HTTPS, hostname: rsa-2048.example.com, {tls}}}, \
+         {{name: l2, port: 445, protocol: TLS, hostname: rsa-2048.example.com, tls: {{mode: Terminate, certificateRefs: [{{name: cert}}]}}}}"
+    ));
+    for name in ["prime256v1", "rsa-2048"] {
+        let hostname = format!("{name}.example.com");
+        zone.write(&route("HTTPRoute", name, "l0", &hostname, &["a"]), true);
+    }
+    let reported = |zone: &mut Zone| -> Vec<String> {
+        let notes = zone.render().notes.into_iter();
+        notes
+            .filter(|note| note.is_error() && note.reason.starts_with("no certificate"))
+            .map(|note| format!("{} {}", note.resource.name, note.field))
+            .collect()
+    };
+    let expected = [
+        "rsa-2048.ns spec.hostnames",
+        "edge.ns spec.listeners[1].tls.certificateRefs",
+        "edge.ns spec.listeners[2].tls.certificateRefs",
+    ];
+    assert_eq!(reported(&mut zone), expected);
+
+    let (certificate, key) = (
+        include_str!("../tls/rsa-2048.crt"),
+        include_str!("../tls/rsa-2048.key"),
+    );
+    zone.write(&secret("cert", certificate, key), true);
+    assert_eq!(reported(&mut zone), ["prime256v1.ns spec.hostnames"]);
+}
+
 const HOSTNAMES: [&str; 6] = [
     "a.b.com",
     "c.b.com",

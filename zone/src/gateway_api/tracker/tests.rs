@@ -255,6 +255,25 @@ fn diagnostics_of_route_are_the_message_of_served() {
 }
 
 #[test]
+fn certificate_warning_is_the_message_of_resolved_refs_of_its_listener() {
+    let mut fixture = Fixture::served();
+    let mut status = gateway(1, 1);
+    status.listeners[0].conditions = vec![ApiCondition::ok(RESOLVED_REFS)];
+    fixture.put(GATEWAY, "edge", status);
+    fixture.update(connected(&[Some(3)]));
+    let key = ResourceKey::new(GATEWAY, "", "edge.shop");
+    let expired = [(key, [("http".into(), "expired".to_owned())].into())];
+    for (warnings, message) in [(expired.into(), "expired"), (ListenerWarnings::new(), "")] {
+        fixture.tracker.set_listener_warnings(warnings);
+        assert_eq!(fixture.update(connected(&[Some(3)])), ["edge True"]);
+        let mut statuses = fixture.statuses.values();
+        let listener = statuses.find_map(|status| status.listeners.first());
+        let resolved = &listener.unwrap().conditions[0];
+        assert_eq!((resolved.holds(), &*resolved.message), (true, message));
+    }
+}
+
+#[test]
 fn global_gateway_needs_an_address_and_does_not_affect_a_local_one_with_its_name() {
     let mut fixture = Fixture::served();
     let mut proxies = connected(&[Some(2)]);

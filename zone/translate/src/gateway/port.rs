@@ -21,7 +21,7 @@ use crate::kuma::virtual_hosts::RoutesByHostname;
 use crate::kuma::{certificate, virtual_hosts};
 use crate::mesh_routes;
 use crate::policy::{fault_injection, rate_limit, timeout};
-use crate::tls::covers_hostname;
+use crate::tls::hostname_mismatch;
 
 /// The inputs for translating a port.
 #[derive(Clone, Copy)]
@@ -200,17 +200,7 @@ impl Translator {
             report.error(location, field, reason);
             return None;
         }
-        if !covers_hostname(&hosts, &group.hostname) {
-            hosts.sort();
-            hosts.dedup();
-            let covered = match hosts.join(", ") {
-                none if none.is_empty() => "none (no subject alternative names)".to_owned(),
-                hosts => hosts,
-            };
-            let reason = format!(
-                "no certificate matches {}, so clients will reject the connection; certificate hostnames: {covered}",
-                group.hostname
-            );
+        if let Some(reason) = hostname_mismatch(&hosts, &group.hostname) {
             report.note_as(Severity::Error, location, field, reason);
         } else if !certificate::check_routes(port, group, &hosts, report) {
             let reason = "no certificate matches a hostname of any route, so clients will reject the connection";

@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use torii_gateway_api::ResolvedListener;
-use torii_ir::Source;
+use torii_ir::{Diagnostics, Source};
 use torii_mesh::{Egress, ExternalServiceView, GatewayGroupView, ListenerPolicies, MeshSettings};
 use torii_resource::hostname::covers;
 
@@ -64,6 +64,7 @@ impl HttpTables {
         routing: &mut RoutingCache,
         view: &GatewayGroupView,
         chains: &[HttpChain<'_>],
+        report: &mut Diagnostics,
     ) {
         let mut previous = std::mem::take(&mut self.chains);
         let Some(api) = &view.api else {
@@ -107,6 +108,7 @@ impl HttpTables {
             table.set_split(secure.is_none_or(|own| own.hostname.starts_with('*')));
             let mut hosts = previous.remove(&chain.table).unwrap_or_default();
             hosts.update(&mut table, &chain.listeners, misdirected, context);
+            hosts.report(report);
             self.chains.insert(chain.table.clone(), hosts);
         }
         routing.retain_tables(|name| self.chains.contains_key(name));

@@ -5,11 +5,15 @@ use std::sync::Arc;
 
 use torii_gateway_api::{ListenerProtocol, ResolvedGateway, ResolvedListener};
 use torii_ir::name::ANY_HOST;
-use torii_ir::{self as ir, Diagnostic, Diagnostics, DownstreamTls, SecretName, Traffic};
+use torii_ir::{
+    self as ir, Diagnostic, DiagnosticLocation, Diagnostics, DownstreamTls, SecretName, Traffic,
+};
+use torii_proto::torii::status::v1::Severity;
 use torii_resource::hostname::specificity;
 
 use super::{ApiInput, Secrets, certificate, stream, trust_bundle};
 use crate::policy::{fault_injection, rate_limit, timeout};
+use crate::tls::listener_mismatch;
 
 /// The listeners of a Gateway and their secrets.
 #[derive(Debug, Default)]
@@ -146,6 +150,14 @@ impl TranslatedPorts {
         for (index, listener) in listeners {
             let hostname = &*listener.hostname;
             let tls = self.add_certificates(listener);
+            if let Some(reason) = listener_mismatch(listener) {
+                let location = DiagnosticLocation {
+                    xds_name: port,
+                    resource: &listener.source.resource.key(),
+                };
+                let field = format!("{}.tls.certificateRefs", listener.source.field);
+                report.note_as(Severity::Error, location, field, reason);
+            }
             let client_validation = self.add_client_ca(listener);
             let traffic = match listener.protocol {
                 ListenerProtocol::Https => {

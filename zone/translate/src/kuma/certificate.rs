@@ -17,7 +17,7 @@ use crate::kuma::listener::{ListenerGroup, ListenerPort};
 use crate::last_known_good;
 use crate::mesh_routes::gateway_routes;
 use crate::mesh_routes::listener_rules::gateway_items;
-use crate::tls::{CertificateSource, ServerCertificate, covers_hostname, secret_name};
+use crate::tls::{CertificateSource, ServerCertificate, route_mismatch, secret_name};
 
 /// A certificate that Envoy accepts.
 #[derive(Clone, Debug)]
@@ -191,7 +191,8 @@ pub(crate) fn check_routes(
         any_covered |= names.is_empty();
         for (index, name) in names.iter().enumerate() {
             let name = hostname::normalize(name).filter(is_served_here);
-            let Some(name) = name.filter(|name| !covers_hostname(certified, name)) else {
+            let Some(reason) = name.and_then(|name| route_mismatch(certified, &name, port.number))
+            else {
                 any_covered = true;
                 continue;
             };
@@ -200,10 +201,6 @@ pub(crate) fn check_routes(
                 xds_name: &port.name,
                 resource,
             };
-            let reason = format!(
-                "no certificate on port {} matches {name}, so clients will reject the connection: add the hostname to the certificate, or add a listener for it",
-                port.number
-            );
             report.note_as(
                 Severity::Error,
                 location,

@@ -7,18 +7,22 @@ use imbl::OrdMap;
 use imbl::ordmap::DiffItem;
 
 use torii_gateway_api::{ListenerProtocol, ResolvedListener, ResolvedRoute, RouteKind};
-use torii_ir::{self as ir, Diagnostics, ResourceRef};
+use torii_ir::{self as ir, DiagnosticLocation, Diagnostics, ResourceRef};
+use torii_proto::torii::status::v1::Severity;
 use torii_resource::hostname::{covers, specificity};
 
 use super::TableContext;
 use super::rule::{self, ListenerAddress};
 use crate::routing::{RouteSource, TranslatedRoute};
+use crate::tls::{certified_hosts, route_mismatch};
 use crate::wildcard::covering;
 
 /// The routes of one HTTP or HTTPS listener.
 #[derive(Debug, Default)]
 pub(super) struct ListenerRoutes {
     address: ListenerAddress,
+    /// The hosts of the certificates, if the listener is an HTTPS listener with a wildcard.
+    certified: Option<Vec<String>>,
     /// Keyed by the intersection of a route's hostname and the listener's. Each list is sorted by
     /// resource and not empty. Most have one route.
     by_hostname: BTreeMap<Arc<str>, Vec<Arc<ResolvedRoute>>>,
@@ -30,6 +34,11 @@ impl ListenerRoutes {
     /// listener must have the same hostname in all calls.
     pub(super) fn update(&mut self, listener: &ResolvedListener, changed: &mut BTreeSet<Arc<str>>) {
         self.address = address(listener);
+        let certified = certified_hosts(listener).filter(|_| listener.hostname.starts_with('*'));
+        if self.certified != certified {
+            self.certified = certified;
+            changed.insert(listener.hostname.clone());
+        }
         let before = std::mem::replace(&mut self.routes, listener.routes.clone());
         for change in before.diff(&listener.routes) {
             let (old, new) = match change {
@@ -71,6 +80,24 @@ impl ListenerRoutes {
             if let Err(index) = position(routes, &route.resource) {
                 routes.insert(index, route.clone());
             }
+        }
+    }
+
+    /// Warns the routes that name `domain` if no certificate matches it. `table` is the name of the
+    /// route table.
+    pub(super) fn check_certificates(&self, domain: &str, table: &str, report: &mut Diagnostics) {
+        let certified = self.certified.as_deref();
+        let Some(reason) =
+            certified.and_then(|hosts| route_mismatch(hosts, domain, self.address.port))
+        else {
+            return;
+        };
+        for route in self.by_hostname.get(domain).into_iter().flatten() {
+            let location = DiagnosticLocation {
+                xds_name: table,
+                resource: &route.resource.key(),
+            };
+            report.note_as(Severity::Error, location, "spec.hostnames", &reason);
         }
     }
 

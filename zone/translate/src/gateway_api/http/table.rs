@@ -8,10 +8,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use torii_gateway_api::ResolvedListener;
-use torii_ir::{self as ir, Source};
+use torii_ir::{self as ir, Diagnostics, Source};
 
 use super::listener::{ListenerRoutes, ListenerSource, address};
 use super::{TableContext, traffic};
+use crate::diagnostics::CachedDiagnostics;
 use crate::routing::{TableBuilder, TableListener};
 use crate::wildcard::covering;
 
@@ -22,6 +23,8 @@ pub(super) struct ChainHosts {
     listeners: BTreeMap<Arc<str>, ListenerRoutes>,
     /// The hostnames of the listeners of other chains.
     misdirected: BTreeMap<Arc<str>, Source>,
+    /// The warnings about hosts that no certificate matches, by domain.
+    uncertified: CachedDiagnostics<Arc<str>>,
 }
 
 impl ChainHosts {
@@ -59,8 +62,15 @@ impl ChainHosts {
         changed.extend(differing.cloned());
         self.misdirected = misdirected;
         for domain in self.with_covered(changed, table) {
-            self.update_host(table, &domain, context);
+            let mut found = Diagnostics::default();
+            self.update_host(table, &domain, context, &mut found);
+            self.uncertified.set(domain, found);
         }
+    }
+
+    /// Copies the cached warnings into `report`.
+    pub(super) fn report(&self, report: &mut Diagnostics) {
+        self.uncertified.report(report);
     }
 
     /// Adds the current and the possible hosts that a changed wildcard covers.
@@ -85,7 +95,13 @@ impl ChainHosts {
 
     /// Sets the virtual host of a domain, or removes it if a broader host, or none, must get its
     /// requests.
-    fn update_host(&self, table: &mut TableBuilder<'_>, domain: &str, context: TableContext<'_>) {
+    fn update_host(
+        &self,
+        table: &mut TableBuilder<'_>,
+        domain: &str,
+        context: TableContext<'_>,
+        report: &mut Diagnostics,
+    ) {
         let owner = covering(domain).find(|hostname| {
             self.listeners.contains_key(&**hostname) || self.misdirected.contains_key(&**hostname)
         });
@@ -98,6 +114,10 @@ impl ChainHosts {
                     context,
                 };
                 table.set_host(domain, hostname, &listener.for_domain(domain), &source);
+                // The listener reports its own hostname.
+                if **hostname != *domain {
+                    listener.check_certificates(domain, context.table, report);
+                }
             }
             (None, Some(source)) => table.set_misdirected(domain, source.clone(), None),
             _ => table.remove_host(domain),
