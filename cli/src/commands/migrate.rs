@@ -10,14 +10,14 @@ use reqwest::Url;
 use serde::Serialize;
 use torii_client::context::ConnectionFlags;
 use torii_client::{BatchResponse, ClientError, RestClient};
-use torii_resource::{Access, Mode, ResourceKey, registry};
+use torii_resource::{Access, Descriptor, Mode, ResourceKey, registry};
 
 use super::{connect, manifests};
 use crate::error::{Exit, Failure};
 use crate::migrate::plan::{ImportOptions, ImportPlan, StoredResources};
 use crate::migrate::report::{MigrationReport, MigrationRow, MigrationStatus};
 use crate::migrate::source::{KumaDocument, parse_export};
-use crate::output::{OutputFormat, Terminal, print, print_document};
+use crate::output::{OutputFormat, Terminal, error, print, print_document};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -32,7 +32,7 @@ is written in one revision, or nothing is. The tokens and mesh certificates of b
 
 Exit codes:
   0  imported, or with --dry-run, would be imported
-  1  nothing was written: a resource is invalid or missing, or a request failed";
+  1  nothing was written: a resource is invalid or missing, a denial does not cover the new zone, or a request failed";
 
 /// Import the resources, CAs and signing keys of a Kuma 2.x installation
 #[derive(Args, Debug)]
@@ -75,6 +75,11 @@ pub(crate) struct Migrate {
     #[arg(long, value_name = "ZONE")]
     zone: Option<String>,
 
+    /// With --zone: the context of Torii's global control plane, which has the latest policies of all
+    /// zones [default: the current context]
+    #[arg(long, value_name = "NAME", requires = "zone")]
+    global_context: Option<String>,
+
     /// When importing into a zone: also import Dataplanes, for proxies that do not register themselves
     #[arg(long)]
     include_dataplanes: bool,
@@ -108,10 +113,14 @@ impl Migrate {
         let client = connect(&self.connection, terminal)?;
         let options = self.options(&client).await?;
         let stored = list_stored(&client, &options.mode).await?;
+        let current = match options.rename() {
+            Some(rename) => self.read_global(rename.new, terminal).await?,
+            None => None,
+        };
         let mut plan = ImportPlan::new(&documents, &stored, &options);
         let preview = dry_run(&client, &mut plan).await?;
         let batch = plan.batch();
-        let report = plan.into_report(&preview);
+        let report = plan.into_report(&preview, current.as_deref());
         if self.output == OutputFormat::Table {
             print(&report.render(terminal.color_stdout))?;
         }
@@ -157,6 +166,44 @@ impl Migrate {
         Ok(documents)
     }
 
+    /// Returns the resources at the global control plane of `zone`, including those of all zones.
+    /// Returns `None` with a warning if none was selected and the current context is another one.
+    async fn read_global(
+        &self,
+        zone: &str,
+        terminal: Terminal,
+    ) -> Result<Option<Vec<KumaDocument>>, Failure> {
+        let flags = ConnectionFlags {
+            config_file: self.connection.config_file.clone(),
+            context: self.global_context.clone(),
+            ..ConnectionFlags::default()
+        };
+        let global = match connect(&flags, terminal) {
+            Ok(client) => {
+                let status = client.status().await?;
+                let has_zone = status.zones.iter().any(|known| known.name == zone);
+                (status.role == "global" && has_zone).then_some(client)
+            }
+            Err(failure) if self.global_context.is_some() => return Err(failure),
+            Err(_) => None,
+        };
+        let Some(global) = global else {
+            if let Some(context) = &self.global_context {
+                return Err(Failure::Usage(format!(
+                    "invalid --global-context {context}: it is not the global control plane of zone {zone}"
+                )));
+            }
+            let message = format!(
+                "only the input is checked for references to the Kuma zone, because the current context is not the global control plane of zone {zone}; select it with --global-context"
+            );
+            error::warn(&message, terminal);
+            return Ok(None);
+        };
+        let resources = list(&global, |_| true).await?.into_values();
+        let document = |value| KumaDocument::new(String::new(), value, &self.kuma.system_namespace);
+        Ok(Some(resources.map(document).collect()))
+    }
+
     async fn options(&self, client: &RestClient) -> Result<ImportOptions, Failure> {
         let status = client.status().await?;
         let mode = match status.role.as_str() {
@@ -194,13 +241,14 @@ impl Migrate {
                 "{missing} missing; add them to the input, or pass --allow-missing"
             ));
         }
-        match problems.is_empty() {
-            true => Ok(()),
-            false => Err(Failure::Other(format!(
-                "nothing was written, because of these resources:\n  {}",
-                problems.join("\n  ")
-            ))),
+        problems.extend(report.describe(MigrationStatus::Uncovered));
+        if problems.is_empty() {
+            return Ok(());
         }
+        Err(Failure::Other(format!(
+            "nothing was written, because of these resources:\n  {}",
+            problems.join("\n  ")
+        )))
     }
 }
 
@@ -218,9 +266,16 @@ pub(super) async fn list_stored(
     client: &RestClient,
     mode: &Mode,
 ) -> Result<StoredResources, Failure> {
+    list(client, |kind| kind.sync.writable_in(mode)).await
+}
+
+async fn list(
+    client: &RestClient,
+    is_listed: impl Fn(&Descriptor) -> bool,
+) -> Result<StoredResources, Failure> {
     let mut stored = StoredResources::new();
     for kind in registry::kuma_kinds().map(|kind| &kind.descriptor) {
-        if kind.access == Access::Internal || !kind.sync.writable_in(mode) {
+        if kind.access == Access::Internal || !is_listed(kind) {
             continue;
         }
         for resource in client.list(kind, None).await? {

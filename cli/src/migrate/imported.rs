@@ -12,7 +12,7 @@ use super::source::KumaDocument;
 use super::text;
 
 /// Top-level fields of a document whose spec is under `spec`, in either format.
-const ENVELOPE_FIELDS: [&str; 13] = [
+pub(super) const ENVELOPE_FIELDS: [&str; 13] = [
     "apiVersion",
     "creationTime",
     "kind",

@@ -1,17 +1,18 @@
 //! Finds what an export seems to lack. Importing it anyway could replace a CA, invalidate tokens,
 //! remove gateways or widen access.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use torii_auth::TokenFamily;
 use torii_auth::keys::KeySecretRole;
-use torii_resource::{ResourceKey, secret_refs};
+use torii_resource::meta::label;
+use torii_resource::{Mode, ResourceKey, admit, secret_refs};
 
 use super::imported::ImportedResource;
-use super::plan::{ACCESS_KINDS, StoredResources};
+use super::plan::{ACCESS_KINDS, ImportOptions, StoredResources};
 use super::report::{MigrationReport, MigrationStatus};
 use super::source::KumaDocument;
-use super::{items, text};
+use super::{items, ownership, text};
 
 const ADVICE: &str = "use --from URL of the global control plane, or `kumactl export --profile federation-with-policies`";
 
@@ -131,4 +132,53 @@ fn referenced_secrets(resource: &ImportedResource) -> Vec<String> {
     let sources = sources.into_iter().flat_map(|sources| sources.values());
     let names = sources.filter_map(|source| source["secret"].as_str());
     names.map(str::to_owned).collect()
+}
+
+/// Reports the security policies of a renamed Kuma zone that the new zone would lack, or get in an
+/// older version. `current` is what the zones have sent to Torii's global control plane.
+pub(super) fn report_later_changes(
+    documents: &[KumaDocument],
+    current: &[KumaDocument],
+    stored: &StoredResources,
+    options: &ImportOptions,
+    report: &mut MigrationReport,
+) {
+    let Some(zone) = options.rename().map(|rename| rename.old) else {
+        return;
+    };
+    // The policies of a Kubernetes zone are never imported.
+    let is_compared = |document: &&KumaDocument| {
+        ACCESS_KINDS.contains(&document.kind())
+            && document.namespace.is_none()
+            && ownership::zone_of(document, true) == Some(zone)
+            && ownership::is_in_selected_mesh(document, options)
+    };
+    let input: BTreeMap<_, _> = documents
+        .iter()
+        .filter(is_compared)
+        .map(|document| (&document.key, document))
+        .collect();
+    for policy in current.iter().filter(is_compared) {
+        let applied = stored.get(&policy.key).map(|value| {
+            KumaDocument::new(String::new(), value.clone(), &options.system_namespace)
+        });
+        let version = input.get(&policy.key).copied().or(applied.as_ref());
+        if !version.is_some_and(|version| has_same_effect(version, policy)) {
+            let detail = format!(
+                "zone {zone} has a version that the input lacks; pass the REST API of that zone to --from"
+            );
+            report.add(MigrationStatus::Missing, &policy.key, detail);
+        }
+    }
+}
+
+fn has_same_effect(left: &KumaDocument, right: &KumaDocument) -> bool {
+    let with_defaults = |document| {
+        let (resource, _) = ImportedResource::convert(document, None, &Mode::Global).ok()?;
+        let admitted = admit(&resource.parsed, None, &Mode::Global).ok()?;
+        Some(admitted.spec)
+    };
+    left.label(label::EFFECT) == right.label(label::EFFECT)
+        && (left.spec() == right.spec()
+            || with_defaults(left).is_some_and(|spec| Some(spec) == with_defaults(right)))
 }

@@ -21,7 +21,7 @@ const ZONE_GENERATORS: [&str; 2] = [
 /// everything as its own, although in Torii most of it belongs on the global control plane.
 pub(super) fn is_multi_zone(documents: &[KumaDocument]) -> bool {
     documents.iter().any(|document| {
-        document.is_copy
+        document.is_copy()
             || document.kind() == "Zone"
             || document.label(label::ORIGIN) == Some(ORIGIN_GLOBAL)
     })
@@ -36,16 +36,10 @@ pub(super) fn skip_reason(
     if let Some(reason) = never_imported(document, options) {
         return Some(reason.to_owned());
     }
-    let mesh = match document.kind() {
-        "Mesh" => &document.key.name,
-        _ => &document.key.mesh,
-    };
-    if !mesh.is_empty() && !options.meshes.is_empty() && !options.meshes.contains(mesh) {
+    if !is_in_selected_mesh(document, options) {
         return Some("its mesh is not selected with --mesh".to_owned());
     }
-    let kind = registry::by_name(document.kind());
-    let is_zone_kind = kind.is_some_and(|kind| kind.descriptor.sync.is_zone_owned());
-    let in_zone = is_zone_kind || is_multi_zone && was_written_in_zone(document);
+    let in_zone = zone_of(document, is_multi_zone).is_some();
     let zone = document.label(label::ZONE).filter(|_| is_multi_zone);
     match (&document.namespace, &options.mode) {
         (Some(_), _) if in_zone => Some(
@@ -72,13 +66,44 @@ pub(super) fn skip_reason(
     }
 }
 
+/// Returns whether `--mesh` includes the document.
+pub(super) fn is_in_selected_mesh(document: &KumaDocument, options: &ImportOptions) -> bool {
+    let mesh = match document.kind() {
+        "Mesh" => &document.key.name,
+        _ => &document.key.mesh,
+    };
+    mesh.is_empty() || options.meshes.is_empty() || options.meshes.contains(mesh)
+}
+
+/// Returns the zone that a document belongs to, which is empty if the input does not name it, or
+/// `None` for the global control plane.
+pub(super) fn zone_of(document: &KumaDocument, is_multi_zone: bool) -> Option<&str> {
+    let kind = registry::by_name(document.kind());
+    let in_zone = kind.is_some_and(|kind| kind.descriptor.sync.is_zone_owned())
+        || is_multi_zone && was_written_in_zone(document)
+        || document.is_copy() && document.lacks_labels();
+    in_zone.then(|| document.label(label::ZONE).unwrap_or_default())
+}
+
+/// Returns whether a document configures proxies, and is neither status nor generated from it.
+pub(super) fn is_configuration(document: &KumaDocument) -> bool {
+    match document.kind() {
+        "Workload" | "Zone" | "ZoneEgress" | "ZoneIngress" => false,
+        "MeshService" => document.label(MANAGED_BY).is_none(),
+        "MeshGatewayInstance" => true,
+        kind => {
+            registry::by_name(kind).is_some_and(|kind| kind.descriptor.access != Access::Internal)
+        }
+    }
+}
+
 /// The federation profiles of `kumactl export` remove the origin label, so the labels that only a
 /// zone sets count too.
 fn was_written_in_zone(document: &KumaDocument) -> bool {
     let origin = document.label(label::ORIGIN);
     origin == Some(ORIGIN_ZONE)
         || document.label(label::ZONE).is_some()
-            && (document.label(label::ENV).is_some() || document.is_copy && origin.is_none())
+            && (document.label(label::ENV).is_some() || document.is_copy() && origin.is_none())
 }
 
 fn never_imported(document: &KumaDocument, options: &ImportOptions) -> Option<&'static str> {
@@ -121,7 +146,7 @@ fn never_imported(document: &KumaDocument, options: &ImportOptions) -> Option<&'
             "is a default that each zone creates"
         }
         // Imported at the global control plane, a zone's policy would apply to every zone.
-        _ if document.is_copy && document.lacks_labels() => {
+        _ if document.is_copy() && document.lacks_labels() => {
             "belongs to another control plane, which the input does not name; export with --format universal"
         }
         _ => return None,

@@ -43,6 +43,23 @@ pub(crate) struct ImportOptions {
     pub(crate) is_export: bool,
 }
 
+/// A Kuma zone, and the Torii zone that replaces it under another name.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct ZoneRename<'a> {
+    pub(crate) old: &'a str,
+    pub(crate) new: &'a str,
+}
+
+impl ImportOptions {
+    /// Returns the two names, if the import is into a zone whose name is not the Kuma zone's.
+    pub(crate) fn rename(&self) -> Option<ZoneRename<'_>> {
+        match (&self.kuma_zone, &self.mode) {
+            (Some(old), Mode::Zone(new)) if old != new => Some(ZoneRename { old, new }),
+            _ => None,
+        }
+    }
+}
+
 /// An import that has not been written.
 pub(crate) struct ImportPlan<'a> {
     documents: &'a [KumaDocument],
@@ -177,8 +194,13 @@ impl<'a> ImportPlan<'a> {
         (!items.is_empty()).then(|| json!({ "items": items }).to_string())
     }
 
-    /// Completes the report with the result of a dry run of [`batch`](Self::batch).
-    pub(crate) fn into_report(mut self, preview: &BatchResponse) -> MigrationReport {
+    /// Completes the report with the result of a dry run of [`batch`](Self::batch). For an import
+    /// into a renamed zone, `current` is what Torii's global control plane has, if it can be read.
+    pub(crate) fn into_report(
+        mut self,
+        preview: &BatchResponse,
+        current: Option<&[KumaDocument]>,
+    ) -> MigrationReport {
         let mut warnings: BTreeSet<_> = preview.warnings.iter().cloned().collect();
         for (resource, outcome) in self.resources.iter().zip(&preview.outcomes) {
             let key = resource.key();
@@ -202,8 +224,24 @@ impl<'a> ImportPlan<'a> {
                 missing::report_omissions(self.documents, &self.resources, self.stored, report);
             }
         }
-        let is_synced = self.is_multi_zone && self.options.mode == Mode::Global;
-        differences::report(self.documents, &self.resources, is_synced, report);
+        if let Some(current) = current {
+            missing::report_later_changes(
+                self.documents,
+                current,
+                self.stored,
+                self.options,
+                report,
+            );
+        }
+        let installation = differences::Installation {
+            documents: self.documents,
+            is_multi_zone: self.is_multi_zone,
+            imported: &self.resources,
+            stored: self.stored,
+            current,
+            options: self.options,
+        };
+        differences::report(&installation, report);
         self.report_stored();
         self.report
     }

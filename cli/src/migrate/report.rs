@@ -31,6 +31,8 @@ pub(crate) enum MigrationStatus {
     Missing,
     /// Rejected. Prevents the import unless the operator skips it.
     Invalid,
+    /// Restricts access for a Kuma zone, but not for the zone that replaces it. Prevents the import.
+    Uncovered,
 }
 
 impl MigrationStatus {
@@ -44,6 +46,7 @@ impl MigrationStatus {
             Self::Differs => ("differs", Some(TextStyle::Warning)),
             Self::Missing => ("missing", Some(TextStyle::Bad)),
             Self::Invalid => ("invalid", Some(TextStyle::Bad)),
+            Self::Uncovered => ("uncovered", Some(TextStyle::Bad)),
         }
     }
 }
@@ -60,7 +63,12 @@ pub(crate) struct MigrationRow<'a> {
 
 /// Everything that an import has to say about its input. Never contains a spec.
 #[derive(Debug, Default)]
-pub(crate) struct MigrationReport(BTreeMap<(MigrationStatus, String, String), BTreeSet<String>>);
+pub(crate) struct MigrationReport {
+    /// The names for each status, kind and detail.
+    rows: BTreeMap<(MigrationStatus, String, String), BTreeSet<String>>,
+    /// The details whose names the table never abbreviates.
+    unabbreviated: BTreeSet<String>,
+}
 
 impl MigrationReport {
     pub(super) fn add(
@@ -74,16 +82,29 @@ impl MigrationReport {
             mesh => format!("{mesh}/{}", key.name),
         };
         let row = (status, key.kind.as_str().to_owned(), detail.into());
-        self.0.entry(row).or_default().insert(name);
+        self.rows.entry(row).or_default().insert(name);
+    }
+
+    /// Adds a resource that the operator must edit, so that the table always shows its name.
+    pub(super) fn add_by_name(
+        &mut self,
+        status: MigrationStatus,
+        key: &ResourceKey,
+        detail: String,
+    ) {
+        self.unabbreviated.insert(detail.clone());
+        self.add(status, key, detail);
     }
 
     pub(crate) fn rows(&self) -> impl Iterator<Item = MigrationRow<'_>> {
-        (self.0.iter()).map(|((status, kind, detail), names)| MigrationRow {
-            status: *status,
-            kind,
-            names,
-            detail,
-        })
+        self.rows
+            .iter()
+            .map(|((status, kind, detail), names)| MigrationRow {
+                status: *status,
+                kind,
+                names,
+                detail,
+            })
     }
 
     /// Returns the number of resources with this status.
@@ -93,13 +114,25 @@ impl MigrationReport {
         resources.collect::<BTreeSet<_>>().len()
     }
 
-    /// Renders the table. It abbreviates lists of names, except for those that prevent the import.
+    /// Returns `KIND NAME: DETAIL` for each resource with this status.
+    pub(crate) fn describe(&self, status: MigrationStatus) -> Vec<String> {
+        let mut lines = Vec::new();
+        for row in self.rows().filter(|row| row.status == status) {
+            let line = |name| format!("{} {name}: {}", row.kind, row.detail);
+            lines.extend(row.names.iter().map(line));
+        }
+        lines
+    }
+
+    /// Renders the table. It abbreviates lists of names, except for those that need an edit.
     pub(crate) fn render(&self, color: bool) -> String {
         let mut table = TextTable::new(&["STATUS", "KIND", "NAMES", "DETAIL"], color);
         for row in self.rows() {
             let names: Vec<_> = row.names.iter().map(String::as_str).collect();
             let cells = match names.split_at_checked(SHOWN_NAMES) {
-                _ if row.status >= MigrationStatus::Missing => {
+                _ if row.status >= MigrationStatus::Missing
+                    || self.unabbreviated.contains(row.detail) =>
+                {
                     names.iter().map(ToString::to_string).collect()
                 }
                 Some((shown, others @ [_, ..])) => {

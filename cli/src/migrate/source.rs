@@ -27,8 +27,8 @@ pub(crate) struct KumaDocument {
     pub(super) foreign_group: Option<String>,
     /// Kubernetes namespace in which the resource was written.
     pub(super) namespace: Option<String>,
-    /// Whether KDS brought the resource from another control plane, which hashes its name.
-    pub(super) is_copy: bool,
+    /// The hash in the name, if KDS brought the resource from another control plane.
+    pub(super) hash: Option<String>,
     pub(super) created: Option<Timestamp>,
 }
 
@@ -57,7 +57,8 @@ impl KumaDocument {
             .strip_suffix(&format!(".{system_namespace}"))
             .unwrap_or(name);
         let display_name = labels.get(label::DISPLAY_NAME).map(String::as_str);
-        let original_name = strip_hash(name).map(|prefix| display_name.unwrap_or(prefix));
+        let hashed = split_hash(name);
+        let original_name = hashed.map(|(prefix, _)| display_name.unwrap_or(prefix));
         let original_name = original_name.filter(|original| *original != name);
         let mesh = value["mesh"].as_str();
         let mesh = mesh.or_else(|| labels.get(label::MESH).map(String::as_str));
@@ -74,7 +75,7 @@ impl KumaDocument {
             key: ResourceKey::new(kind, mesh, original_name.unwrap_or(name)),
             foreign_group,
             namespace: (namespace.or_else(|| metadata["namespace"].as_str())).map(str::to_owned),
-            is_copy: original_name.is_some(),
+            hash: original_name.and(hashed).map(|(_, hash)| hash.to_owned()),
             created,
             labels,
             value,
@@ -83,6 +84,11 @@ impl KumaDocument {
 
     pub(super) fn kind(&self) -> &str {
         self.key.kind.as_str()
+    }
+
+    /// Returns whether the resource was written on another control plane.
+    pub(super) fn is_copy(&self) -> bool {
+        self.hash.is_some()
     }
 
     pub(super) fn label(&self, name: &str) -> Option<&str> {
@@ -104,10 +110,10 @@ impl KumaDocument {
     }
 }
 
-fn strip_hash(name: &str) -> Option<&str> {
+fn split_hash(name: &str) -> Option<(&str, &str)> {
     let (name, hash) = name.rsplit_once('-')?;
     let is_hash = hash.len() == HASH_BYTES && hash.chars().all(|c| HASH_CHARACTERS.contains(c));
-    is_hash.then_some(name)
+    is_hash.then_some((name, hash))
 }
 
 /// Parses the output of `kumactl export`, `kumactl get` or `kubectl get`.

@@ -1,5 +1,7 @@
 //! Tests of import plans, derived requests and comparisons.
 
+mod zones;
+
 use http::{HeaderMap, StatusCode};
 use serde_json::{Value, json};
 use torii_client::{BatchResponse, DocumentOutcome};
@@ -21,6 +23,7 @@ struct Imported {
     batch: Vec<Value>,
     /// `Status Kind name: detail`
     rows: Vec<String>,
+    table: String,
 }
 
 impl Imported {
@@ -43,7 +46,20 @@ impl Imported {
 }
 
 fn import_into(mode: Mode, documents: &[&str], stored: &StoredResources) -> Imported {
-    let documents = parse_export("e.yaml", &documents.join("\n---\n"), "kuma-system").unwrap();
+    import_with_current(mode, documents, stored, None)
+}
+
+/// `current` is what Torii's global control plane has.
+fn import_with_current(
+    mode: Mode,
+    documents: &[&str],
+    stored: &StoredResources,
+    current: Option<&[&str]>,
+) -> Imported {
+    let parse = |documents: &[&str]| {
+        parse_export("e.yaml", &documents.join("\n---\n"), "kuma-system").unwrap()
+    };
+    let (documents, current) = (parse(documents), current.map(parse));
     let options = ImportOptions {
         mode,
         kuma_zone: Some("east".to_owned()),
@@ -55,16 +71,18 @@ fn import_into(mode: Mode, documents: &[&str], stored: &StoredResources) -> Impo
     let plan = ImportPlan::new(&documents, stored, &options);
     let batch: Value = serde_json::from_str(plan.batch().as_deref().unwrap_or("{}")).unwrap();
     let batch = items(&batch["items"]).to_vec();
-    let report = plan.into_report(&BatchResponse {
+    let preview = BatchResponse {
         outcomes: vec![DocumentOutcome::default(); batch.len()],
         ..BatchResponse::default()
-    });
+    };
+    let report = plan.into_report(&preview, current.as_deref());
+    let table = report.render(false);
     let rows = report.rows().flat_map(|row| {
         let names = row.names.iter();
         names.map(move |name| format!("{:?} {} {name}: {}", row.status, row.kind, row.detail))
     });
     let rows = rows.collect();
-    Imported { batch, rows }
+    Imported { batch, rows, table }
 }
 
 fn import(documents: &[&str]) -> Imported {

@@ -159,9 +159,13 @@ pub(super) const RULES: &[DifferenceRule] = &[
         "a reference by name also finds the resource of that name in each proxy's own zone; in multi-zone Kuma it finds nothing",
     ),
     (
-        ANY_KIND,
-        |it| it.kind != "Dataplane" && has(it.spec, label::ZONE),
-        "selects by kuma.io/zone, so it does not match a Torii zone with another name",
+        &["HostnameGenerator"],
+        |it| {
+            [".Zone", label::ZONE]
+                .iter()
+                .any(|part| text(&it.spec["template"]).contains(part))
+        },
+        "its hostnames contain the zone's name, so clients need other ones for a Torii zone with another name",
     ),
     (
         ANY_KIND,
