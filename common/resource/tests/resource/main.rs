@@ -12,7 +12,6 @@ mod golden;
 mod input;
 mod kuma_documents;
 mod kuma_schemas;
-mod names;
 mod purity;
 mod re2_envoy;
 mod recordings;
