@@ -211,7 +211,6 @@ test-telemetry = cli/tests/e2e/policies/telemetry/install.sh && \
 test-kubernetes-api = $(BUILD) && TORII_CLUSTER_PROGRAMS="$$(chaos/kubernetes/install)" && export TORII_CLUSTER_PROGRAMS && \
 	$(TEST) -p torii-kube --profile ci -E 'binary(real)'
 # After a failure, the logs are in target/cluster.
-SCENARIOS ?= $(SCENES)
 test-gateway-api-scale = $(BUILD) && TORII_CLUSTER_PROGRAMS="$$(chaos/kubernetes/install)" \
 	cargo test -p torii-kube --test real -- --ignored --test-threads=1 gateway_api::scale
 test-kubernetes = $(if $(BIN_DIR),,$(BUILD) -p torii-kube &&) chaos/kubernetes/run $(or $(BIN_DIR),$(OUT)/debug) $(SCENARIOS)
@@ -255,17 +254,6 @@ bench-gateway-api = $(if $(BIN_DIR),,$(BUILD_RELEASE) -p torii-kube &&) \
 	chaos/kubernetes/bench-gateway-api $(or $(BIN_DIR),$(OUT)/release) target/bench/gateway-api.json
 bench-compare = $(call against,$(or $(OLD),$(error usage: make bench-compare OLD=COMMIT))) && \
 	$(BUILD_RELEASE) && $(BENCH) -p torii-bench --bench propagation
-
-# Earlier target names, kept for external scripts.
-.PHONY: bench-cluster bench-names chaos-processes cluster fix metrics mutants test-helm test-hostile
-bench-cluster: bench-kubernetes
-bench-names: bench-dns
-chaos-processes: chaos-system
-cluster test-helm: test-kubernetes
-fix: fmt
-metrics: docs
-mutants: chaos-mutants
-test-hostile: test-security
 
 .envoy/version-$(ENVOY_VERSION):
 	@echo 'installing Envoy $(ENVOY_VERSION) into .envoy/'
