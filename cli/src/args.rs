@@ -100,7 +100,6 @@ pub(crate) enum Command {
     Version(version::Version),
     Completions(completions::Completions),
     DemoApp(demo_app::DemoApp),
-    #[command(alias = "exec-bound")]
     ExecChild(exec_child::ExecChild),
 }
 
@@ -112,46 +111,11 @@ pub fn command() -> clap::Command {
 impl Torii {
     /// Parses the command line and the environment variables that correspond to flags.
     pub(crate) fn parse_args(line: Vec<OsString>) -> Result<Self, clap::Error> {
-        let mut command = without_empty_variables(with_legacy_variables(Self::command()));
+        let mut command = without_empty_variables(Self::command());
         let mut matches = command.try_get_matches_from_mut(line)?;
         let parsed = Self::from_arg_matches_mut(&mut matches);
         parsed.map_err(|error| error.format(&mut command))
     }
-}
-
-/// Environment variables that were renamed: the current name and the earlier one.
-const LEGACY_VARIABLES: [(&str, &str); 9] = [
-    (
-        "TORII_DP_DNS_AUTHORITATIVE_SUFFIX",
-        "TORII_DP_DNS_OWN_SUFFIX",
-    ),
-    ("TORII_DP_EXTRA_LISTEN_ADDRESS", "TORII_DP_ALSO_AT"),
-    ("TORII_DP_MIN_DRAIN_TIME", "TORII_DP_NOTICE_TIME"),
-    ("TORII_DP_RETRY_TIMEOUT", "TORII_DP_RETRY_TIME"),
-    ("TORII_DP_STOP_TIMEOUT", "TORII_DP_STOP_TIME"),
-    (
-        "TORII_ZONE_DEREGISTRATION_DELAY",
-        "TORII_ZONE_DEREGISTRATION_SECONDS",
-    ),
-    ("TORII_ZONE_SCOPED_ROUTES", "TORII_ZONE_HOST_TABLES"),
-    ("TORII_ZONE_VIP_CIDR", "TORII_ZONE_VIP_RANGE"),
-    ("TORII_ZONE_WARMING_TIMEOUT", "TORII_ZONE_WARMING_SECONDS"),
-];
-
-/// Makes a flag read its earlier environment variable if only that one is set.
-fn with_legacy_variables(command: clap::Command) -> clap::Command {
-    let is_set = |name| std::env::var_os(name).is_some_and(|value| !value.is_empty());
-    command
-        .mut_args(|argument| {
-            let legacy = LEGACY_VARIABLES.into_iter().find(|&(current, legacy)| {
-                argument.get_env() == Some(current.as_ref()) && !is_set(current) && is_set(legacy)
-            });
-            match legacy {
-                Some((_, legacy)) => argument.env(legacy),
-                None => argument,
-            }
-        })
-        .mut_subcommands(with_legacy_variables)
 }
 
 #[cfg(test)]

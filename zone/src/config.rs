@@ -100,23 +100,11 @@ pub struct ZoneFlags {
     )]
     pub http: Option<bool>,
     /// Maximum time that a route update waits for its new clusters to warm in Envoy [default: 2s]
-    #[arg(
-        long,
-        alias = "warming-seconds",
-        env = "TORII_ZONE_WARMING_TIMEOUT",
-        value_name = "DURATION"
-    )]
-    #[serde(alias = "warming-seconds")]
+    #[arg(long, env = "TORII_ZONE_WARMING_TIMEOUT", value_name = "DURATION")]
     pub warming_timeout: Option<DurationArg>,
     /// Grace period after a self-registered proxy disconnects before it is deregistered [default:
     /// 10s]
-    #[arg(
-        long,
-        alias = "deregistration-seconds",
-        env = "TORII_ZONE_DEREGISTRATION_DELAY",
-        value_name = "DURATION"
-    )]
-    #[serde(alias = "deregistration-seconds")]
+    #[arg(long, env = "TORII_ZONE_DEREGISTRATION_DELAY", value_name = "DURATION")]
     pub deregistration_delay: Option<DurationArg>,
     /// Apply Kuma's rules to tokens without a proxy type: one that names no service can be any
     /// proxy, and a sidecar can have tags that its token does not list [default: false]
@@ -137,30 +125,15 @@ pub struct ZoneFlags {
     /// counted apart. Further ones are counted as route `(other)` [default: 5000]
     #[arg(long, env = "TORII_ZONE_MAX_TRAFFIC_SERIES", value_name = "COUNT")]
     pub max_traffic_series: Option<u16>,
-    /// Has no effect. Gateways with many hosts always get one route configuration per host
-    #[arg(
-        long,
-        alias = "host-tables",
-        hide = true,
-        env = "TORII_ZONE_SCOPED_ROUTES",
-        value_name = "BOOL",
-        num_args = 0..=1,
-        require_equals = true,
-        default_missing_value = "true"
-    )]
-    #[serde(alias = "host-tables")]
-    pub scoped_routes: Option<bool>,
     /// CIDR for this zone's virtual IPs, such as 10.240.0.0/16, if 240.0.0.0/8 is in use or
     /// blocked. Add an IPv6 CIDR, such as fd00:240::/64, to also allocate IPv6 VIPs [default:
     /// 240.0.0.0/8, with the same VIPs in every zone]
     #[arg(
         long,
-        alias = "vip-range",
         env = "TORII_ZONE_VIP_CIDR",
         value_name = "CIDR",
         value_delimiter = ','
     )]
-    #[serde(alias = "vip-range")]
     pub vip_cidr: Vec<String>,
     /// Address of the Kubernetes API server, set in every pod
     #[arg(long, env = "KUBERNETES_SERVICE_HOST", value_name = "IP", hide = true)]
@@ -205,8 +178,6 @@ pub struct ZoneConfig {
     pub load_report_interval: Duration,
     /// Maximum number of series of the traffic counters.
     pub max_traffic_series: u16,
-    /// Whether the obsolete `scoped-routes` setting is present, which is logged at startup.
-    pub sets_scoped_routes: bool,
     /// CIDRs from which VIPs are allocated.
     pub vip_cidrs: VipCidrs,
     /// Address of the Kubernetes API server, if the zone runs in a cluster.
@@ -351,7 +322,6 @@ impl ZoneFlags {
                 .max_traffic_series
                 .or(file.max_traffic_series)
                 .unwrap_or(5000),
-            sets_scoped_routes: self.scoped_routes.or(file.scoped_routes).is_some(),
             vip_cidrs,
             kubernetes: self.kubernetes.and_then(|address| address.parse().ok()),
             name,

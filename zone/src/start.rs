@@ -237,11 +237,6 @@ impl Components {
             certificates.clone(),
             endpoint_health.clone(),
         );
-        if config.sets_scoped_routes {
-            tracing::warn!(
-                "--scoped-routes has no effect, because route configurations are split automatically from 50 hostnames, unless a ProxyTemplate adds HTTP filters; remove the setting"
-            );
-        }
         let advertised_services = AdvertisedServices::default();
         let engine = engine
             .with_advertised_services(advertised_services.clone())

@@ -26,8 +26,8 @@ from clients import BackgroundTraffic, http_get
 from cluster import REPO_ROOT
 
 CHART_DIR = "deploy/helm/torii"
-# The first commit whose chart works in an IPv6-only cluster. The CRDs, Services, scripts and pod have changed since.
-PREVIOUS_COMMIT = "a7eb02daf8ab8822d4b61af652d92abea9c76784"
+# The first commit whose chart uses the current commands and flags. The CRDs, scripts and pod have changed since.
+PREVIOUS_COMMIT = "6c269ac2072ae086792d7bb530f63bbe4a34523c"
 CONTROL_PLANE_POD = "torii-control-plane-0"
 # The permissions that the older binaries did not need.
 NEW_PERMISSIONS = """

@@ -43,7 +43,7 @@ pub(crate) struct Audit {
     scope: ScopeArgs,
 
     /// Show only changes by this actor, e.g. 'user ann' or 'zone east'
-    #[arg(long, alias = "by", value_name = "ACTOR")]
+    #[arg(long, value_name = "ACTOR")]
     actor: Option<String>,
 
     /// Show only changes after this revision
@@ -55,11 +55,11 @@ pub(crate) struct Audit {
     since: Option<DurationArg>,
 
     /// Maximum number of records, keeping the newest [default: 50; all with -o json or yaml]
-    #[arg(long, alias = "last", value_name = "NUMBER")]
+    #[arg(long, value_name = "NUMBER")]
     limit: Option<usize>,
 
     /// Hash that the audit chain must contain
-    #[arg(long, alias = "contains", value_name = "HASH")]
+    #[arg(long, value_name = "HASH")]
     verify_hash: Option<Digest>,
 
     /// Read from a single node, which may be behind; works without a quorum

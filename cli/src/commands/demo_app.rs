@@ -20,7 +20,7 @@ pub(crate) struct DemoApp {
     address: SocketAddr,
 
     /// Response body
-    #[arg(long, alias = "say", value_name = "TEXT", default_value = "hello")]
+    #[arg(long, value_name = "TEXT", default_value = "hello")]
     message: String,
 
     /// Append the request's method, target, version and headers to the response

@@ -34,7 +34,6 @@ enum GlobalSubcommand {
     Run(Box<run::Run>),
     Snapshot(snapshot::Snapshot),
     Keys(keys::Keys),
-    #[command(alias = "authority")]
     Ca(ca::CaCommand),
     Compact(compact::Compact),
     FinalizeUpgrade(finalize_upgrade::FinalizeUpgrade),

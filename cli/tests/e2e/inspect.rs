@@ -6,7 +6,7 @@ use torii_local::{Playground, gateway, route_with_header, wait_until};
 use crate::{DEADLINE, with_envoy};
 
 const PROXY: &str = "default/gateway-east";
-const INSPECT: [&str; 6] = ["inspect", "proxy", PROXY, "--config", "-o", "json"];
+const INSPECT: [&str; 5] = ["inspect", "proxy", PROXY, "-o", "json"];
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs Envoy"]
@@ -50,7 +50,7 @@ async fn inspected_config_matches_offline_translation() {
     let translated: Value = serde_json::from_str(&translated).unwrap();
     assert_eq!(inspected, translated);
 
-    let absent = ["inspect", "proxy", "default/unknown", "--config"];
+    let absent = ["inspect", "proxy", "default/unknown"];
     let error = playground.torii_in("east", &absent, "").await.unwrap_err();
     assert!(error.to_string().contains("default/unknown"), "{error}");
     playground.stop().await;

@@ -10,7 +10,6 @@
 )]
 
 mod access;
-mod aliases;
 mod bad_input;
 mod ca_rotation;
 mod clients;

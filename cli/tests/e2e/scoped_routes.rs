@@ -150,9 +150,7 @@ impl BackgroundClient {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs Envoy"]
 async fn scoped_routes_are_added_updated_and_removed() {
-    let mut options = with_envoy();
-    // The obsolete flag is accepted and has no effect.
-    options.zone_arguments = vec!["--scoped-routes=false".to_owned()];
+    let options = with_envoy();
     let playground = Arc::new(
         Playground::start(options.nodes(1).zones(&["east"]))
             .await

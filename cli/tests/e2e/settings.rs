@@ -49,11 +49,7 @@ fn switches() -> Vec<(&'static str, Arg)> {
     let mut switches = Vec::new();
     for server in ["global", "zone", "dp"] {
         for argument in run_command(server).get_arguments() {
-            // This one is still accepted, but has no effect.
-            let is_obsolete = argument.get_long() == Some("scoped-routes");
-            if !is_obsolete
-                && argument.get_value_parser().type_id() == value_parser!(bool).type_id()
-            {
+            if argument.get_value_parser().type_id() == value_parser!(bool).type_id() {
                 switches.push((server, argument.clone()));
             }
         }

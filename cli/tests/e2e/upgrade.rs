@@ -126,11 +126,8 @@ async fn check_data_directories(archive: &Path) {
     let explanation = String::from_utf8(explained.await.unwrap().stdout).unwrap();
     assert_contains(&explanation, "MeshGatewayRoute default/shop");
     assert_contains(&explanation, "serving the last known good version");
-    // `names` is the earlier spelling of `hostnames`.
-    for command in ["get hostnames -o json", "get names -o json"] {
-        let hostnames = json(&in_zone(&playground, command).await);
-        assert_eq!(hostnames, recorded("hostnames.json"));
-    }
+    let hostnames = json(&in_zone(&playground, "get hostnames -o json").await);
+    assert_eq!(hostnames, recorded("hostnames.json"));
     let ingress = json(&in_zone(&playground, "get zoneingress ingress-1 -o json").await);
     assert_eq!(ingress["labels"]["torii.io/tunnels-at"], "9000");
     // `torii audit` fails if the hash chain is broken.

@@ -133,7 +133,6 @@ pub struct AgentFlags {
     /// /ready fail
     #[arg(
         long,
-        alias = "notice-time",
         value_name = "DURATION",
         env = "TORII_DP_MIN_DRAIN_TIME",
         default_value = "0s"
@@ -143,7 +142,6 @@ pub struct AgentFlags {
     /// Time to wait for Envoy to exit after draining, before killing it
     #[arg(
         long,
-        alias = "stop-time",
         value_name = "DURATION",
         env = "TORII_DP_STOP_TIMEOUT",
         default_value = "10s"
@@ -170,7 +168,6 @@ pub struct AgentFlags {
     /// (comma-separated; may include the Dataplane's address)
     #[arg(
         long,
-        alias = "also-at",
         value_name = "IP",
         env = "TORII_DP_EXTRA_LISTEN_ADDRESS",
         value_delimiter = ','
@@ -180,7 +177,6 @@ pub struct AgentFlags {
     /// Time to keep retrying while the zone is unreachable or does not know the proxy yet
     #[arg(
         long,
-        alias = "retry-time",
         value_name = "DURATION",
         env = "TORII_DP_RETRY_TIMEOUT",
         default_value = "5m"
@@ -223,6 +219,6 @@ pub struct AgentFlags {
 
     /// Do not forward queries for this DNS suffix, e.g. mesh [default: forward all unknown
     /// hostnames]
-    #[arg(long, alias = "dns-own-suffix", value_name = "SUFFIX", env = "TORII_DP_DNS_AUTHORITATIVE_SUFFIX", value_parser = Suffix::authoritative)]
+    #[arg(long, value_name = "SUFFIX", env = "TORII_DP_DNS_AUTHORITATIVE_SUFFIX", value_parser = Suffix::authoritative)]
     pub(crate) dns_authoritative_suffix: Option<Suffix>,
 }

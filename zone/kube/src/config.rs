@@ -13,12 +13,7 @@ use crate::proxy::ProxySettings;
 pub(crate) struct KubeFlags {
     /// Context file of the control plane (zone or global) that Kubernetes objects are synced to,
     /// found in its data directory. Startup waits until the file exists
-    #[arg(
-        long,
-        alias = "plane-context",
-        env = "TORII_KUBE_CONTROL_PLANE_CONTEXT",
-        value_name = "FILE"
-    )]
+    #[arg(long, env = "TORII_KUBE_CONTROL_PLANE_CONTEXT", value_name = "FILE")]
     pub(crate) control_plane_context: PathBuf,
     /// Context file of the zone whose gateways run in this cluster [default: the control plane's
     /// context file, if it is a zone]
@@ -28,7 +23,6 @@ pub(crate) struct KubeFlags {
     /// URL of the zone's xDS port as seen from proxies, e.g. `https://torii-zone.torii-system:5678`
     #[arg(
         long,
-        alias = "proxy-address",
         env = "TORII_KUBE_XDS_ADDRESS",
         value_name = "URL",
         default_value = "https://torii-zone.torii-system:5678"
@@ -42,12 +36,7 @@ pub(crate) struct KubeFlags {
     pub(crate) ingress_service: Option<String>,
     /// CIDR from which the zone allocates VIPs, if it has its own. Must match --vip-cidr of
     /// `torii zone run`
-    #[arg(
-        long,
-        alias = "vip-range",
-        env = "TORII_ZONE_VIP_CIDR",
-        value_name = "CIDR"
-    )]
+    #[arg(long, env = "TORII_ZONE_VIP_CIDR", value_name = "CIDR")]
     pub(crate) vip_cidr: Option<String>,
 
     /// Namespace of the control plane
@@ -74,7 +63,6 @@ pub(crate) struct KubeFlags {
     /// `torii-kube failover`)
     #[arg(
         long,
-        alias = "stands-by",
         env = "TORII_KUBE_STANDBY",
         value_name = "BOOL",
         action = clap::ArgAction::Set,
@@ -122,12 +110,7 @@ pub(crate) struct FailoverFlags {
     #[arg(long, env = "POD_NAME", value_name = "NAME")]
     pub(crate) identity: String,
     /// Name of the pod that becomes the leader if there has never been one
-    #[arg(
-        long,
-        alias = "first",
-        env = "TORII_KUBE_INITIAL_LEADER",
-        value_name = "NAME"
-    )]
+    #[arg(long, env = "TORII_KUBE_INITIAL_LEADER", value_name = "NAME")]
     pub(crate) initial_leader: String,
     /// Value of the `app` label on the control plane pods
     #[arg(long, env = "TORII_KUBE_APP", value_name = "NAME")]

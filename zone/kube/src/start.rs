@@ -32,7 +32,6 @@ enum Command {
     /// Run a zone control plane in one of several pods, with active/standby failover
     ///
     /// Example: torii-kube failover --initial-leader torii-0 … -- torii zone run …
-    #[command(alias = "lead")]
     Failover(Box<FailoverFlags>),
 }
 
@@ -43,41 +42,13 @@ pub fn command() -> clap::Command {
 
 /// Parses the command line, runs the command and prints any error to standard error.
 pub fn main() -> ExitCode {
-    let matches = without_empty_variables(with_legacy_variables(command())).get_matches();
+    let matches = without_empty_variables(command()).get_matches();
     let parsed = ToriiKube::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
     match parsed.command {
         Command::Crds => print(&crds::to_yaml()),
         Command::Run(flags) => block_on(run::run(*flags)),
         Command::Failover(flags) => block_on(failover::run_failover(*flags)),
     }
-}
-
-/// Environment variables that were renamed: the current name and the earlier one.
-const LEGACY_VARIABLES: [(&str, &str); 5] = [
-    (
-        "TORII_KUBE_CONTROL_PLANE_CONTEXT",
-        "TORII_KUBE_PLANE_CONTEXT",
-    ),
-    ("TORII_KUBE_INITIAL_LEADER", "TORII_KUBE_FIRST"),
-    ("TORII_KUBE_STANDBY", "TORII_KUBE_STANDS_BY"),
-    ("TORII_KUBE_XDS_ADDRESS", "TORII_KUBE_PROXY_ADDRESS"),
-    ("TORII_ZONE_VIP_CIDR", "TORII_ZONE_VIP_RANGE"),
-];
-
-/// Makes a flag read its earlier environment variable if only that one is set.
-fn with_legacy_variables(command: clap::Command) -> clap::Command {
-    let is_set = |name| std::env::var_os(name).is_some_and(|value| !value.is_empty());
-    command
-        .mut_args(|argument| {
-            let legacy = LEGACY_VARIABLES.into_iter().find(|&(current, legacy)| {
-                argument.get_env() == Some(current.as_ref()) && !is_set(current) && is_set(legacy)
-            });
-            match legacy {
-                Some((_, legacy)) => argument.env(legacy),
-                None => argument,
-            }
-        })
-        .mut_subcommands(with_legacy_variables)
 }
 
 fn block_on(future: impl Future<Output = Result<(), RunError>>) -> ExitCode {

@@ -9,7 +9,7 @@ use crate::output::{OutputFormat, print, print_document};
 use torii_client::RestClient;
 
 /// Arguments that select hostnames instead of a kind.
-pub(super) const KIND_ALIASES: [&str; 4] = ["hostnames", "hostname", "names", "name"];
+pub(super) const KIND_ALIASES: [&str; 2] = ["hostnames", "hostname"];
 /// Maximum number of meshes listed in a row.
 const MAX_MESHES: usize = 3;
 

@@ -41,17 +41,16 @@ pub(super) struct CaCommand {
 
     /// Continue even if some clients do not trust the new CA; they cannot connect until their CA
     /// file is updated
-    #[arg(long, alias = "cut-off", requires = "rotate")]
+    #[arg(long, requires = "rotate")]
     force: bool,
 
     /// Zone or user whose CA file already has the new bundle (repeatable)
-    #[arg(long, alias = "informed", value_name = "NAME", requires = "rotate")]
+    #[arg(long, value_name = "NAME", requires = "rotate")]
     assume_trusted: Vec<String>,
 
     /// Time to wait for connected clients to trust the new CA
     #[arg(
         long,
-        alias = "patience",
         value_name = "DURATION",
         default_value = "30s",
         requires = "rotate"
@@ -59,7 +58,7 @@ pub(super) struct CaCommand {
     timeout: DurationArg,
 
     /// Print the trust bundle (PEM)
-    #[arg(long, alias = "certificates", conflicts_with = "rotate")]
+    #[arg(long, conflicts_with = "rotate")]
     bundle: bool,
 
     #[command(flatten)]

@@ -47,7 +47,6 @@ pub(super) struct Members {
 enum MembersSubcommand {
     Add(Add),
     Remove(Remove),
-    #[command(alias = "transfer")]
     TransferLeader(TransferLeader),
 }
 

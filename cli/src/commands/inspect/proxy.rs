@@ -49,10 +49,6 @@ pub(super) struct Proxy {
     #[arg(long, value_name = "REGEX")]
     filter: Option<String>,
 
-    /// Has no effect; accepted for compatibility
-    #[arg(long, hide = true)]
-    config: bool,
-
     /// Output format [default: a table for policies, Envoy's text for stats and clusters, otherwise yaml]
     #[arg(short, long, value_name = "FORMAT", value_enum)]
     output: Option<DataFormat>,

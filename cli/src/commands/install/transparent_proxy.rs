@@ -77,7 +77,7 @@ pub(super) struct TransparentProxy {
     exclude_inbound_ports: Vec<PortRange>,
 
     /// Also redirect inbound port 22 and Torii's own ports. Use this in pods
-    #[arg(long, alias = "all-inbound-ports")]
+    #[arg(long)]
     no_default_exclusions: bool,
 
     /// Source IPs and CIDRs to exclude from inbound redirection
@@ -115,7 +115,7 @@ pub(super) struct TransparentProxy {
 
     /// CIDRs of virtual IPs; must match --vip-cidr of `torii zone run`
     #[arg(
-        long, alias = "vip-range",
+        long,
         value_name = "CIDR",
         value_delimiter = ',',
         default_values_t = [IpNet::V4(DEFAULT_VIP_CIDR)]

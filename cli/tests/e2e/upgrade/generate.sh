@@ -51,16 +51,16 @@ zone apply -f "$here/zone-resources.yaml"
 global global keys --rotate
 
 # The first CA rotation completes. The second one waits for a user who does not trust the new CA yet.
-global global authority --rotate
+global global ca --rotate
 global generate user-token --name operator --group mesh-system:admin --valid-for 3650d >operator.token
 global get meshes --token-file operator.token
-global global authority --rotate --patience 2 && exit 1
+global global ca --rotate --timeout 2 && exit 1
 
 # The zone keeps serving the previous certificate as the last known good version.
 printf invalid | apply_certificate
 retry zone_has secret shop-cert aW52YWxpZA==
 
-zone get names -o json >hostnames.json
+zone get hostnames -o json >hostnames.json
 global audit -o json >audit.json
 global global snapshot save global.backup --key-file backup.keys
 

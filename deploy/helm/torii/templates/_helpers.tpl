@@ -88,11 +88,6 @@ readinessProbe:
 {{ add (mul 3600 $hours) (mul 60 $minutes) $seconds }}
 {{- end }}
 
-{{/* The zone's VIP CIDR, or an empty string. vipRange is the deprecated name of vipCidr. */}}
-{{- define "torii.vipCidr" -}}
-{{ .Values.controlPlane.vipCidr | default .Values.controlPlane.vipRange | default "" }}
-{{- end }}
-
 {{- define "torii.env" -}}
 - name: POD_NAME
   valueFrom: { fieldRef: { fieldPath: metadata.name } }
@@ -101,7 +96,7 @@ readinessProbe:
 # Holds the data directories and the CLI contexts that `kubectl exec ... -- torii status` uses.
 - name: HOME
   value: /data
-{{- with include "torii.vipCidr" . }}
+{{- with .Values.controlPlane.vipCidr }}
 - name: TORII_ZONE_VIP_CIDR
   value: {{ . | quote }}
 {{- end }}

@@ -8,7 +8,7 @@
 {{- if and (eq $mode "global") (not (has $replicas (list 1 3 5))) }}
 {{- fail (printf "controlPlane.replicas is %d, but must be 1, 3 or 5 in global mode" $replicas) }}
 {{- end }}
-{{- if and (include "torii.vipCidr" .) (eq $mode "global") }}
+{{- if and .Values.controlPlane.vipCidr (eq $mode "global") }}
 {{- fail "controlPlane.vipCidr is not allowed in global mode, because the global control plane allocates VIPs for all zones. Set it on the release of each zone that needs its own CIDR" }}
 {{- end }}
 {{- if lt $replicas 1 }}

@@ -27,7 +27,7 @@ use crate::proxy::{
 use crate::resource_sync::CLUSTER_LABEL;
 
 /// Environment variable with the additional addresses that a gateway listens on.
-const LISTEN_ADDRESSES_ENV: &str = "TORII_DP_ALSO_AT";
+const LISTEN_ADDRESSES_ENV: &str = "TORII_DP_EXTRA_LISTEN_ADDRESS";
 /// Annotation with the replica count that the instance last requested.
 const REPLICAS_ANNOTATION: &str = "torii.io/replicas";
 /// Seconds that a terminating pod keeps serving normally, so that every node can remove it from the
