@@ -129,7 +129,7 @@ async fn check_data_directories(archive: &Path) {
     let hostnames = json(&in_zone(&playground, "get hostnames -o json").await);
     assert_eq!(hostnames, recorded("hostnames.json"));
     let ingress = json(&in_zone(&playground, "get zoneingress ingress-1 -o json").await);
-    assert_eq!(ingress["labels"]["torii.io/tunnels-at"], "9000");
+    assert_eq!(ingress["networking"]["advertisedAddress"], "192.0.2.3");
     // `torii audit` fails if the hash chain is broken.
     assert_contains(
         &in_zone(&playground, "audit").await,

@@ -59,9 +59,7 @@ const SYSTEM_LABELS: [&str; 8] = [
 /// effect.
 pub(crate) fn warn_unknown(user_labels: &Labels, warnings: &mut Violations) {
     for (label, _) in user_labels {
-        let is_legacy = tunnel::LEGACY_LABELS.iter().any(|(name, _)| *name == label);
         if label.starts_with("torii.io/")
-            && !is_legacy
             && !USER_LABELS.contains(&label)
             && !SYSTEM_LABELS.contains(&label)
         {

@@ -35,12 +35,12 @@ pub enum TunnelRole {
 impl TunnelRole {
     /// Reads the role from an ingress's labels. Returns `None` if the labels are absent or invalid.
     pub fn from_labels(labels: &Labels) -> Option<Self> {
-        if let Some(zone) = label_value(labels, label::TUNNEL_TARGET_ZONE) {
+        if let Some(zone) = labels.get(label::TUNNEL_TARGET_ZONE) {
             return Some(Self::Initiator {
                 target_zone: zone.to_owned(),
             });
         }
-        let port = label_value(labels, label::TUNNEL_PORT)?.parse().ok();
+        let port = labels.get(label::TUNNEL_PORT)?.parse().ok();
         port.filter(|port| is_valid_tunnel_port(*port))
             .map(|port| Self::Acceptor { port })
     }
@@ -71,18 +71,6 @@ fn is_valid_tunnel_port(port: u32) -> bool {
     (1..=u32::from(u16::MAX) - MAX_INITIATORS).contains(&port)
 }
 
-/// Earlier names of the tunnel labels, each with its current name. Stored resources may have them.
-pub(crate) const LEGACY_LABELS: [(&str, &str); 2] = [
-    ("torii.io/tunnels-at", label::TUNNEL_PORT),
-    ("torii.io/tunnel-to", label::TUNNEL_TARGET_ZONE),
-];
-
-/// Returns the value of a tunnel label, under its current or its earlier name.
-fn label_value<'a>(labels: &'a Labels, name: &str) -> Option<&'a str> {
-    let legacy = LEGACY_LABELS.iter().find(|(_, current)| *current == name);
-    labels.get(name).or_else(|| labels.get(legacy?.0))
-}
-
 /// Validates user-supplied tunnel labels. Returns each invalid label with the reason.
 pub(crate) fn check(
     descriptor: &Descriptor,
@@ -95,11 +83,11 @@ pub(crate) fn check(
     if descriptor.name != ZoneIngress::DESCRIPTOR.name {
         let present = labels
             .into_iter()
-            .filter(|key| label_value(user_labels, key).is_some());
+            .filter(|key| user_labels.contains_key(key));
         present.for_each(|label| add(label, "only has an effect on a ZoneIngress"));
         return errors;
     }
-    let [tunnel_port, target] = labels.map(|label| label_value(user_labels, label));
+    let [tunnel_port, target] = labels.map(|label| user_labels.get(label));
     if tunnel_port.is_some_and(|port| !port.parse().is_ok_and(is_valid_tunnel_port)) {
         add(
             label::TUNNEL_PORT,
@@ -149,30 +137,6 @@ mod tests {
         let initiator = Some(TunnelRole::Initiator { target_zone });
         assert_eq!(role(&[(label::TUNNEL_TARGET_ZONE, "west")]), initiator);
         assert_eq!(initiator_ports(9000), 9001..=9099);
-    }
-
-    #[test]
-    fn legacy_labels_are_read_and_validated_like_current_ones() {
-        let role = |pairs: &[(&str, &str)]| TunnelRole::from_labels(&labels(pairs));
-        let zone = Mode::Zone("east".to_owned());
-        for (legacy, current, valid, invalid) in [
-            ("torii.io/tunnels-at", label::TUNNEL_PORT, "9000", "0"),
-            (
-                "torii.io/tunnel-to",
-                label::TUNNEL_TARGET_ZONE,
-                "west",
-                "east",
-            ),
-        ] {
-            let expected = role(&[(current, valid)]);
-            assert!(expected.is_some());
-            assert_eq!(role(&[(legacy, valid)]), expected);
-            assert_eq!(role(&[(legacy, invalid), (current, valid)]), expected);
-            let errors = |descriptor, value| check(descriptor, &labels(&[(legacy, value)]), &zone);
-            assert!(errors(&ZoneIngress::DESCRIPTOR, valid).is_empty());
-            assert_eq!(errors(&ZoneIngress::DESCRIPTOR, invalid).len(), 1);
-            assert_eq!(errors(&ZoneEgress::DESCRIPTOR, valid).len(), 1);
-        }
     }
 
     #[test]

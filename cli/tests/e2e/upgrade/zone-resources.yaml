@@ -22,7 +22,7 @@ networking:
 type: ZoneIngress
 name: ingress-1
 labels:
-  torii.io/tunnels-at: "9000"
+  torii.io/tunnel-port: "9000"
 networking:
   address: 192.0.2.3
   port: 10001

@@ -164,8 +164,6 @@ fn unknown_torii_label_produces_warning() {
     );
     for label in [
         "torii.io/tunnel-target-zone",
-        "torii.io/tunnel-to",
-        "torii.io/tunnels-at",
         "torii.io/zone-namespace",
         "example.com/team",
     ] {

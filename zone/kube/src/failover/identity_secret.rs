@@ -23,8 +23,6 @@ use crate::control_plane::ControlPlaneClient;
 const SECRET_NAME: &str = "torii-zone";
 /// Annotation with the name of the last leader, the only pod whose store is up to date.
 const LAST_LEADER_ANNOTATION: &str = "torii.io/last-leader";
-/// Earlier name of [`LAST_LEADER_ANNOTATION`]. Without it, an upgraded leader would delete its store.
-const LEGACY_LAST_LEADER_ANNOTATION: &str = "torii.io/leader";
 /// The identity files: the zone's CA, its tunnel key, the admin token and the zone's own Secrets.
 const IDENTITY_FILES: [&str; 5] = [
     "ca.crt",
@@ -199,9 +197,7 @@ impl ZoneIdentitySecret {
         if !files.is_complete() {
             return Err(IdentitySecretError::Incomplete);
         }
-        let leader = [LAST_LEADER_ANNOTATION, LEGACY_LAST_LEADER_ANNOTATION]
-            .into_iter()
-            .find_map(|name| secret.annotations().get(name));
+        let leader = secret.annotations().get(LAST_LEADER_ANNOTATION);
         Ok(Self {
             leader: leader.cloned().unwrap_or_default(),
             files,
@@ -274,18 +270,6 @@ mod tests {
         fs::remove_dir_all(&first).unwrap();
         stored.restore(&first, "pod-0").unwrap();
         assert!(ZoneIdentityFiles::load(&first).unwrap() == stored.files);
-    }
-
-    #[test]
-    fn legacy_leader_annotation_is_read_unless_current_one_is_set() {
-        let leader = |annotations: Value| {
-            let data = json!({ "ca.crt": "QQ==", "ca.key": "QQ==", "own.backup": "QQ==" });
-            let secret = json!({ "metadata": { "annotations": annotations }, "data": data });
-            parse(secret).ok().unwrap().leader
-        };
-        assert_eq!(leader(json!({ "torii.io/leader": "pod-0" })), "pod-0");
-        let both = json!({ "torii.io/leader": "pod-0", "torii.io/last-leader": "pod-1" });
-        assert_eq!(leader(both), "pod-1");
     }
 
     #[test]
