@@ -15,6 +15,8 @@ use torii_store::ClusterVersion;
 use crate::{DEADLINE, without_envoy};
 
 const FIXTURES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/e2e/upgrade/fixtures");
+/// The archive whose backup predates the supported formats. Its data directories still open.
+const WITH_BACKUP_FORMAT_1: &str = "v1.tar.gz";
 /// The data of the fixture's Secret `password`.
 const PASSWORD: &str = "dGVzdC1vbmx5";
 
@@ -105,8 +107,27 @@ async fn data_directories_of_earlier_builds_open() {
 #[tokio::test(flavor = "multi_thread")]
 async fn backups_of_earlier_builds_verify_and_restore() {
     for archive in archives() {
-        Box::pin(check_backup(&archive)).await;
+        if !archive.ends_with(WITH_BACKUP_FORMAT_1) {
+            Box::pin(check_backup(&archive)).await;
+        }
     }
+}
+
+#[test]
+fn backup_of_format_1_is_refused_and_left_unchanged() {
+    let dir = tempfile::tempdir().unwrap();
+    unpack(&Path::new(FIXTURES).join(WITH_BACKUP_FORMAT_1), dir.path());
+    let backup = dir.path().join("global.backup");
+    let before = fs::read(&backup).unwrap();
+    let output = Command::new(crate::binary())
+        .args(["global", "snapshot", "verify", "global.backup"])
+        .args(["--key-file", "backup.keys"])
+        .current_dir(dir.path())
+        .output()
+        .unwrap();
+    assert!(!output.status.success());
+    assert_contains(&String::from_utf8_lossy(&output.stderr), "has format 1");
+    assert_eq!(fs::read(&backup).unwrap(), before);
 }
 
 async fn check_data_directories(archive: &Path) {

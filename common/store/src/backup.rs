@@ -2,7 +2,7 @@
 //!
 //! A backup consists of a magic number, a header, one LZ4 frame of resources (encrypted if keys are
 //! given) and a BLAKE3 hash of all of these. The header and each resource are length-prefixed JSON,
-//! which does not depend on the store's formats. Format 1, which is only read, used postcard.
+//! which does not depend on the store's formats.
 //!
 //! A backup contains secrets, so anyone who can read an unencrypted backup can read them. This
 //! module only uses the reader or writer that it is given.
@@ -14,7 +14,6 @@ use lz4_flex::frame::{FrameDecoder, FrameEncoder};
 use serde::{Deserialize, Serialize};
 use torii_resource::{Resource, Revision};
 
-use crate::disk::codec;
 use crate::disk::encryption::StoreKeys;
 use crate::raft::snapshot::encrypted::{DecryptingReader, EncryptingWriter};
 use crate::raft::snapshot::framing::{invalid_data, read_frame, write_frame};
@@ -25,9 +24,8 @@ use crate::version::NewerFormat;
 mod record;
 
 const MAGIC: &[u8; 8] = b"TORIIBK2";
+/// The format of unreleased builds, which is only recognized.
 const MAGIC_V1: &[u8; 8] = b"TORIIBK1";
-/// What the encrypted section of format 1 is bound to. Format 2 binds it to the header.
-const STREAM_NAME_V1: &[u8] = b"backup";
 
 /// Backup header. Stored in plaintext, so it can be read without a key.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -85,8 +83,9 @@ impl Backup {
     /// Reads a backup and verifies its checksum.
     ///
     /// # Errors
-    /// Returns `InvalidData` if the input is corrupt, truncated or not a backup, and `Other` if the
-    /// required key is missing. [`NewerFormat::find`] identifies the error for a newer format.
+    /// Returns `InvalidData` if the input is corrupt, truncated or not a backup of format 2,
+    /// and `Other` if the required key is missing. [`NewerFormat::find`] identifies the error for a
+    /// newer format.
     pub fn read(input: impl Read, keys: Option<&StoreKeys>) -> io::Result<Self> {
         Self::read_and_verify(input, keys).map_err(|error| match error.kind() {
             io::ErrorKind::UnexpectedEof => invalid_data(
@@ -101,23 +100,21 @@ impl Backup {
         let mut magic = [0; 8];
         input.read_exact(&mut magic)?;
         NewerFormat::check_magic(&magic, MAGIC)?;
-        if ![MAGIC, MAGIC_V1].contains(&&magic) {
+        if &magic == MAGIC_V1 {
+            return Err(invalid_data(
+                "the backup has format 1, which only development builds read. Restore it with the build that wrote it, upgrade that cluster, and save a new backup",
+            ));
+        }
+        if &magic != MAGIC {
             return Err(invalid_data("the file is not a backup"));
         }
-        let is_v1 = &magic == MAGIC_V1;
         let header_bytes = read_frame(&mut input)?;
-        let (header, stream): (Option<Header>, _) = if is_v1 {
-            (codec::decode(&header_bytes).ok(), STREAM_NAME_V1)
-        } else {
-            (serde_json::from_slice(&header_bytes).ok(), &*header_bytes)
-        };
-        let header = header.ok_or_else(corrupt)?;
+        let header: Header = serde_json::from_slice(&header_bytes).map_err(|_| corrupt())?;
         let resources = match (header.encrypted, keys) {
-            (false, _) => read_resources(&mut input, header.resources, is_v1)?,
+            (false, _) => read_resources(&mut input, header.resources)?,
             (true, Some(keys)) => read_resources(
-                DecryptingReader::new(&mut input, keys, stream),
+                DecryptingReader::new(&mut input, keys, &header_bytes),
                 header.resources,
-                is_v1,
             )?,
             (true, None) => {
                 return Err(io::Error::other(
@@ -175,15 +172,11 @@ fn write_resources<'a, W: Write>(
 
 /// Reads `count` resources and consumes the end of the LZ4 frame, so that the caller can read what
 /// follows it.
-fn read_resources(input: impl Read, count: u64, is_v1: bool) -> io::Result<Vec<Resource>> {
+fn read_resources(input: impl Read, count: u64) -> io::Result<Vec<Resource>> {
     let mut frame = FrameDecoder::new(input);
     let mut resources = Vec::new();
     for _ in 0..count {
-        resources.push(if is_v1 {
-            codec::decode(&read_frame(&mut frame)?).map_err(|_| corrupt())?
-        } else {
-            record::read(&mut frame)?
-        });
+        resources.push(record::read(&mut frame)?);
     }
     match frame.read(&mut [0])? {
         0 => Ok(resources),
@@ -306,6 +299,13 @@ mod tests {
         bytes[7] += 1;
         let error = Backup::read(&*bytes, None).unwrap_err();
         assert!(NewerFormat::find(&error).is_some(), "{error}");
+    }
+
+    #[test]
+    fn format_1_is_refused_by_name() {
+        let error = Backup::read(&b"TORIIBK1 and its contents"[..], None).unwrap_err();
+        assert!(error.to_string().contains("has format 1"), "{error}");
+        assert!(NewerFormat::find(&error).is_none());
     }
 
     #[test]

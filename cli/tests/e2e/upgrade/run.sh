@@ -2,9 +2,9 @@
 # Usage: run.sh [COMMIT]
 #
 # Builds COMMIT, and tests an upgrade from it to the working tree. The default is the latest release before HEAD, or else the
-# first commit of the upgrade policy. An older commit is only tested by restoring its backup.
+# first commit of the upgrade policy.
 #
-# TORII_UPGRADE_FROM selects a binary instead of building one. COMMIT then only says how old it is.
+# TORII_UPGRADE_FROM selects a binary instead of building one.
 set -eu
 cd "$(dirname "$0")/../../../.."
 cargo=${CARGO:-cargo}
@@ -16,6 +16,10 @@ if [ -z "$first" ] || [ "$(git rev-parse --is-shallow-repository)" = true ]; the
 fi
 release=$(git describe --tags --match 'v[0-9]*' --abbrev=0 HEAD^ 2>/dev/null || echo "$first")
 commit=$(git rev-parse --verify "${1:-$release}^{commit}")
+if ! git merge-base --is-ancestor "$first" "$commit"; then
+    echo "$commit predates the upgrade policy: pass $first or a later commit" >&2
+    exit 1
+fi
 
 if [ -z "${TORII_UPGRADE_FROM:-}" ]; then
     checkout=$PWD/target/upgrade/$commit
@@ -31,9 +35,4 @@ fi
 TORII_UPGRADE_FROM=$(realpath "$TORII_UPGRADE_FROM")
 export TORII_UPGRADE_FROM
 
-tests=upgrade::rolling::
-if ! git merge-base --is-ancestor "$first" "$commit"; then
-    echo "$commit predates the upgrade policy: testing only its backup"
-    tests=${tests}backup
-fi
-$cargo test -p torii-cli --test e2e "$tests" -- --ignored --nocapture --test-threads 1
+$cargo test -p torii-cli --test e2e upgrade::rolling:: -- --ignored --nocapture --test-threads 1

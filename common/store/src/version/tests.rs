@@ -27,7 +27,7 @@ use crate::{
 };
 
 const CRATE_DIR: &str = env!("CARGO_MANIFEST_DIR");
-/// Types that are encoded as JSON. Fixtures cover the positional header of backup format 1.
+/// Types that are encoded as JSON.
 const SELF_DESCRIBING: [&str; 3] = ["Header", "JsonResource", "Member"];
 
 fn trace<T: DeserializeOwned>(tracer: &mut Tracer) -> Format {
