@@ -35,9 +35,7 @@ mod zone_view;
 
 pub(crate) use encode::Encoder;
 pub(crate) use hold::{adopt, has_only_defaults, report_hold};
-pub(crate) use mesh_placement::{
-    create_marker, may_end_placement, placement_keys, reconcile_placements,
-};
+pub(crate) use mesh_placement::{may_end_placement, placement_keys, reconcile_placements};
 pub(crate) use registry::ZoneRegistry;
 pub(crate) use resync::resync;
 pub(crate) use secret_placement::{secret_placements, withheld_secret_problems};

@@ -14,10 +14,10 @@ use torii_resource::kinds::{Config, GlobalSecret, Mesh};
 use torii_resource::{Resource, ResourceKey};
 use torii_store::{Change, Proposal, ResourceChange, View};
 
+use crate::admission;
 use crate::cluster::{CA_KEY, CLUSTER_ID, cluster_id};
 use crate::init::INITIAL_KEY_SERIAL;
 use crate::node_dir::BootstrapSecrets;
-use crate::{admission, zones};
 
 /// Name of the GlobalSecret that holds the admin token (control-plane-api §8.5).
 const ADMIN_TOKEN: &str = "admin-user-token";
@@ -79,7 +79,6 @@ fn initial_changes(cluster: &str, secrets: &BootstrapSecrets) -> Result<Vec<Chan
         create_secret(admin_token, &secrets.admin_token),
         create_secret(ResourceKey::of::<GlobalSecret>("", CA_KEY), &secrets.ca_key),
         create(Resource::new::<Mesh>("", DEFAULT_MESH, &default)),
-        zones::create_marker(),
     ];
     changes.extend(
         TokenRecord::for_admin_token(&secrets.admin_token, "")

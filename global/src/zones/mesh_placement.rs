@@ -22,18 +22,12 @@ use torii_resource::meta::label;
 use torii_resource::{Kind as _, Resource, ResourceKey, ZoneSelection, tags};
 use torii_store::{Change, KeyPrecondition, Op, ResourceChange, View};
 
-use crate::cluster::cluster_id;
-
 /// Kind of the placement records, which are keyed by mesh and zone. It is not in the kind registry,
 /// so the records appear in backups and the audit log but not in any API.
 ///
 /// The spec is empty while the zone has proxies of the mesh. Afterward, it holds the time at which
 /// the last one was removed.
 const PLACEMENT_KIND: &str = "MeshInZone";
-
-/// Kind of the marker that indicates that the placement records are complete. State from an older
-/// version has no marker, and a mesh then counts as placed wherever it has proxies.
-const MARKER_KIND: &str = "MeshesInZones";
 
 /// How long a placement is kept after the mesh's last proxy leaves the zone.
 const PLACEMENT_TTL: SignedDuration = SignedDuration::from_hours(24);
@@ -42,21 +36,9 @@ fn placement_key(mesh: &str, zone: &str) -> ResourceKey {
     ResourceKey::new(PLACEMENT_KIND, mesh, zone)
 }
 
-fn marker_key() -> ResourceKey {
-    ResourceKey::new(MARKER_KIND, "", "complete")
-}
-
-/// Returns the change that creates the completeness marker.
-pub(crate) fn create_marker() -> Change {
-    put(marker_key(), None, Bytes::new())
-}
-
 /// Returns whether `mesh` is placed in `zone`.
 pub(super) fn is_placed(view: &View, mesh: &str, zone: &str) -> bool {
-    let is_legacy = || view.get(&marker_key()).is_none();
-    view.get(&placement_key(mesh, zone)).is_some()
-        || is_legacy() && has_proxies(view, mesh, zone)
-        || egresses_through(view, mesh, zone)
+    view.get(&placement_key(mesh, zone)).is_some() || egresses_through(view, mesh, zone)
 }
 
 /// Returns whether the mesh has ExternalServices that are reachable only through the egress of
@@ -87,9 +69,6 @@ fn egress_zone(external: &Resource) -> Option<String> {
 
 /// Returns the keys of all placement records. A restore preserves them, so that running proxies
 /// keep their keys.
-///
-/// The completeness marker is not included. A backup from an older version has none, and its
-/// proxies need their keys too.
 pub(crate) fn placement_keys(view: &View) -> impl Iterator<Item = ResourceKey> {
     view.list(PLACEMENT_KIND).map(|record| record.key.clone())
 }
@@ -97,7 +76,6 @@ pub(crate) fn placement_keys(view: &View) -> impl Iterator<Item = ResourceKey> {
 /// Returns the mesh whose placement in `zone` a change may affect.
 pub(super) fn affected_mesh<'a>(changed: &'a ResourceChange, zone: &str) -> Option<&'a str> {
     let key = &changed.key;
-    let in_zone = |resource: &Resource| resource.label(label::ZONE) == Some(zone);
     let versions = [changed.before.as_deref(), changed.after.as_deref()];
     if key.kind.as_str() == Mesh::DESCRIPTOR.name {
         let [before, after] = versions.map(|resource| resource.is_some_and(uses_zone_egress));
@@ -113,9 +91,6 @@ pub(super) fn affected_mesh<'a>(changed: &'a ResourceChange, zone: &str) -> Opti
             before != after
         }
         PLACEMENT_KIND => key.name == zone && changed.before.is_some() != changed.after.is_some(),
-        kind if kind == Dataplane::DESCRIPTOR.name => {
-            changed.before.is_none() && changed.after.as_deref().is_some_and(in_zone)
-        }
         _ => false,
     };
     is_affected.then_some(key.mesh.as_str())
@@ -232,7 +207,7 @@ pub(crate) fn reconcile_placements(
     view: &View,
     now: Timestamp,
 ) -> (Vec<Change>, Option<Timestamp>) {
-    let (mut changes, mut next_expiry) = (migrate_legacy_state(view), None);
+    let (mut changes, mut next_expiry) = (Vec::new(), None);
     for existing in view.list(PLACEMENT_KIND) {
         let (mesh, zone) = (&existing.key.mesh, &existing.key.name);
         let idle_since = std::str::from_utf8(&existing.spec).unwrap_or_default();
@@ -259,20 +234,6 @@ pub(crate) fn reconcile_placements(
         changes.extend(change);
     }
     (changes, next_expiry)
-}
-
-/// Migrates state from an older version by recording the existing placements and adding the
-/// completeness marker.
-fn migrate_legacy_state(view: &View) -> Vec<Change> {
-    // Bootstrap creates the marker for a new cluster.
-    if view.get(&marker_key()).is_some() || cluster_id(view).is_none() {
-        return Vec::new();
-    }
-    let unrecorded = dataplane_locations(view).into_iter();
-    let unrecorded =
-        unrecorded.filter(|(mesh, zone)| view.get(&placement_key(mesh, zone)).is_none());
-    let records = unrecorded.filter_map(|(mesh, zone)| place(view, mesh, zone));
-    records.chain([create_marker()]).collect()
 }
 
 #[cfg(test)]

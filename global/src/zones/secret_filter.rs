@@ -128,7 +128,7 @@ impl RequiredSecrets {
         let mut changes = batch.changes.iter();
         let placement_changed = changes.any(|change| {
             mesh_placement::affected_mesh(change, &self.zone).is_some_and(|mesh| {
-                // Another proxy of a mesh that stays placed changes nothing.
+                // Nothing changes for a mesh that stays placed.
                 !self.placed.contains(mesh) || !mesh_placement::is_placed(view, mesh, &self.zone)
             })
         });

@@ -1,11 +1,9 @@
 use torii_api::resources::system_change::create;
 use torii_proto::kuma::mesh::v1alpha1 as kuma;
 use torii_proto::kuma::system::v1alpha1 as system;
-use torii_resource::kinds::Config;
 use torii_store::{Proposal, Store, StoreConfig};
 
 use super::*;
-use crate::cluster::CLUSTER_ID;
 
 struct Fixture {
     store: Store,
@@ -70,7 +68,7 @@ fn proxy(mesh: &str, name: &str, zone: &str) -> Change {
 
 #[tokio::test]
 async fn dataplanes_alone_do_not_place_mesh_unless_it_is_only_mesh_or_names_zone() {
-    let fixture = Fixture::new(vec![create_marker(), mesh("a"), zone("east")]).await;
+    let fixture = Fixture::new(vec![mesh("a"), zone("east")]).await;
     fixture.commit(vec![proxy("a", "one", "east")]).await;
     fixture.register("a", "east").await;
     assert!(fixture.is_placed("a", "east"), "it is the only mesh");
@@ -102,37 +100,8 @@ async fn dataplanes_alone_do_not_place_mesh_unless_it_is_only_mesh_or_names_zone
 }
 
 #[tokio::test]
-async fn migration_keeps_existing_placements_and_adds_no_new_ones() {
-    let config = system::Config {
-        config: "cluster".to_owned(),
-    };
-    let config = create(Resource::new::<Config>("", CLUSTER_ID, &config));
-    let initial = vec![
-        config,
-        mesh("a"),
-        mesh("b"),
-        zone("east"),
-        proxy("a", "one", "east"),
-    ];
-    let fixture = Fixture::new(initial).await;
-    assert!(fixture.is_placed("a", "east"), "before the reconciler runs");
-    let (changes, _) = reconcile_placements(&fixture.store.view(), Timestamp::UNIX_EPOCH);
-    fixture.commit(changes).await;
-    fixture.commit(vec![proxy("b", "two", "east")]).await;
-    assert!(fixture.is_placed("a", "east") && !fixture.is_placed("b", "east"));
-    let (changes, _) = reconcile_placements(&fixture.store.view(), Timestamp::UNIX_EPOCH);
-    assert_eq!(changes, []);
-    fixture.store.shutdown().await;
-}
-
-#[tokio::test]
 async fn placement_expires_one_day_after_last_proxy() {
-    let initial = vec![
-        create_marker(),
-        mesh("m"),
-        zone("east"),
-        proxy("m", "p", "east"),
-    ];
+    let initial = vec![mesh("m"), zone("east"), proxy("m", "p", "east")];
     let fixture = Fixture::new(initial).await;
     fixture.register("m", "east").await;
     let now = Timestamp::from_second(1_800_000_000).unwrap();
@@ -192,7 +161,6 @@ async fn external_service_places_mesh_in_its_egress_zone() {
     from_zone.key.name = "from-zone".to_owned();
     from_zone.labels.insert(label::ORIGIN, "zone");
     let fixture = Fixture::new(vec![
-        create_marker(),
         mesh("a"),
         mesh("b"),
         zone("east"),

@@ -39,6 +39,14 @@ impl Fixture {
         }
     }
 
+    /// Returns the changes with which `zone` reports a proxy of the only mesh, and so places it.
+    fn register(&self, name: &str, zone: &str) -> Vec<Change> {
+        let (view, meshes) = (self.store.view(), BTreeSet::from(["m".to_owned()]));
+        let mut changes = mesh_placement::place_for_dataplanes(&view, meshes, zone, false);
+        changes.push(create(proxy(name, zone)));
+        changes
+    }
+
     /// Returns the names of the stored Secrets that `zone` does not need.
     fn excluded(&self, zone: &str) -> Vec<String> {
         let view = self.store.view();
@@ -122,10 +130,10 @@ async fn zone_receives_only_secrets_that_its_proxies_need() {
         labeled_gateway("i", "*", "m.ca-builtin-key-a", &from_west),
         resource(external, &[]),
         labeled,
-        proxy("p", "east"),
     ];
     let all = initial.into_iter().chain(names.map(secret));
     fixture.commit(all.map(create).collect()).await;
+    fixture.commit(fixture.register("p", "east")).await;
     assert!(fixture.excluded("east").is_empty());
     let mesh_secrets = ["also-outside", "m.ca-builtin-key-a", "no-references"];
     let east_secrets = ["only-east", "stolen"];
@@ -144,7 +152,7 @@ async fn zone_receives_only_secrets_that_its_proxies_need() {
         [&north[..], &east_secrets].concat()
     );
 
-    fixture.commit(vec![create(proxy("q", "west"))]).await;
+    fixture.commit(fixture.register("q", "west")).await;
     assert_eq!(
         fixture.excluded("west"),
         east_secrets,
@@ -188,8 +196,8 @@ async fn set_is_recomputed_only_for_relevant_changes() {
     let changed = copy(other, Some(&stored("a"))).unwrap();
     assert!(!change(vec![changed]).await);
     assert!(!change(vec![create(proxy("p", "east"))]).await);
-    assert!(change(vec![create(proxy("p1", "west"))]).await);
-    assert!(!change(vec![create(proxy("p2", "west"))]).await);
+    assert!(change(fixture.register("p1", "west")).await);
+    assert!(!change(fixture.register("p2", "west")).await);
     assert!(change(vec![create(gateway("b", "west", "site"))]).await);
     assert!(change(vec![remove(&stored("b"))]).await);
     let anywhere = copy(gateway("a", "*", "site"), Some(&stored("a"))).unwrap();

@@ -26,7 +26,7 @@ use torii_resource::meta::label;
 use torii_resource::{Resource, ResourceKey};
 use torii_runtime::clock;
 
-use crate::zones::{accept_kuma, create_marker, secret_placements};
+use crate::zones::{accept_kuma, secret_placements};
 use fixture::{Downstream, Fixture, KEY, StatusStream, Upstream, zone_request};
 
 #[tokio::test]
@@ -285,7 +285,6 @@ async fn zone_receives_mesh_keys_only_after_attestation() {
     let mesh = |name| create(Resource::new::<Mesh>("", name, &kuma::Mesh::default()));
     let secret = ResourceKey::of::<Secret>("vault", "unreferenced");
     let changes = vec![
-        create_marker(),
         mesh("default"),
         mesh("vault"),
         create_secret(family("vault").signing_key(1), &pem),

@@ -2,19 +2,18 @@
 
 use tonic::Code;
 
-use torii_api::resources::system_change::{copy, create, create_secret};
+use torii_api::resources::system_change::{copy, create};
 use torii_proto::kuma::mesh::v1alpha1 as kuma;
 use torii_proto::kuma::system::v1alpha1::Zone as ZoneSpec;
-use torii_resource::kinds::{Dataplane, Mesh, Secret, Zone};
-use torii_resource::meta::label;
-use torii_resource::{Resource, ResourceKey};
+use torii_resource::Resource;
+use torii_resource::kinds::{Mesh, Zone};
 use torii_runtime::clock;
 use torii_store::Restore;
 use torii_store::backup::{Backup, write_view};
 
 use super::fixture::{Downstream, Fixture, Upstream};
 use crate::restore::{prepare_part, preserved_keys};
-use crate::zones::{create_marker, mesh_placement, reconcile_placements, secret_placements};
+use crate::zones::{mesh_placement, reconcile_placements};
 
 /// Restores a backup, preserving the same resources as the restore endpoint.
 async fn restore(fixture: &Fixture, backup: Backup) {
@@ -86,9 +85,7 @@ async fn restore_forces_zone_resync() {
 async fn zone_added_after_backup_keeps_its_mesh_keys() {
     let mesh = |name| create(Resource::new::<Mesh>("", name, &kuma::Mesh::default()));
     let fixture = Fixture::new().await;
-    fixture
-        .commit(vec![create_marker(), mesh("a"), mesh("b")])
-        .await;
+    fixture.commit(vec![mesh("a"), mesh("b")]).await;
     let zone = |name, enabled| {
         let enabled = Some(enabled);
         Resource::new::<Zone>("", name, &ZoneSpec { enabled })
@@ -112,61 +109,6 @@ async fn zone_added_after_backup_keeps_its_mesh_keys() {
         west.enabled,
         Some(false),
         "the Zone from the backup takes precedence"
-    );
-    fixture.shutdown().await;
-}
-
-/// Otherwise, a cluster with complete placement records would withhold the keys of the restored
-/// meshes until a proxy of each attests.
-#[tokio::test]
-async fn restoring_legacy_backup_places_meshes_where_their_proxies_are() {
-    let mesh = |name| create(Resource::new::<Mesh>("", name, &kuma::Mesh::default()));
-    let key = |mesh: &str| create_secret(ResourceKey::of::<Secret>(mesh, "private"), "private");
-    let proxy = |mesh: &str| {
-        let mut proxy = Resource::new::<Dataplane>(mesh, "proxy", &kuma::Dataplane::default());
-        proxy.labels.insert(label::ZONE, "east");
-        create(proxy)
-    };
-    let legacy = Fixture::new().await;
-    let east = Resource::new::<Zone>("", "east", &ZoneSpec::default());
-    let resources = vec![
-        create(east),
-        mesh("a"),
-        mesh("b"),
-        key("a"),
-        key("b"),
-        proxy("a"),
-    ];
-    legacy.commit(resources).await;
-    let before = backup(&legacy);
-    legacy.shutdown().await;
-
-    let fixture = Fixture::new().await;
-    fixture.commit(vec![create_marker()]).await;
-    restore(&fixture, before).await;
-    // The first response pins the zone as a Torii zone.
-    Downstream::open(&fixture)
-        .await
-        .unwrap()
-        .next()
-        .await
-        .unwrap();
-    let meshes_in_east = || {
-        let placements = secret_placements(&fixture.zones.store.view()).into_iter();
-        let placements = placements
-            .filter(|placement| placement.name == "private" && placement.zones == ["east"]);
-        placements
-            .map(|placement| placement.mesh)
-            .collect::<Vec<_>>()
-    };
-    assert_eq!(meshes_in_east(), ["a"]);
-    let (records, _) = reconcile_placements(&fixture.zones.store.view(), clock::now());
-    fixture.commit(records).await;
-    fixture.commit(vec![proxy("b")]).await;
-    assert_eq!(
-        meshes_in_east(),
-        ["a"],
-        "later proxies must not create placements"
     );
     fixture.shutdown().await;
 }
