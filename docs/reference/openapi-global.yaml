@@ -17214,7 +17214,7 @@ components:
           items:
             $ref: "#/components/schemas/HostnameEntry"
           description: Assigned hostnames, sorted by name.
-        lost:
+        unassigned:
           type: array
           items:
             $ref: "#/components/schemas/UnassignedHostname"
@@ -17740,7 +17740,7 @@ components:
         reachable:
           type: boolean
           description: Whether the node responded.
-        behind:
+        lag:
           type:
           - integer
           - "null"

@@ -16480,7 +16480,7 @@ components:
           items:
             $ref: "#/components/schemas/HostnameEntry"
           description: Assigned hostnames, sorted by name.
-        lost:
+        unassigned:
           type: array
           items:
             $ref: "#/components/schemas/UnassignedHostname"

@@ -21,7 +21,7 @@ pub(crate) async fn wait_for_members(playground: &Playground, names: &[&str]) ->
         let client = playground.client().map_err(|error| error.to_string())?;
         let list = client.members().await.map_err(|error| error.to_string())?;
         let found: Vec<&str> = list.members.iter().map(|node| node.name.as_str()).collect();
-        let is_healthy = |node: &MemberInfo| node.voter && node.reachable && node.behind == Some(0);
+        let is_healthy = |node: &MemberInfo| node.voter && node.reachable && node.lag == Some(0);
         if found == names && list.members.iter().all(is_healthy) {
             Ok(list.members)
         } else {

@@ -12,7 +12,7 @@ pub struct HostnameList {
     pub names: Vec<HostnameEntry>,
     /// Hostnames that were requested but not assigned.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub lost: Vec<UnassignedHostname>,
+    pub unassigned: Vec<UnassignedHostname>,
 }
 
 /// A hostname with its VIPs and targets.

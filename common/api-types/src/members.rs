@@ -45,7 +45,7 @@ pub struct MemberInfo {
     /// Whether the node responded.
     pub reachable: bool,
     /// Number of log entries that the node has yet to apply, or `None` if it is unreachable.
-    pub behind: Option<u64>,
+    pub lag: Option<u64>,
     /// Round-trip time from the responding node in milliseconds, if it has been measured.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub round_trip_ms: Option<u64>,

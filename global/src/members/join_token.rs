@@ -58,7 +58,7 @@ impl Members {
                 voter: node.voter,
                 leader: membership.leader == Some(node.id),
                 reachable: applied.is_some(),
-                behind: applied.map(|applied| newest.saturating_sub(applied)),
+                lag: applied.map(|applied| newest.saturating_sub(applied)),
                 round_trip_ms: round_trips.remove(&node.name),
             });
         let mut members: Vec<MemberInfo> = members.collect();

@@ -28,7 +28,7 @@ pub(super) async fn show(
         let hostname = hostname.trim_end_matches('.').to_ascii_lowercase();
         list.names
             .retain(|entry| entry.name == hostname || entry.aliases.contains(&hostname));
-        list.lost
+        list.unassigned
             .retain(|unassigned| unassigned.name.eq_ignore_ascii_case(&hostname));
         if list == HostnameList::default() {
             let scope = mesh.map_or_else(String::new, |mesh| format!(" in mesh {mesh}"));
@@ -55,7 +55,7 @@ fn retain_mesh(mesh: &str, list: &mut HostnameList) {
             .retain_mut(|port| retain_visible(&mut port.meshes));
         !name.ports.is_empty()
     });
-    list.lost
+    list.unassigned
         .retain_mut(|unassigned| retain_visible(&mut unassigned.meshes));
 }
 
@@ -83,14 +83,14 @@ fn print_tables(list: &HostnameList) -> Result<(), Failure> {
         true => print_stderr("no hostnames found: there are no services or cross-mesh gateways"),
         false => print(&assigned.render())?,
     }
-    if list.lost.is_empty() {
+    if list.unassigned.is_empty() {
         return Ok(());
     }
     let mut unassigned = TextTable::new(
         &["UNASSIGNED", "PORT", "REQUESTED BY", "VISIBLE IN", "REASON"],
         false,
     );
-    for entry in &list.lost {
+    for entry in &list.unassigned {
         let number = match entry.port {
             0 => "-".to_owned(),
             port => port.to_string(),

@@ -156,7 +156,7 @@ fn render_table(list: &MemberList, color: bool) -> String {
         } else {
             ("no", Some(TextStyle::Bad))
         };
-        let lag = member.behind.map(|entries| entries.to_string());
+        let lag = member.lag.map(|entries| entries.to_string());
         let round_trip = member.round_trip_ms.map(|millis| format!("{millis} ms"));
         output.row([
             (member.name.as_str(), None),

@@ -286,7 +286,7 @@ fn list_hostnames(view: &View) -> HostnameList {
         );
     HostnameList {
         names: entries.into_values().collect(),
-        lost: conflicts.collect(),
+        unassigned: conflicts.collect(),
     }
 }
 

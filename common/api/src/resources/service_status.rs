@@ -61,7 +61,7 @@ pub(crate) fn add_generated_hostnames(view: &View, mode: &Mode, list: &mut Hostn
             addresses: leases.dual_stack_addresses(&lease).collect(),
             ports: ports.collect::<BTreeSet<_>>().into_iter().collect(),
         }));
-        list.lost
+        list.unassigned
             .extend(hostnames.addresses(service).filter_map(|address| {
                 Some(UnassignedHostname {
                     reason: address.hostname.err()?.to_string(),

@@ -234,18 +234,18 @@ fn hostname_table(request: &PageRequest, hostnames: &HostnameList) -> Markup {
             .filter(|entry| entry.name.contains(&search)),
     );
     let (shown, pager) = paged(request, "names", PAGE_SIZE, &names);
-    let lost = Vec::from_iter(
+    let unassigned = Vec::from_iter(
         hostnames
-            .lost
+            .unassigned
             .iter()
             .filter(|entry| entry.name.contains(&search)),
     );
-    let (lost, lost_pager) = paged(request, "unassigned", 5, &lost);
+    let (unassigned, unassigned_pager) = paged(request, "unassigned", 5, &unassigned);
     html! {
-        @for entry in lost {
+        @for entry in unassigned {
             p.padded { (badge((Tone::Warn, "Not assigned"))) " " strong { (entry.name) } " for " (entry.provider) ": " (entry.reason) }
         }
-        (lost_pager)
+        (unassigned_pager)
         @if shown.is_empty() {
             (empty("No hostnames found", "Each service and each cross-mesh gateway gets a `.mesh` name and a VIP."))
         } @else {
