@@ -83,7 +83,9 @@ impl GatewayDataplane {
         let tags = networking.gateway.unwrap_or_default().tags;
         Self {
             resource: Arc::clone(resource),
-            gateway: (tags.get(GATEWAY_TAG)).and_then(|tag| NamespacedName::parse(tag)),
+            gateway: tags
+                .get(GATEWAY_TAG)
+                .and_then(|tag| NamespacedName::parse(tag)),
             address: match networking.advertised_address.is_empty() {
                 true => networking.address,
                 false => networking.advertised_address,
@@ -218,7 +220,10 @@ impl GatewayApiStatus {
             let Some(resource) = view.get(&id.key()) else {
                 continue;
             };
-            if (dataplanes.get(id)).is_none_or(|known| !Arc::ptr_eq(&known.resource, resource)) {
+            if dataplanes
+                .get(id)
+                .is_none_or(|known| !Arc::ptr_eq(&known.resource, resource))
+            {
                 dataplanes.insert(id.clone(), GatewayDataplane::new(resource));
             }
             let Some(GatewayDataplane {

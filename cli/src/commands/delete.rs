@@ -124,9 +124,9 @@ impl Delete {
             }
             Err(ClientError::Rejected(problem)) if problem.status == 404 => {
                 if gateway_api::is_kind(kind.name)
-                    && (client
+                    && client
                         .get(kind, "", &gateway_api::copy_name(&key.name))
-                        .await)
+                        .await
                         .is_ok()
                 {
                     return Err(Failure::Other(format!(

@@ -94,7 +94,8 @@ impl ScopeArgs {
     pub(super) fn has_in_namespace(&self, kind: &Descriptor, name: &str) -> bool {
         let name = gateway_api::original_name(kind.name, name);
         let actual = name.rsplit_once('.').map(|(_, namespace)| namespace);
-        (self.namespace_of(kind)).is_none_or(|selected| actual == Some(selected))
+        self.namespace_of(kind)
+            .is_none_or(|selected| actual == Some(selected))
     }
 
     /// As in kubectl, the flag does not apply to cluster-scoped kinds.

@@ -255,7 +255,9 @@ fn collect_facts(documents: &[KumaDocument]) -> BTreeMap<&str, MeshFacts<'_>> {
         facts.has_mtls |= !text(&spec["mtls"]["enabledBackend"]).is_empty();
         facts.uses_egress |= spec["routing"]["zoneEgress"] == true;
         let listeners = items(&spec["conf"]["listeners"]).iter();
-        (facts.listener_protocols).extend(listeners.map(|listener| text(&listener["protocol"])));
+        facts
+            .listener_protocols
+            .extend(listeners.map(|listener| text(&listener["protocol"])));
         let matches: BTreeSet<_> = gateway_matches(spec).collect();
         facts.gateway_routes += usize::from(!matches.is_empty());
         for matches in matches {
@@ -288,7 +290,9 @@ fn refers_by_name(spec: &Value) -> bool {
         names(backend, &services) && (backend["kind"] != "MeshService" || has(backend, "port"))
     };
     names(&spec["targetRef"], &["Dataplane"])
-        || (items(&spec["to"]).iter()).any(|to| names(&to["targetRef"], &services))
+        || items(&spec["to"])
+            .iter()
+            .any(|to| names(&to["targetRef"], &services))
         || find(spec, "backendRefs", &|list| {
             items(list).iter().any(is_backend)
         })
@@ -303,7 +307,8 @@ fn has(value: &Value, field: &str) -> bool {
 /// Returns whether a field of this name passes the test, at any depth.
 fn find(value: &Value, field: &str, test: &dyn Fn(&Value) -> bool) -> bool {
     match value {
-        Value::Object(fields) => (fields.iter())
+        Value::Object(fields) => fields
+            .iter()
             .any(|(name, value)| name == field && test(value) || find(value, field, test)),
         _ => items(value).iter().any(|item| find(item, field, test)),
     }

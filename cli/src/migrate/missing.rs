@@ -58,7 +58,9 @@ pub(super) fn report_omissions(
     let meshes_with_gateway: BTreeSet<_> = gateways.map(|key| &key.mesh).collect();
     let has_omitted_kinds = documents.iter().any(|document| {
         let fields = ["targetRef", "to", "from", "rules", "default"];
-        let is_policy = (fields.iter()).any(|field| document.spec().get(field).is_some());
+        let is_policy = fields
+            .iter()
+            .any(|field| document.spec().get(field).is_some());
         is_policy || document.kind() == "MeshGateway"
     });
     report_lost_labels(documents, resources, report);

@@ -145,7 +145,8 @@ impl<'a> ImportPlan<'a> {
     fn archive(&mut self, document: &KumaDocument, problem: &str) -> Result<(), String> {
         let archive = ImportedResource::archive(document, &self.options.mode)?;
         let detail = format!("{problem}; kept as received in {}", archive.key());
-        (self.report).add(MigrationStatus::Unknown, &document.key, detail);
+        self.report
+            .add(MigrationStatus::Unknown, &document.key, detail);
         let reason = "a document with an unknown kind or field, as received".to_owned();
         self.added.insert(archive.key().clone(), reason);
         self.resources.push(archive);

@@ -33,7 +33,9 @@ pub(crate) struct SafeRequest {
 impl fmt::Display for SafeRequest {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} {}{}", self.method, self.host, self.path)?;
-        (self.headers.iter()).try_for_each(|(name, value)| write!(f, " [{name}: {value}]"))
+        self.headers
+            .iter()
+            .try_for_each(|(name, value)| write!(f, " [{name}: {value}]"))
     }
 }
 
@@ -95,7 +97,8 @@ pub(crate) fn from_routes(documents: &[KumaDocument]) -> RequestList {
 fn http_sections(route: &KumaDocument) -> Vec<&Value> {
     match route.kind() {
         "MeshGatewayRoute" => vec![&route.spec()["conf"]["http"]],
-        "MeshHTTPRoute" => (items(&route.spec()["to"]).iter())
+        "MeshHTTPRoute" => items(&route.spec()["to"])
+            .iter()
             .filter(|to| to["targetRef"]["kind"] == "Mesh")
             .collect(),
         _ => Vec::new(),
@@ -112,7 +115,9 @@ fn example_host(hostname: &str) -> String {
 fn matching_request(condition: &Value, host: &str) -> Result<SafeRequest, String> {
     let method = match text(&condition["method"]) {
         "" | "NONE" => "GET",
-        method => (SAFE_METHODS.into_iter().find(|safe| *safe == method))
+        method => SAFE_METHODS
+            .into_iter()
+            .find(|safe| *safe == method)
             .ok_or_else(|| format!("{method} is not a safe method"))?,
     };
     let mut path = example_value(&condition["path"])?.unwrap_or_default();

@@ -37,7 +37,10 @@ impl KumaDocument {
     pub(crate) fn new(location: String, value: Value, system_namespace: &str) -> Self {
         let api_version = value["apiVersion"].as_str();
         let metadata = api_version.map_or(&value, |_| &value["metadata"]);
-        let mut labels: BTreeMap<_, _> = (metadata["labels"].as_object().into_iter().flatten())
+        let mut labels: BTreeMap<_, _> = metadata["labels"]
+            .as_object()
+            .into_iter()
+            .flatten()
             .map(|(name, value)| (name.clone(), text(value).to_owned()))
             .collect();
         if let Some(name) = metadata["annotations"][label::DISPLAY_NAME].as_str() {
@@ -74,7 +77,9 @@ impl KumaDocument {
             location,
             key: ResourceKey::new(kind, mesh, original_name.unwrap_or(name)),
             foreign_group,
-            namespace: (namespace.or_else(|| metadata["namespace"].as_str())).map(str::to_owned),
+            namespace: namespace
+                .or_else(|| metadata["namespace"].as_str())
+                .map(str::to_owned),
             hash: original_name.and(hashed).map(|(_, hash)| hash.to_owned()),
             created,
             labels,

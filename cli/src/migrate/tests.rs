@@ -36,7 +36,9 @@ impl Imported {
     }
 
     fn has(&self, start: &str, detail: &str) -> bool {
-        (self.rows.iter()).any(|row| row.starts_with(start) && row.contains(detail))
+        self.rows
+            .iter()
+            .any(|row| row.starts_with(start) && row.contains(detail))
     }
 
     #[track_caller]

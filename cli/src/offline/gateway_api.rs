@@ -68,7 +68,9 @@ fn proxy(gateway: &NamespacedName, mesh: &str, zone: Option<&str>) -> Resource {
         ("kuma.io/service", service_name(gateway)),
         (GATEWAY_TAG, gateway.to_string()),
     ];
-    let tags = (tags.into_iter()).chain(zone.map(|zone| (common::ZONE, zone.to_owned())));
+    let tags = tags
+        .into_iter()
+        .chain(zone.map(|zone| (common::ZONE, zone.to_owned())));
     let networking = dataplane::Networking {
         address: ADDRESS.to_owned(),
         gateway: Some(dataplane::networking::Gateway {

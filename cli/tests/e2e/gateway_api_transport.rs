@@ -78,7 +78,8 @@ impl Fixture {
 
     /// Each endpoint is a port, optionally followed by more fields.
     async fn set_service(&self, name: &str, endpoints: &[&str]) {
-        let endpoints: Vec<_> = (endpoints.iter())
+        let endpoints: Vec<_> = endpoints
+            .iter()
             .map(|own| format!("{{address: {}, port: {own}}}", self.address))
             .collect();
         let port = format!("port: 80, endpoints: [{}]", endpoints.join(", "));

@@ -133,7 +133,9 @@ impl HttpTransport {
         token: Option<&RedactedString>,
     ) -> Result<HttpResponse, TransportError> {
         let url = format!("{}{}", self.address, request.path);
-        let mut builder = (self.client.request(request.method.clone(), url))
+        let mut builder = self
+            .client
+            .request(request.method.clone(), url)
             .header(ACCEPT, "application/json")
             .headers(request.headers.clone())
             .body(request.body.clone());

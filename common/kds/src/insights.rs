@@ -44,7 +44,9 @@ impl InsightKind {
 
     /// Returns the insight kind for a kind of proxy.
     pub fn for_proxy(proxy_kind: &str) -> Option<Self> {
-        (Self::ALL.into_iter()).find(|kind| kind.proxy_kind == proxy_kind)
+        Self::ALL
+            .into_iter()
+            .find(|kind| kind.proxy_kind == proxy_kind)
     }
 
     /// Only a Dataplane has a certificate. The other insights use its field number for metadata.
@@ -89,7 +91,9 @@ impl InsightKind {
     /// Encodes a report of `zone` as an insight with the name and labels of the entry `proxy`.
     pub fn encode(self, proxy: &SyncEntry, report: &ProxyReport, zone: &str) -> SyncEntry {
         let activity = report.activity.clone().unwrap_or_default();
-        let since = (report.connected_since_unix_ms).max(report.disconnected_since_unix_ms);
+        let since = report
+            .connected_since_unix_ms
+            .max(report.disconnected_since_unix_ms);
         let agent = report.agent_version.trim_start_matches(KUMA_AGENT_PREFIX);
         let subscription = Subscription {
             id: format!("{}-{since}", report.id),

@@ -112,7 +112,9 @@ pub(crate) fn validate<K: JsonKind>(
     match decoded {
         Ok(spec) => {
             validated.violations = K::validate(&spec, context);
-            (validated.strict_violations).extend(K::validate_strict(&spec, context));
+            validated
+                .strict_violations
+                .extend(K::validate_strict(&spec, context));
         }
         Err(violations) => validated.violations = violations,
     }

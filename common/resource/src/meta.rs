@@ -193,8 +193,9 @@ impl Resource {
     /// followed by the namespace if that is an application namespace.
     pub fn name_in_zone(&self) -> String {
         let name = self.display_name();
-        let qualified =
-            (self.label(label::NAMESPACE)).map(|namespace| format!("{name}.{namespace}"));
+        let qualified = self
+            .label(label::NAMESPACE)
+            .map(|namespace| format!("{name}.{namespace}"));
         // The global control plane only ever appends to the name.
         let qualified = qualified.filter(|qualified| self.key.name.starts_with(qualified));
         qualified.unwrap_or_else(|| name.to_owned())

@@ -75,7 +75,9 @@ pub static KINDS: &[KindEntry] = &[
 /// Returns the kinds without those of Gateway API, which have no `kuma.io` CRD and which Kuma's
 /// control planes and tools do not know.
 pub fn kuma_kinds() -> impl Iterator<Item = &'static KindEntry> {
-    (KINDS.iter()).filter(|kind| !gateway_api::is_kind(kind.descriptor.name))
+    KINDS
+        .iter()
+        .filter(|kind| !gateway_api::is_kind(kind.descriptor.name))
 }
 
 /// Looks up a kind by its type name. Case-sensitive, as in YAML and on the wire.

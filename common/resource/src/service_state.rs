@@ -68,7 +68,10 @@ impl<'a> MeshServiceObservation<'a> {
         let mut observed = Self::default();
         for member in candidates {
             let tag_sets = member.inbounds.iter().map(|inbound| &inbound.tags);
-            if (spec.selector).selects(&member.name, &member.labels, tag_sets.clone()) {
+            if spec
+                .selector
+                .selects(&member.name, &member.labels, tag_sets.clone())
+            {
                 observed.total += 1;
                 observed.healthy += usize::from(spec.ports.iter().all(|port| member.serves(port)));
                 let services = tag_sets.filter_map(|tags| tags.get(SERVICE));

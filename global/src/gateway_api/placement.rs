@@ -140,10 +140,10 @@ impl GatewayPlacement {
                 let users = self.secrets.get(&name).into_iter().flatten();
                 users.filter_map(|user| self.gateways.get(user)).collect()
             }
-            kind if kind == "ListenerSet" || kind.ends_with("Route") => (parent_refs(resource)
-                .iter())
-            .filter_map(|parent| Some(self.parent(parent, &name.namespace)?.1))
-            .collect(),
+            kind if kind == "ListenerSet" || kind.ends_with("Route") => parent_refs(resource)
+                .iter()
+                .filter_map(|parent| Some(self.parent(parent, &name.namespace)?.1))
+                .collect(),
             _ => self.gateways.values().collect(),
         }
     }

@@ -88,11 +88,14 @@ impl Summary {
             self.placement = placement;
         }
         let keys: Vec<ResourceKey> = match changed {
-            Some(keys) => (keys.into_iter())
+            Some(keys) => keys
+                .into_iter()
                 .filter(|key| gateway_api::KINDS.contains(&key.kind.as_str()))
                 .cloned()
                 .collect(),
-            None => (gateway_api::KINDS.iter().flat_map(|kind| view.list(kind)))
+            None => gateway_api::KINDS
+                .iter()
+                .flat_map(|kind| view.list(kind))
                 .map(|resource| &resource.key)
                 .chain(self.ids.keys())
                 .cloned()

@@ -50,7 +50,9 @@ impl GatewayApiFilter {
             if gateway_api::is_kind(kind.as_str()) {
                 let of_kind = batch.changes.iter().filter(|it| it.key.kind == *kind);
                 let placed = self.placed(of_kind.filter_map(|it| it.after.as_deref()));
-                let withheld = (changes.upserts).extract_if(.., |it| !placed.contains(&it.key));
+                let withheld = changes
+                    .upserts
+                    .extract_if(.., |it| !placed.contains(&it.key));
                 changes.removals.extend(withheld.map(|it| it.key.clone()));
                 changed.shared.remove(kind);
             }

@@ -92,7 +92,8 @@ pub(crate) fn has_only_defaults(view: &View) -> bool {
     let kinds = kinds.filter(|kind| kind.scope == Scope::Mesh && kind.access == Access::Open);
     let mut meshes = view.list(Mesh::DESCRIPTOR.name).peekable();
     meshes.peek().is_some()
-        && (meshes.chain(kinds.flat_map(|kind| view.list(kind.name))))
+        && meshes
+            .chain(kinds.flat_map(|kind| view.list(kind.name)))
             .filter(|resource| resource.label(label::ORIGIN) != Some("zone"))
             .all(|resource| Some(resource.modified.revision) == first_start)
 }

@@ -92,7 +92,9 @@ impl<'a> KumaProxies<'a> {
             );
             return Ok(());
         }
-        (InsightKind::ALL.into_iter()).try_for_each(|kind| self.request(kind, String::new()))
+        InsightKind::ALL
+            .into_iter()
+            .try_for_each(|kind| self.request(kind, String::new()))
     }
 
     fn apply_insights(&mut self, kind: InsightKind, response: &DeltaDiscoveryResponse) {
@@ -113,7 +115,8 @@ impl<'a> KumaProxies<'a> {
             };
             let id = id(&key);
             if self.reports.len() < MAX_INSIGHTS || self.reports.contains_key(&id) {
-                (self.reports).insert(id.clone(), ProxyReport { id, ..report });
+                self.reports
+                    .insert(id.clone(), ProxyReport { id, ..report });
             }
         }
         let reports = self.reports.values().cloned().collect();

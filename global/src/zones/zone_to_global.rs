@@ -82,7 +82,10 @@ async fn receive(
         }
     });
     let is_empty = Notify::new();
-    let kuma_proxies = (client.headers.process.is_none())
+    let kuma_proxies = client
+        .headers
+        .process
+        .is_none()
         .then(|| KumaProxies::new(zones, &client.zone, &origin, queue.clone(), &is_empty));
     let responses = Box::pin(without_insights(responses, kuma_proxies));
     let view = match zones.store.linearizable().await {
@@ -159,7 +162,9 @@ async fn commit_transaction(
     for reason in rejected {
         tracing::warn!(zone = %client.zone, %reason, "rejected resource from zone");
     }
-    let proxies = (transaction.types).get(&KindName::new(Dataplane::DESCRIPTOR.name));
+    let proxies = transaction
+        .types
+        .get(&KindName::new(Dataplane::DESCRIPTOR.name));
     if process.is_none() && proxies.is_some_and(|proxies| !proxies.upserts.is_empty()) {
         let held = hold::record_proxies(&zones.store, &client.zone, true).await;
         held.map_err(|error| error.to_string())?;

@@ -132,7 +132,9 @@ impl Session {
         let rejections = self.progress.rejections.iter();
         Some(AnsweredConfig {
             local_revision: desired.local_revision,
-            rejected: (rejections.map(|it| (it.type_url, it.resource.clone()))).collect(),
+            rejected: rejections
+                .map(|it| (it.type_url, it.resource.clone()))
+                .collect(),
         })
     }
 
@@ -184,7 +186,10 @@ impl Session {
     /// revision, so that Envoy is never rolled back.
     fn on_desired(&mut self, desired: Arc<DesiredConfig>) -> bool {
         let previous = self.desired.clone();
-        if (previous.as_ref()).is_some_and(|previous| desired.revision < previous.revision) {
+        if previous
+            .as_ref()
+            .is_some_and(|previous| desired.revision < previous.revision)
+        {
             return false;
         }
         let (empty, snapshot) = (XdsSnapshot::new(), &*desired.snapshot);

@@ -251,7 +251,9 @@ fn route_outcome(
     let path = normalized.as_deref().unwrap_or(&request.target);
     let mut rules = target.rules.iter().filter(|_| protocol.is_http());
     let matched = rules.find(|candidate| rule::matches(&candidate.rule, request, path));
-    let http = (protocol.is_http()).then(|| matched.map(std::slice::from_ref).unwrap_or_default());
+    let http = protocol
+        .is_http()
+        .then(|| matched.map(std::slice::from_ref).unwrap_or_default());
     let notes = telemetry::notes(view, outbound.service, http, report);
     explanation.notes.extend(notes);
     explanation.route = match matched.map(|matched| &matched.rule.source) {
@@ -312,7 +314,9 @@ fn route_outcome(
             protocol.is_http(),
             (&mut explanation.notes, report),
         );
-        let denial = (trace.gateway.as_ref())
+        let denial = trace
+            .gateway
+            .as_ref()
             .and_then(|gateway| context.cross_mesh_denial(gateway, query.request.host()));
         if let Some(reason) = denial.filter(|_| trace.problem.is_none()) {
             trace.gateway = None;

@@ -124,7 +124,9 @@ fn telemetry_notes(
     chain: &ir::Chain,
 ) -> Vec<String> {
     let mut report = Diagnostics::default();
-    let proxy = (translation.proxies).translate(&view.proxy, &[], ProxyHost::ASSUMED, &mut report);
+    let proxy = translation
+        .proxies
+        .translate(&view.proxy, &[], ProxyHost::ASSUMED, &mut report);
     let logs = proxy.chain_logs.get(&chain.log_key()).into_iter().flatten();
     let is_http = matches!(chain.traffic, Traffic::Http { .. });
     // Only a MeshTrace has a collector of its own.

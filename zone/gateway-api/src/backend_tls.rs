@@ -147,7 +147,9 @@ impl TlsPolicyTable {
 
     fn oldest(&self, service: &NamespacedName, port: Option<&str>) -> Option<&CheckedTlsPolicy> {
         let policies = self.of_service(service).filter(|policy| {
-            (policy.targets.iter())
+            policy
+                .targets
+                .iter()
                 .any(|(name, section)| name == service && section.as_deref() == port)
         });
         policies.min_by_key(|policy| policy.meta.precedence())
@@ -159,7 +161,8 @@ impl TlsPolicyTable {
         service: &NamespacedName,
         port: &str,
     ) -> Option<&CheckedTlsPolicy> {
-        (self.oldest(service, Some(port))).or_else(|| self.oldest(service, None))
+        self.oldest(service, Some(port))
+            .or_else(|| self.oldest(service, None))
     }
 
     /// Returns the conditions of a policy. `has_port` tells whether a Service has a named port.

@@ -63,7 +63,10 @@ impl CheckedListener {
                 hostname: hostname.as_deref().unwrap_or_default().into(),
                 is_passthrough: protocol == Ok(ListenerProtocol::TlsPassthrough),
                 kinds: Vec::new(),
-                namespaces: (spec.allowed_routes.as_ref()).and_then(|all| all.namespaces.clone()),
+                namespaces: spec
+                    .allowed_routes
+                    .as_ref()
+                    .and_then(|all| all.namespaces.clone()),
             },
             resolved: None,
             rejection: None,
@@ -329,9 +332,13 @@ impl PortClaims {
     /// Marks the listeners of one object that conflict with an earlier object or with each other,
     /// and claims the rest.
     pub(crate) fn claim(&mut self, listeners: &mut [CheckedListener]) {
-        let claims: Vec<_> = (listeners.iter())
+        let claims: Vec<_> = listeners
+            .iter()
             .map(|listener| {
-                (listener.resolved.as_ref()).map(|own| (socket(own), own.hostname.clone()))
+                listener
+                    .resolved
+                    .as_ref()
+                    .map(|own| (socket(own), own.hostname.clone()))
             })
             .collect();
         for (index, (listener, claim)) in listeners.iter_mut().zip(&claims).enumerate() {

@@ -125,7 +125,9 @@ impl RouteKind {
 
     /// Returns the kind of a resource, or `None` if it is not a route.
     pub fn of(key: &ResourceKey) -> Option<Self> {
-        (Self::ALL.into_iter()).find(|kind| kind.name() == key.kind.as_str())
+        Self::ALL
+            .into_iter()
+            .find(|kind| kind.name() == key.kind.as_str())
     }
 
     /// Returns the name of the kind, such as `HTTPRoute`.
@@ -179,7 +181,9 @@ impl ResolvedRoute {
 /// Returns the narrower of two hostnames if the other covers it.
 pub(crate) fn intersection<'a>(a: &'a Arc<str>, b: &'a Arc<str>) -> Option<&'a Arc<str>> {
     use torii_resource::hostname::covers;
-    (covers(a, b).then_some(b)).or_else(|| covers(b, a).then_some(a))
+    covers(a, b)
+        .then_some(b)
+        .or_else(|| covers(b, a).then_some(a))
 }
 
 /// A rule of a route.

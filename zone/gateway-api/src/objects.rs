@@ -300,7 +300,9 @@ impl ApiObjects {
     ) {
         let new = change.decode::<api::BackendService, _>(resource, |mut spec| {
             spec.ports.shrink_to_fit();
-            (spec.ports.iter_mut()).for_each(|port| port.endpoints.shrink_to_fit());
+            spec.ports
+                .iter_mut()
+                .for_each(|port| port.endpoints.shrink_to_fit());
             spec
         });
         let versions = self.services.put(key, new);

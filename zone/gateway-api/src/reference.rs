@@ -241,7 +241,9 @@ impl<'a> ObjectReader<'a> {
         self.depend_on("CABundle", &name);
         let invalid = |message| ApiFailure::new("InvalidCACertificateRef", message);
         match self.objects.ca_bundles.find(&name, from.is_global) {
-            Some(found) => (found.spec.clone())
+            Some(found) => found
+                .spec
+                .clone()
                 .map_err(|cause| invalid(format!("invalid ca.crt in ConfigMap {name}: {cause}"))),
             None if self.objects.has_placeholders => Ok(Arc::new(CaBundle::placeholder())),
             None => Err(invalid(format!(

@@ -178,7 +178,10 @@ fn select<'a>(
     };
     let mut listeners: Vec<_> = all.iter().collect();
     listeners.retain(|listener| {
-        (reference.section_name.as_deref()).is_none_or(|name| *name == *listener.name)
+        reference
+            .section_name
+            .as_deref()
+            .is_none_or(|name| *name == *listener.name)
             && reference.port.is_none_or(|port| port == listener.port)
     });
     if listeners.is_empty() {

@@ -114,6 +114,8 @@ impl AccessRules {
                 && matches(rule)
                 && self.overriding(*index).find(denies).is_none()
         });
-        (allowing.map(|(_, rule)| rule)).or_else(|| self.rules.iter().find(denies))
+        allowing
+            .map(|(_, rule)| rule)
+            .or_else(|| self.rules.iter().find(denies))
     }
 }

@@ -225,7 +225,9 @@ mod tests {
         let nodes = ["a", "b", "c"].map(str::to_owned);
         let annotation = r#"{"b":"2026-12-21T12:00:00Z","c":"2026-12-20T12:00:00Z"}"#;
         let mut secret = Secret::default();
-        (secret.annotations_mut()).insert(EXPIRES_AT_ANNOTATION.to_owned(), annotation.to_owned());
+        secret
+            .annotations_mut()
+            .insert(EXPIRES_AT_ANNOTATION.to_owned(), annotation.to_owned());
         let expirations = token_expirations(&secret);
         let now = "2026-12-21T00:00:00Z".parse().unwrap();
         let next = |voters: &[&str]| {

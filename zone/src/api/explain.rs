@@ -59,7 +59,9 @@ impl ProxyQueryHandler {
                 now: Some(clock::now().as_second()),
                 proxy_failure: proxy_failure(id, &status),
                 diagnostics: rendered.errors.into_iter().chain(rendered.notes).collect(),
-                rejections: (status.rejections.into_iter())
+                rejections: status
+                    .rejections
+                    .into_iter()
                     .map(|rejection| (rejection.resource, rejection.message))
                     .collect(),
                 endpoint_failure: Some(&|service, endpoint| {

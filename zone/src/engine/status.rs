@@ -53,7 +53,9 @@ impl Engine {
     pub(super) fn publish_resolved_statuses(&self, revision: Revision) {
         let statuses = self.index.gateway_api_statuses().to_owned();
         self.resolved_statuses.send_if_modified(|published| {
-            let changed = (published.as_ref()).is_none_or(|old| !old.statuses.ptr_eq(&statuses));
+            let changed = published
+                .as_ref()
+                .is_none_or(|old| !old.statuses.ptr_eq(&statuses));
             if changed {
                 *published = Some(ResolvedStatuses {
                     statuses,

@@ -153,7 +153,8 @@ pub(crate) async fn restore_cluster_objects(store: &Store, dir: &Path) -> io::Re
         return Ok(());
     };
     // The snapshot has no other Gateway API objects of the zone's own.
-    (snapshot.resources)
+    snapshot
+        .resources
         .retain(|it| gateway_api::is_kind(it.key.kind.as_str()) && !replica::is_from_global(it));
     snapshot.metadata.clear();
     snapshot.restore(store).await

@@ -85,7 +85,10 @@ impl GatewayProxies {
         self.answered.add(answered, !rejections.is_empty());
         for rejection in rejections {
             let resource = &rejection.resource;
-            let entry = (self.health.rejections).entry((rejection.type_url, resource.clone()));
+            let entry = self
+                .health
+                .rejections
+                .entry((rejection.type_url, resource.clone()));
             entry.or_insert_with(|| {
                 let detail: String = rejection.message.chars().take(MAX_MESSAGE_CHARS).collect();
                 format!("Envoy of {id} rejected {resource}: {}", detail.trim())
@@ -130,7 +133,11 @@ impl GatewayProxies {
             TypeUrl::Listener | TypeUrl::Route | TypeUrl::Cluster | TypeUrl::Endpoint => uses(name),
             _ => true,
         };
-        let rejection = (self.health.rejections.iter()).find(|(resource, _)| is_used(resource));
+        let rejection = self
+            .health
+            .rejections
+            .iter()
+            .find(|(resource, _)| is_used(resource));
         ObjectDelivery {
             proxies: self,
             progress: match rejection.is_some() || self.health.missing.iter().any(is_used) {

@@ -141,7 +141,8 @@ impl StatusTracker {
         let parents = parents(&id, resource, status);
         let generation = status.observed_generation;
         let previous = self.unlink(&key);
-        let same = (previous.as_ref())
+        let same = previous
+            .as_ref()
             .filter(|it| (&it.id, it.generation, &it.parents) == (&id, generation, &parents));
         let since = same.map_or(revision, |same| same.since);
         if let Some(previous) = previous.filter(|previous| previous.id != id) {
@@ -228,7 +229,8 @@ impl StatusTracker {
                     continue;
                 };
                 let section = parent.parent_ref.section_name.as_deref();
-                let mut served = (self.invalid_parent(id, parent))
+                let mut served = self
+                    .invalid_parent(id, parent)
                     .unwrap_or_else(|| delivery(&gateway, section).served(&gateway, since));
                 if let Some(note) = self.notes.get(&**key).filter(|_| served.holds()) {
                     served.message.clone_from(note);

@@ -58,7 +58,9 @@ pub(crate) fn build(id: &ProxyId, expected: ExpectedProxy) -> ProxyReport {
         id: id.to_string(),
         r#type: proxy_type.into(),
         services: services.into_iter().cloned().collect(),
-        tags: (tag_sets.into_iter().filter(|_| needs_tags))
+        tags: tag_sets
+            .into_iter()
+            .filter(|_| needs_tags)
             .map(|tags| TagSet { tags })
             .collect(),
         gateway: expected.gateway.as_deref().cloned(),

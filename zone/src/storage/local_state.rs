@@ -289,7 +289,9 @@ mod tests {
             .chain(&gateway_api::SUPPORTING_KINDS);
         let forwarded = kinds.map(|kind| resource(kind, "a.shop", &[(label::CLUSTER, "id")]));
         let proposal = Proposal {
-            changes: (forwarded.chain([resource("HTTPRoute", "applied.shop", &[])])).collect(),
+            changes: forwarded
+                .chain([resource("HTTPRoute", "applied.shop", &[])])
+                .collect(),
             ..Proposal::default()
         };
         store.propose(proposal).await.unwrap();

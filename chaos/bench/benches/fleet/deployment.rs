@@ -167,7 +167,9 @@ impl Fleet {
             let confirmed = all.filter(|zone| zone.has_revision(status.epoch, change.revision));
             confirmed.count() >= zones
         };
-        let watching = (self.global).watch_propagation(change.revision, TIMEOUT, is_confirmed);
+        let watching = self
+            .global
+            .watch_propagation(change.revision, TIMEOUT, is_confirmed);
         match watching.await? {
             Some(status) if is_confirmed(&status) => Ok(()),
             _ => Err(format!("fewer than {zones} zones confirmed {change:?}").into()),

@@ -52,7 +52,9 @@ struct FleetSize {
 impl FleetSize {
     fn from_env() -> Fallible<Self> {
         let number = |name: &str, default| match std::env::var(name) {
-            Ok(text) => (text.parse()).map_err(|error| format!("invalid {name}: {error}")),
+            Ok(text) => text
+                .parse()
+                .map_err(|error| format!("invalid {name}: {error}")),
             Err(_) => Ok(default),
         };
         let large = number("TORII_BENCH_ZONES", 1000)?;

@@ -114,9 +114,9 @@ async fn run_step(
 ) -> (Vec<Probe>, Vec<Check>) {
     // Do not wait long for a change that cannot succeed.
     let is_hopeless = match action {
-        Action::UpdateRoute(route) => {
-            (before.iter()).any(|probe| probe.route == *route && probe.outcome != Outcome::Served)
-        }
+        Action::UpdateRoute(route) => before
+            .iter()
+            .any(|probe| probe.route == *route && probe.outcome != Outcome::Served),
         Action::SetBackends(_, backends) => backends.contains(&Service::Unknown),
         _ => false,
     };

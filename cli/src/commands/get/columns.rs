@@ -176,7 +176,9 @@ pub(super) fn render_table(
     }
     // A zone can have an object of its own with the same name.
     let has_origin = has_namespace(kind)
-        && (resources.iter()).any(|resource| resource["labels"][label::ORIGIN] == "global");
+        && resources
+            .iter()
+            .any(|resource| resource["labels"][label::ORIGIN] == "global");
     if has_origin {
         headers.push("ORIGIN");
     }

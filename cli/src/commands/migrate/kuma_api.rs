@@ -159,7 +159,7 @@ impl KumaApi {
         let response = request.send().await;
         let response = response.map_err(|error| failure(&url, &error))?;
         match response.status() {
-            StatusCode::OK => (response.json().await).map_err(|error| failure(&url, &error)),
+            StatusCode::OK => response.json().await.map_err(|error| failure(&url, &error)),
             StatusCode::NOT_FOUND => Ok(None),
             status @ (StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN) => {
                 Err(Failure::Other(format!(

@@ -206,7 +206,8 @@ impl VerifyMigration {
         let addresses = url.socket_addrs(|| None).map_err(|error| failure(&error))?;
         let connect = tokio::net::TcpStream::connect(&*addresses);
         let connected = tokio::time::timeout(self.timeout.0, connect).await;
-        (connected.unwrap_or_else(|elapsed| Err(elapsed.into())))
+        connected
+            .unwrap_or_else(|elapsed| Err(elapsed.into()))
             .map_err(|error| failure(&error))?;
         let builder = builder
             .dns_resolver(FixedAddresses(addresses))
@@ -234,7 +235,8 @@ impl VerifyOutput {
         let comparison = compare(old, new);
         if !comparison.varying.is_empty() {
             let parts = comparison.varying.join(", ");
-            (self.not_covered).push(format!("{request}: varies between responses: {parts}"));
+            self.not_covered
+                .push(format!("{request}: varies between responses: {parts}"));
         }
         match (comparison.differences, old.first()) {
             (differences, Some(answer)) if differences.is_empty() => {

@@ -71,7 +71,9 @@ impl<'a> ZoneNames<'a> {
                 // A proxy's own tags, which its zone sets.
                 ("inbound" | "gateway", _) if document.kind() == "Dataplane" => {}
                 (_, Value::Object(fields)) => pending.extend(
-                    (fields.iter()).map(|(name, value)| (format!("{path}.{name}"), &**name, value)),
+                    fields
+                        .iter()
+                        .map(|(name, value)| (format!("{path}.{name}"), &**name, value)),
                 ),
                 (_, Value::Array(_)) => {
                     for (index, item) in items(value).iter().enumerate() {
@@ -114,7 +116,9 @@ pub(super) fn position(text: &str, zone: &str, mesh: &str) -> Option<usize> {
         let (before, after) = (&text[..start], &text[start + zone.len()..]);
         let starts_part = before.ends_with(['.', '_'])
             || spiffe_id.is_some() && before.ends_with('/')
-            || (before.strip_suffix('=')).is_some_and(|tag| tag.ends_with(label::ZONE));
+            || before
+                .strip_suffix('=')
+                .is_some_and(|tag| tag.ends_with(label::ZONE));
         starts_part && !after.starts_with(|c: char| c.is_ascii_alphanumeric() || c == '-')
     })
 }

@@ -244,7 +244,10 @@ spec:
     let counted = wait_until("the route is counted", DEADLINE, || async {
         let output = torii(playground, top).await;
         let output = output.map_err(|error| error.to_string())?;
-        (output.contains("8081").then(|| output.clone())).ok_or(output)
+        output
+            .contains("8081")
+            .then(|| output.clone())
+            .ok_or(output)
     });
     assert_shows(&counted.await.unwrap(), "shop.kuma-demo");
 

@@ -20,9 +20,13 @@ pub fn object_problems(
     let mut problems = Vec::new();
     let mut is_pending = false;
     let mut add = |field: &dyn Fn() -> String, conditions: &[ApiCondition]| {
-        is_pending |= (conditions.iter()).any(|it| it.status == ApiConditionStatus::Unknown);
+        is_pending |= conditions
+            .iter()
+            .any(|it| it.status == ApiConditionStatus::Unknown);
         // An object that is not programmed because of another fault has only that fault.
-        let has_cause = (conditions.iter()).any(|it| is_fault(it) && it.r#type == ACCEPTED);
+        let has_cause = conditions
+            .iter()
+            .any(|it| is_fault(it) && it.r#type == ACCEPTED);
         let faults = conditions.iter().filter(|it| is_fault(it));
         for fault in faults.filter(|it| !has_cause || it.r#type != PROGRAMMED) {
             let (severity, category) = classify(fault);

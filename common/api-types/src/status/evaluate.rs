@@ -58,7 +58,9 @@ impl Status {
             problems.extend(sync_problems(zone, is_local));
             for proxy in &zone.proxies {
                 let is_replaced = proxy.r#type == ReportedProxyType::Sidecar
-                    && (proxy.services.iter())
+                    && proxy
+                        .services
+                        .iter()
                         .all(|service| available.contains(&(proxy.mesh(), service.as_str())));
                 problems.extend(proxy_problems(&zone.name, proxy, is_replaced));
             }

@@ -285,7 +285,10 @@ impl ResourceScope {
                     && listeners.any(|(_, listener)| listener.secrets.iter().any(|own| own == name))
             } else if kind == MeshGateway::DESCRIPTOR.name {
                 let index = listener_index(&problem.field);
-                (proxy.gateway.as_ref()).is_some_and(|gateway| gateway.name == name)
+                proxy
+                    .gateway
+                    .as_ref()
+                    .is_some_and(|gateway| gateway.name == name)
                     && listeners.any(|(own, _)| index.is_none_or(|index| index == own))
             } else {
                 // A problem without a field is about another process that uses the proxy's name.

@@ -55,14 +55,18 @@ pub fn review(view: &View, zone: &ReportedZone) -> ZoneAdoption {
             let reported = proxies.iter().filter_map(|proxy| reports.report(proxy, ""));
             let backends = reported.map(|report| &*report.activity.certificate_backend);
             resources = count_resources(view, name);
-            (review.changes).extend(review_mtls(&key, &mesh, &backends.collect()));
+            review
+                .changes
+                .extend(review_mtls(&key, &mesh, &backends.collect()));
             if mesh_ca::enabled_backend(&mesh).is_some() && !resources.contains_key(PERMISSION) {
                 review.changes.push(review_permissions(view, &key));
             }
             review.changes.extend(review_gateways(view, name, &proxies));
         } else {
             let reason = "it does not exist here, or its scope excludes the zone. The zone deletes it with its gateways and policies";
-            (review.changes).push(change(AdoptionEffect::Removed, &key, reason));
+            review
+                .changes
+                .push(change(AdoptionEffect::Removed, &key, reason));
         }
         review.meshes.push(AdoptedMesh {
             name: name.to_owned(),
@@ -71,7 +75,9 @@ pub fn review(view: &View, zone: &ReportedZone) -> ZoneAdoption {
         });
     }
     if review.meshes.is_empty() {
-        (review.unknown).push("The zone has not reported any proxies.".to_owned());
+        review
+            .unknown
+            .push("The zone has not reported any proxies.".to_owned());
     }
     review.unknown.extend(UNKNOWN.map(str::to_owned));
     review

@@ -41,7 +41,9 @@ const COMPUTED_LABELS: [&str; 8] = [
 ];
 
 fn text<'a>(node: &'a DocumentNode, key: &str) -> &'a str {
-    (node.get(key).and_then(DocumentNode::as_text)).unwrap_or_default()
+    node.get(key)
+        .and_then(DocumentNode::as_text)
+        .unwrap_or_default()
 }
 
 /// Returns the name of the kind that stores a Kubernetes object, or `None` if the object has nothing
@@ -142,7 +144,9 @@ fn server_labels(meta: &DocumentNode) -> impl Iterator<Item = (String, String)> 
         (label::CREATED, created.map(Timestamp::as_second)),
         (label::GENERATION, generation.and_then(|it| it.as_i64())),
     ];
-    (numbers.into_iter()).filter_map(|(key, number)| Some((key.to_owned(), number?.to_string())))
+    numbers
+        .into_iter()
+        .filter_map(|(key, number)| Some((key.to_owned(), number?.to_string())))
 }
 
 fn read_tls_secret(node: &DocumentNode, violations: &mut Violations) -> Value {
@@ -221,8 +225,13 @@ fn object_metadata(document: &Value, is_namespaced: bool) -> Map<String, Value> 
         meta.insert("namespace".to_owned(), Value::from(*namespace));
     }
     let created = match labels.get(label::CREATED) {
-        Some(seconds) => (seconds.parse().ok()).and_then(|it| Timestamp::from_second(it).ok()),
-        None => (document["creationTime"].as_str()).and_then(|time| time.parse().ok()),
+        Some(seconds) => seconds
+            .parse()
+            .ok()
+            .and_then(|it| Timestamp::from_second(it).ok()),
+        None => document["creationTime"]
+            .as_str()
+            .and_then(|time| time.parse().ok()),
     };
     if let Some(time) = created {
         let time = time.strftime("%Y-%m-%dT%H:%M:%SZ").to_string();
@@ -238,7 +247,9 @@ fn object_metadata(document: &Value, is_namespaced: bool) -> Map<String, Value> 
 
 fn string_map(object: &Value) -> BTreeMap<&str, &str> {
     let entries = object.as_object().into_iter().flatten();
-    (entries.filter_map(|(key, value)| Some((key.as_str(), value.as_str()?)))).collect()
+    entries
+        .filter_map(|(key, value)| Some((key.as_str(), value.as_str()?)))
+        .collect()
 }
 
 fn insert_map(meta: &mut Map<String, Value>, field: &str, entries: BTreeMap<&str, &str>) {

@@ -168,7 +168,9 @@ impl LabelSelector {
                 _ => false,
             }
         };
-        (self.match_labels.iter()).all(|(key, value)| labels.get(key) == Some(value))
+        self.match_labels
+            .iter()
+            .all(|(key, value)| labels.get(key) == Some(value))
             && self.match_expressions.iter().all(holds)
     }
 }

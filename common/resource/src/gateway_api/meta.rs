@@ -90,7 +90,8 @@ impl SourceMeta {
                 // A display name that was filled in from the key includes the namespace.
                 let name = match resource.display_name() {
                     name if name != stored => name,
-                    name => (name.strip_suffix(namespace))
+                    name => name
+                        .strip_suffix(namespace)
                         .and_then(|name| name.strip_suffix('.'))
                         .unwrap_or(name),
                 };

@@ -64,7 +64,8 @@ impl HostnameGeneratorSelector {
             ("MeshExternalService", &self.mesh_external_service),
             ("MeshMultiZoneService", &self.mesh_multi_zone_service),
         ];
-        (all.into_iter()).filter_map(|(kind, selector)| Some((kind, selector.as_ref()?)))
+        all.into_iter()
+            .filter_map(|(kind, selector)| Some((kind, selector.as_ref()?)))
     }
 
     /// Returns whether `service` is selected.

@@ -131,7 +131,10 @@ impl TargetRefPolicy {
             "" => section.parse() == Ok(port),
             name => section == name,
         };
-        (is_any || (proxy.identity).is_referenced(target, &self.identity, proxy.zone))
+        (is_any
+            || proxy
+                .identity
+                .is_referenced(target, &self.identity, proxy.zone))
             && (section.is_empty() || attachment.inbound.is_none_or(is_section))
     }
 }

@@ -263,7 +263,9 @@ impl StoreKeys {
             ciphertext.extend_from_slice(&nonce);
             ciphertext.extend_from_slice(contents);
             let (nonce, encrypted) = (XNonce::from(nonce), &mut ciphertext[8 + NONCE_BYTES..]);
-            let tag = (key.cipher).encrypt_in_place_detached(&nonce, context, encrypted);
+            let tag = key
+                .cipher
+                .encrypt_in_place_detached(&nonce, context, encrypted);
             ciphertext.extend_from_slice(&tag.map_err(|_| StoreKeyError::Encrypt)?);
             Ok(ciphertext)
         })

@@ -237,7 +237,10 @@ impl Session {
         let listeners_known = self.variant == XdsVariant::Delta || !state.acked.is_empty();
         let adds_only = type_url == TypeUrl::Listener
             && listeners_known
-            && (state.pending.as_ref()).is_none_or(|pending| pending.removals.is_empty());
+            && state
+                .pending
+                .as_ref()
+                .is_none_or(|pending| pending.removals.is_empty());
         let mut blocked = BTreeSet::new();
         for name in state.pending.iter().flat_map(|pending| &pending.upserts) {
             let Some(resource) = snapshot.get(type_url, name) else {

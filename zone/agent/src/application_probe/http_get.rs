@@ -68,7 +68,9 @@ impl HttpTarget {
 
     async fn send(&self, mut headers: HeaderMap) -> io::Result<Response<()>> {
         let authority = HeaderValue::try_from(self.address.to_string());
-        (headers.entry(HOST)).or_insert(authority.map_err(io::Error::other)?);
+        headers
+            .entry(HOST)
+            .or_insert(authority.map_err(io::Error::other)?);
         let mut request = Request::new(Empty::new());
         (*request.uri_mut(), *request.headers_mut()) = (self.path.clone().into(), headers);
         let stream = connect(self.address).await?;

@@ -181,12 +181,16 @@ fn cname_response(query: &Packet<'_>, chain: &[&str], address: Option<u32>) -> V
     for next in chain {
         let next = Name::new(next).unwrap().into_owned();
         let data = RData::CNAME(next.clone().into());
-        (packet.answers).push(ResourceRecord::new(name, CLASS::IN, 5, data));
+        packet
+            .answers
+            .push(ResourceRecord::new(name, CLASS::IN, 5, data));
         name = next;
     }
     if let Some(address) = address {
         let data = RData::A(A { address });
-        (packet.answers).push(ResourceRecord::new(name, CLASS::IN, 5, data));
+        packet
+            .answers
+            .push(ResourceRecord::new(name, CLASS::IN, 5, data));
     }
     packet.build_bytes_vec_compressed().unwrap()
 }

@@ -32,7 +32,10 @@ pub(super) fn verdict(
         Some(authorization.decide(&view.mesh.name, &tag_sets))
     });
     let mut decisions: Vec<_> = decisions.collect();
-    let allowing = (decisions.iter().flatten()).find(|all| all.action != PermissionAction::Deny);
+    let allowing = decisions
+        .iter()
+        .flatten()
+        .find(|all| all.action != PermissionAction::Deny);
     if let Some(decision) = allowing {
         let Source { resource, field } = decision.source.as_ref().filter(|_| decision.by_rules)?;
         let shadow = match decision.action {

@@ -106,7 +106,9 @@ impl OutboundContext {
         let gateway =
             gateways.find(|item| item.key.mesh == target.mesh && item.key.name == target.name)?;
         let host = normalize(host).unwrap_or_default();
-        let (_, listener) = (gateway.listeners.iter())
+        let (_, listener) = gateway
+            .listeners
+            .iter()
             .filter(|listener| listener.port == u32::from(target.port))
             .filter_map(|listener| Some((normalize(&listener.hostname)?, listener)))
             .filter(|(hostname, _)| covers(hostname, &host))
@@ -116,7 +118,9 @@ impl OutboundContext {
         for layer in layers {
             tags.extend(layer.clone());
         }
-        let permissions = (self.gateway_policies.iter())
+        let permissions = self
+            .gateway_policies
+            .iter()
             .filter(|policy| policy.key().mesh == target.mesh)
             .filter_map(|policy| policy.downcast());
         let permission = TrafficPermission::for_cross_mesh_listener(permissions, &tags)?;

@@ -147,7 +147,8 @@ impl GatewayResolver {
         }));
         let status = ObjectStatus {
             observed_generation: route.meta.generation,
-            parents: (attachments.iter())
+            parents: attachments
+                .iter()
                 .map(|attachment| {
                     parent_status(attachment, (&rules.errors, is_accepted), &failures)
                 })
@@ -233,7 +234,9 @@ fn yield_to(own: &mut [ParentAttachment<'_>], hostnames: &[Arc<str>], rival: &At
         };
         let mut lost = None;
         listeners.retain(|listener| {
-            let is_shared = (rival.listeners.iter())
+            let is_shared = rival
+                .listeners
+                .iter()
                 .any(|((key, name), _)| (key, name) == (&attachment.parent.key, &listener.name));
             let both = [hostnames, &rival.route.hostnames[..]];
             let common = common_hostname(both, &listener.hostname).filter(|_| is_shared);

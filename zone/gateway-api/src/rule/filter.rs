@@ -250,7 +250,10 @@ fn path(
             "replaceFullPath",
         )?))),
         "ReplacePrefixMatch" => {
-            if !(rule.matches.iter()).all(|each| matches!(each.matcher.path, PathMatch::Prefix(_)))
+            if !rule
+                .matches
+                .iter()
+                .all(|each| matches!(each.matcher.path, PathMatch::Prefix(_)))
             {
                 return Err(format!(
                     "{field}: ReplacePrefixMatch needs a PathPrefix match"

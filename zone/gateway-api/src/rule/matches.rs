@@ -98,10 +98,10 @@ pub(super) fn grpc(index: usize, spec: &api::GrpcMatch) -> Result<ResolvedMatch,
 /// Removes anchors, which cannot match in the middle of the path.
 fn without_anchors(pattern: &str) -> &str {
     let pattern = pattern.strip_prefix('^').unwrap_or(pattern);
-    (pattern
+    pattern
         .strip_suffix('$')
-        .filter(|rest| !rest.ends_with('\\')))
-    .unwrap_or(pattern)
+        .filter(|rest| !rest.ends_with('\\'))
+        .unwrap_or(pattern)
 }
 
 fn regex(pattern: String, field: &str) -> Result<String, String> {

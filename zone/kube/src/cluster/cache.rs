@@ -165,7 +165,8 @@ mod tests {
                 |object: Arc<ConfigMap>| object.name_any() + &object.resource_version().unwrap();
             object.map(text).unwrap_or_default()
         };
-        let mut changes: Vec<_> = (changes.into_iter())
+        let mut changes: Vec<_> = changes
+            .into_iter()
             .map(|change| format!("{}>{}", version(change.before), version(change.after)))
             .collect();
         changes.sort();

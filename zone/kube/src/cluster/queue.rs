@@ -59,7 +59,9 @@ impl<E: Send + 'static, K: Clone + Eq + Hash + Send + 'static> BatchQueue<E, K> 
             event_tx,
             event_rx,
             write_tx,
-            due_writes: (scheduler(write_rx).ready_chunks(MAX_WRITES_PER_ROUND)).boxed(),
+            due_writes: scheduler(write_rx)
+                .ready_chunks(MAX_WRITES_PER_ROUND)
+                .boxed(),
             tickets: HashMap::new(),
         }
     }
@@ -109,7 +111,9 @@ impl<E: Send + 'static, K: Clone + Eq + Hash + Send + 'static> BatchQueue<E, K> 
     pub(crate) fn schedule(&self, message: K, delay: Duration) {
         let run_at = Instant::now() + delay;
         // Cannot fail, because `self` holds the receiver.
-        let _ = (self.write_tx).unbounded_send(ScheduleRequest { message, run_at });
+        let _ = self
+            .write_tx
+            .unbounded_send(ScheduleRequest { message, run_at });
     }
 
     /// Waits for an event, a due write or `deadline`. Returns `None` if a source has exited, which

@@ -165,7 +165,8 @@ pub(crate) fn resource_requirements(_: &mut SchemaGenerator) -> Schema {
 /// an empty object for each empty default. Also unwraps the lines of doc comments.
 pub(super) fn normalize(schema: &mut JSONSchemaProps) {
     schema.nullable = None;
-    (schema.default)
+    schema
+        .default
         .take_if(|JSON(value)| value.is_null() || value.is_object() || value.is_array());
     if let Some(description) = &mut schema.description {
         *description = description.replace('\n', " ");

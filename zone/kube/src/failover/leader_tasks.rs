@@ -53,7 +53,9 @@ impl LeaderTasks<'_> {
     /// Waits for the control plane and then publishes this pod as the leader. Returns only if a new
     /// leader does not become ready in time, so that another pod can try.
     pub(super) async fn serve(self) {
-        let is_takeover = (self.previous_leader.as_ref())
+        let is_takeover = self
+            .previous_leader
+            .as_ref()
             .is_some_and(|previous| *previous != self.flags.identity);
         let ready = self.wait_until_ready();
         if is_takeover {

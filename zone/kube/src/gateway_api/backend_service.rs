@@ -87,7 +87,9 @@ impl SliceEndpoints {
 pub(super) fn inbounds(dataplane: &Value) -> Vec<SocketAddr> {
     let networking = &dataplane["networking"];
     let addresses = items(&networking["inbound"]).filter_map(|inbound| {
-        let address = (inbound["address"].as_str()).or_else(|| networking["address"].as_str())?;
+        let address = inbound["address"]
+            .as_str()
+            .or_else(|| networking["address"].as_str())?;
         let port = u16::try_from(inbound["port"].as_u64()?).ok()?;
         Some(SocketAddr::new(address.parse().ok()?, port))
     });
@@ -118,7 +120,10 @@ impl SidecarInbounds {
             }
         }
         for address in new.iter().filter(|address| !old.contains(address)) {
-            (self.by_address.entry(*address).or_default()).push(dataplane.clone());
+            self.by_address
+                .entry(*address)
+                .or_default()
+                .push(dataplane.clone());
         }
         let affected = old.iter().chain(&new).filter(|_| old != new);
         let affected = affected.map(SocketAddr::ip).collect();
@@ -152,7 +157,8 @@ pub(super) fn with_endpoints(
         port.endpoints = endpoints.collect();
         // An endpoint is in two slices while it moves. The ready one sorts first.
         port.endpoints.sort_unstable();
-        (port.endpoints).dedup_by_key(|endpoint| (endpoint.address, endpoint.port));
+        port.endpoints
+            .dedup_by_key(|endpoint| (endpoint.address, endpoint.port));
     }
     service
 }

@@ -97,7 +97,8 @@ impl ClusterCache {
                 self.index_slice(&key, slice, true);
             }
             if key.kind == WatchedKind::ReferenceGrant {
-                (self.selection).invalidate(WatchedKind::Secret, &key.namespace);
+                self.selection
+                    .invalidate(WatchedKind::Secret, &key.namespace);
             }
             self.selection.set(&key, links);
             self.mark_changed(&key);
@@ -162,7 +163,9 @@ impl ClusterCache {
     /// Brings the selection up to date.
     pub(super) fn select(&mut self) {
         let objects = &self.objects;
-        let changed = (self.selection).update(|from, to| is_permitted(objects, from, to));
+        let changed = self
+            .selection
+            .update(|from, to| is_permitted(objects, from, to));
         for key in changed {
             if key.kind == WatchedKind::Gateway {
                 self.changes.definitions.insert(key.clone());
@@ -229,7 +232,9 @@ impl ClusterCache {
     /// Returns the control plane of a Gateway or ListenerSet, or `None` if it is not Torii's.
     pub(super) fn target_of(&self, key: &WatchedKey) -> Option<SyncTarget> {
         if key.kind == WatchedKind::GatewayClass {
-            return (self.is_torii_class(key)).then(|| SyncTarget::of_class(&key.name));
+            return self
+                .is_torii_class(key)
+                .then(|| SyncTarget::of_class(&key.name));
         }
         if self.api_object(key)?.is_copy() {
             return Some(SyncTarget::Zone);
@@ -262,7 +267,8 @@ fn is_permitted(
 ) -> bool {
     let kind = WatchedKind::ReferenceGrant;
     let is_granted = || {
-        let mut grants = (objects.range(kind.key(&to.namespace, "")..))
+        let mut grants = objects
+            .range(kind.key(&to.namespace, "")..)
             .take_while(|(key, _)| key.kind == kind && key.namespace == to.namespace);
         grants.any(|(_, grant)| {
             matches!(grant, CachedObject::Api(grant) if grants_secret(&grant.spec(), from, &to.name))

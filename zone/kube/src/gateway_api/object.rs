@@ -88,7 +88,10 @@ impl ApiObject {
             uid: meta.uid.clone().unwrap_or_default(),
             resource_version: meta.resource_version.take().unwrap_or_default(),
             generation: meta.generation.unwrap_or_default(),
-            created: (meta.creation_timestamp.as_ref()).map_or(0, |time| time.0.as_second()),
+            created: meta
+                .creation_timestamp
+                .as_ref()
+                .map_or(0, |time| time.0.as_second()),
             spec: spec.to_string().into(),
             status: status.to_string().into(),
             has_own_status: meta.managed_fields.iter().flatten().any(|entry| {

@@ -71,7 +71,10 @@ pub(super) fn namespaces(namespace: &str, spec: &Value, targets: &[WatchedKey]) 
     let of_mesh_backends = in_mesh.flat_map(|backend| {
         // The tag of a Kubernetes Service is `NAME_NAMESPACE_svc_PORT`.
         let tag = backend["name"].as_str().unwrap_or_default();
-        (backend["namespace"].as_str().into_iter()).chain(tag.split('_').nth(1))
+        backend["namespace"]
+            .as_str()
+            .into_iter()
+            .chain(tag.split('_').nth(1))
     });
     let of_targets = targets.iter().map(|target| &*target.namespace);
     let names = of_mesh_backends.chain(of_targets).chain([namespace]);

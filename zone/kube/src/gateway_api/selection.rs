@@ -96,7 +96,9 @@ impl Selection {
 
     /// Evaluates the referenced objects of a kind and namespace again in the next update.
     pub(super) fn invalidate(&mut self, kind: WatchedKind, namespace: &str) {
-        let edges = (self.needed_by).range((kind.key(namespace, ""), WatchedKey::first())..);
+        let edges = self
+            .needed_by
+            .range((kind.key(namespace, ""), WatchedKey::first())..);
         let keys = edges.map(|(key, _)| key);
         let keys = keys.take_while(|key| key.kind == kind && *key.namespace == *namespace);
         self.stale.extend(keys.cloned());

@@ -73,7 +73,10 @@ impl StatusReports {
     /// Replaces the state of the Gateways' workloads, and returns the Gateways that changed.
     pub(super) fn on_infrastructures(&mut self, new: GatewayInfrastructures) -> Vec<WatchedKey> {
         let old = std::mem::replace(&mut self.infrastructures, new);
-        let changed = (self.infrastructures.iter()).filter(|(id, new)| old.get(*id) != Some(new));
+        let changed = self
+            .infrastructures
+            .iter()
+            .filter(|(id, new)| old.get(*id) != Some(new));
         changed
             .map(|((namespace, name), _)| WatchedKind::Gateway.key(namespace, name))
             .collect()
@@ -95,9 +98,10 @@ impl StatusReports {
             _ if !cache.selection().contains(key) => None,
             Some(rejection) => Some(self.rejected(key, object, cache, &rejection.message)),
             None if object.is_copy() => self.global.get(key),
-            None => {
-                (self.own.get(key)).filter(|status| status.observed_generation == object.generation)
-            }
+            None => self
+                .own
+                .get(key)
+                .filter(|status| status.observed_generation == object.generation),
         };
         match key.kind {
             WatchedKind::GatewayClass if cache.selection().contains(key) => {
@@ -233,7 +237,10 @@ fn class_condition(class: &GatewayClass) -> ApiCondition {
 /// Adds a Gateway's addresses, and the reason why its pods cannot serve.
 fn add_infrastructure(status: &mut ObjectStatus, infrastructure: &GatewayInfrastructure) {
     let addresses = infrastructure.addresses.iter().map(|value| GatewayAddress {
-        r#type: (value.parse::<IpAddr>().is_err()).then(|| "Hostname".to_owned()),
+        r#type: value
+            .parse::<IpAddr>()
+            .is_err()
+            .then(|| "Hostname".to_owned()),
         value: value.clone(),
     });
     status.addresses = addresses.collect();

@@ -106,7 +106,9 @@ pub(super) fn api_objects(
                 (CachedObject::Api(Box::new(object)), links)
             };
             let events = watch(api, watch_config(), &readiness);
-            (events.map(move |event| to_event(kind, event, convert))).boxed()
+            events
+                .map(move |event| to_event(kind, event, convert))
+                .boxed()
         });
     latest(watches.boxed())
 }

@@ -53,7 +53,9 @@ impl ReconcileError {
 /// Adds the digest of `object` to its annotations, so that it is not applied again after a restart.
 pub(crate) fn record_digest(object: &mut (impl Resource + Serialize)) {
     let digest = format!("{:016x}", digest(object));
-    (object.annotations_mut()).insert(DIGEST_ANNOTATION.to_owned(), digest);
+    object
+        .annotations_mut()
+        .insert(DIGEST_ANNOTATION.to_owned(), digest);
 }
 
 fn recorded_digest(meta: &ObjectMeta) -> Option<&String> {
@@ -131,9 +133,9 @@ where
 /// normalized, such as a quantity, counts as different, which costs an apply without effect.
 fn has_fields(stored: &Value, manifest: &Value) -> bool {
     match (stored, manifest) {
-        (_, Value::Object(fields)) => {
-            (fields.iter()).all(|(name, value)| has_fields(&stored[name], value))
-        }
+        (_, Value::Object(fields)) => fields
+            .iter()
+            .all(|(name, value)| has_fields(&stored[name], value)),
         (Value::Array(stored), Value::Array(items)) => {
             stored.len() == items.len() && stored.iter().zip(items).all(|(a, b)| has_fields(a, b))
         }

@@ -116,8 +116,9 @@ pub(crate) fn desired_state(
         ..service_port(port.to_string(), "TCP", *port)
     };
     let ports = gateway.ports.iter().map(port).collect();
-    let objects =
-        (instance.workload()).objects((mesh, ports), annotations, settings, observed, now);
+    let objects = instance
+        .workload()
+        .objects((mesh, ports), annotations, settings, observed, now);
     desired.deployment = Some(objects.deployment);
     desired.service = Some(objects.service);
     desired.token = objects.token;

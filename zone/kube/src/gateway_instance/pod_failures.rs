@@ -91,7 +91,10 @@ fn first_failure(pods: &[PodWithStatus]) -> Option<String> {
         Some(scheduled.message.clone()).filter(|message| !message.is_empty())
     };
     let waiting = |pod: &PodWithStatus| {
-        let mut waiting = (pod.status.container_statuses.iter())
+        let mut waiting = pod
+            .status
+            .container_statuses
+            .iter()
             .filter_map(|container| container.state.waiting.as_ref());
         // Every container starts in this state.
         let waiting = waiting.find(|waiting| waiting.reason != "ContainerCreating")?;

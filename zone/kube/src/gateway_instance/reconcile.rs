@@ -127,7 +127,9 @@ async fn write_status(
         // Emit Events only after the status is written, so that retries do not create duplicates.
         Ok(_) => {
             let (before, after) = (json!(instance.status), json!(status));
-            (context.events).record_transitions(&instance.object_ref(&()), &before, &after);
+            context
+                .events
+                .record_transitions(&instance.object_ref(&()), &before, &after);
             Ok(())
         }
         Err(error) if error.is_not_found() => Ok(()),
@@ -199,7 +201,7 @@ async fn apply_objects(
         // The zone replaces the zone tag with its own name.
         let mut tags = workload.tags.clone();
         tags.remove(torii_resource::tags::ZONE);
-        let token = (context.zone).gateway_token(&claims.mesh, &tags, TOKEN_TTL);
+        let token = context.zone.gateway_token(&claims.mesh, &tags, TOKEN_TTL);
         let token = token.await.map_err(|error| {
             ReconcileError::Reported(InstanceError::TokenIssueFailed(error.to_string()))
         })?;

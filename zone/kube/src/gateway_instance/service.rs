@@ -21,7 +21,9 @@ pub(crate) fn service_port(name: String, protocol: &str, port: i32) -> ServicePo
 pub(super) fn build_service(workload: &GatewayWorkload, ports: Vec<ServicePort>) -> Service {
     let template = &workload.spec.service_template;
     let mut metadata = template.metadata.clone();
-    (metadata.annotations.entry("kuma.io/gateway".to_owned()))
+    metadata
+        .annotations
+        .entry("kuma.io/gateway".to_owned())
         .or_insert_with(|| "builtin".to_owned());
     let spec = &template.spec;
     let non_empty = |value: &String| (!value.is_empty()).then(|| value.clone());

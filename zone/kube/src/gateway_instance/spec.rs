@@ -194,7 +194,10 @@ impl GatewayInstance {
                 "spec.tags: {GATEWAY_TAG} is reserved for the pods of a Gateway. Remove the tag"
             )),
             None => {
-                (self.spec.service_template.spec).check_type(self.spec.service_type)?;
+                self.spec
+                    .service_template
+                    .spec
+                    .check_type(self.spec.service_type)?;
                 ProxyAnnotations::parse(|key| self.annotation(key))
             }
         }

@@ -51,10 +51,14 @@ pub(super) fn build_status(
     let conditions = merge_conditions(&json!(status), &updates, generation, now);
     status.conditions = serde_json::from_value(conditions).unwrap_or_default();
     if observed.duplicate.is_none() {
-        (status.conditions).retain(|condition| condition.type_ != GATEWAY_SHARED);
+        status
+            .conditions
+            .retain(|condition| condition.type_ != GATEWAY_SHARED);
     }
     if observed.connected.is_none() {
-        (status.conditions).retain(|condition| condition.type_ != CONNECTED);
+        status
+            .conditions
+            .retain(|condition| condition.type_ != CONNECTED);
     }
     status
 }
@@ -201,13 +205,15 @@ pub(crate) fn service_addresses(
 ) -> Vec<String> {
     if service_type == ServiceType::LoadBalancer {
         let balancer = service.status.load_balancer.iter();
-        return (balancer.flat_map(|balancer| balancer.ingress.iter().flatten()))
+        return balancer
+            .flat_map(|balancer| balancer.ingress.iter().flatten())
             .filter_map(|ingress| ingress.ip.clone().or_else(|| ingress.hostname.clone()))
             .collect();
     }
     let spec = &service.spec;
     let secondary = spec.cluster_ips.iter().filter(|ip| **ip != spec.cluster_ip);
-    (std::iter::once(&spec.cluster_ip).chain(secondary))
+    std::iter::once(&spec.cluster_ip)
+        .chain(secondary)
         .filter(|address| !address.is_empty() && *address != "None")
         .cloned()
         .collect()

@@ -54,7 +54,10 @@ impl GatewayWorkload {
         observed: &ObservedInstance,
         now: Timestamp,
     ) -> WorkloadObjects {
-        let pairs = (self.tags.iter()).map(|(tag, value)| format!("{tag}={value}"));
+        let pairs = self
+            .tags
+            .iter()
+            .map(|(tag, value)| format!("{tag}={value}"));
         // Spaces separate the fields of the annotation.
         let pairs = pairs.collect::<Vec<_>>().join(",").replace(' ', "%20");
         let claims = (mesh, pairs.as_str(), settings.ca_digest.as_str());
@@ -79,7 +82,9 @@ impl GatewayWorkload {
         let mut metadata = self.metadata.clone();
         metadata.annotations.extend(additional.annotations);
         metadata.labels.extend(additional.labels);
-        (metadata.labels).insert(MANAGED_BY_LABEL.to_owned(), FIELD_MANAGER.to_owned());
+        metadata
+            .labels
+            .insert(MANAGED_BY_LABEL.to_owned(), FIELD_MANAGER.to_owned());
         ObjectMeta {
             name: Some(name),
             namespace: Some(self.namespace.clone()),

@@ -188,7 +188,10 @@ impl Provisioner {
         predicate: impl Fn(&GatewayDefinition) -> bool,
     ) -> Vec<ObjectRef<DynamicObject>> {
         let definitions = self.link.definitions.borrow();
-        let matching = (definitions.iter().flatten()).filter(|(_, gateway)| predicate(gateway));
+        let matching = definitions
+            .iter()
+            .flatten()
+            .filter(|(_, gateway)| predicate(gateway));
         matching.map(|(id, _)| gateway_ref(id)).collect()
     }
 
@@ -197,7 +200,9 @@ impl Provisioner {
         let mut backoff = failure_backoff();
         while self.definition(&id).is_none() {
             lock(&self.records).remove(&id);
-            (self.link.infrastructures).send_if_modified(|all| all.remove(&id).is_some());
+            self.link
+                .infrastructures
+                .send_if_modified(|all| all.remove(&id).is_some());
             let name = object_ref(&(id.0.clone(), object_name(&id.1)));
             let Some(deployment) = self.deployments.get(&name) else {
                 return;

@@ -50,7 +50,8 @@ impl<'a> DesiredGateway<'a> {
             reason,
             message,
         };
-        let (mut spec, proxy_annotations) = (parameters.and_then(GatewayParameters::settings))
+        let (mut spec, proxy_annotations) = parameters
+            .and_then(GatewayParameters::settings)
             .map_err(|message| rejection("InvalidParameters", message))?;
         let requested = requested_addresses(&definition.spec.addresses)
             .map_err(|message| rejection("UnsupportedAddress", message))?;
@@ -68,7 +69,9 @@ impl<'a> DesiredGateway<'a> {
         };
         let fits = owner.name.len() <= MAX_LABEL_LEN;
         let label = if fits { &owner.name } else { &name };
-        (metadata.labels).insert(GATEWAY_NAME_LABEL.to_owned(), label.clone());
+        metadata
+            .labels
+            .insert(GATEWAY_NAME_LABEL.to_owned(), label.clone());
         let workload = GatewayWorkload {
             selector: BTreeMap::from([(SELECTOR_LABEL.to_owned(), name.clone())]),
             tags: Tags::from([
@@ -100,14 +103,19 @@ impl<'a> DesiredGateway<'a> {
         if definition.ports.is_empty() {
             return None;
         }
-        let ports = (definition.ports.iter()).map(|&GatewayPort { number, is_udp }| {
-            let protocol = if is_udp { "UDP" } else { "TCP" };
-            let name = format!("{}-{number}", protocol.to_lowercase());
-            service_port(name, protocol, number.into())
-        });
+        let ports = definition
+            .ports
+            .iter()
+            .map(|&GatewayPort { number, is_udp }| {
+                let protocol = if is_udp { "UDP" } else { "TCP" };
+                let name = format!("{}-{number}", protocol.to_lowercase());
+                service_port(name, protocol, number.into())
+            });
         let mesh = resolve_mesh((definition.metadata.labels.as_ref(), None), None);
         let (listeners, annotations) = ((mesh, ports.collect()), &self.proxy_annotations);
-        let mut objects = (self.workload).objects(listeners, annotations, settings, observed, now);
+        let mut objects = self
+            .workload
+            .objects(listeners, annotations, settings, observed, now);
         let class = definition.spec.gateway_class_name.clone();
         let annotations = objects
             .deployment

@@ -51,7 +51,10 @@ impl GatewayParameters {
         let annotation = |key: &str| self.annotations().get(key).map(String::as_str);
         let annotations = ProxyAnnotations::parse(annotation).map_err(invalid)?;
         let spec = self.spec;
-        (spec.service_template.spec.check_type(spec.service_type)).map_err(invalid)?;
+        spec.service_template
+            .spec
+            .check_type(spec.service_type)
+            .map_err(invalid)?;
         let spec = InstanceSpec {
             replicas: spec.replicas,
             service_type: spec.service_type,

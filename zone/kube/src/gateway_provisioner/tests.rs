@@ -15,7 +15,9 @@ fn gateway(name: &str, spec: Value) -> GatewayDefinition {
     GatewayDefinition {
         metadata: serde_json::from_value(metadata).unwrap(),
         spec: serde_json::from_value(spec).unwrap(),
-        ports: (ports.map(|(number, is_udp)| GatewayPort { number, is_udp })).into(),
+        ports: ports
+            .map(|(number, is_udp)| GatewayPort { number, is_udp })
+            .into(),
     }
 }
 
@@ -31,7 +33,9 @@ fn objects(desired: &DesiredGateway<'_>, observed: &ObservedInstance) -> Workloa
         xds_address: "https://torii-zone.torii-system:5678".to_owned(),
         ca_digest: "abc".to_owned(),
     };
-    (desired.objects(&settings, observed, Timestamp::UNIX_EPOCH)).unwrap()
+    desired
+        .objects(&settings, observed, Timestamp::UNIX_EPOCH)
+        .unwrap()
 }
 
 fn observed(addresses: &[&str], ready: i32) -> ObservedInstance {

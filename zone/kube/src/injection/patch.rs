@@ -165,7 +165,9 @@ impl SidecarInjector<'_> {
         let mut pull_secrets: Vec<LocalObjectReference> = pull_secrets.unwrap_or_default();
         self.settings.proxy.add_pull_secrets(&mut pull_secrets);
         if !pull_secrets.is_empty() {
-            (patch.0).push(add(["spec", "imagePullSecrets"], json!(pull_secrets)));
+            patch
+                .0
+                .push(add(["spec", "imagePullSecrets"], json!(pull_secrets)));
         }
         // The API server rejects scheduling gates on a pod that names its node.
         if pod["spec"]["nodeName"].is_null() {
@@ -173,7 +175,7 @@ impl SidecarInjector<'_> {
             let mut gates = gates.cloned().unwrap_or_default();
             gates.retain(|gate| gate["name"] != TOKEN_GATE);
             gates.push(json!({ "name": TOKEN_GATE }));
-            (patch.0).push(add(["spec", "schedulingGates"], gates.into()));
+            patch.0.push(add(["spec", "schedulingGates"], gates.into()));
         }
         let mut warnings = probes.warnings;
         warnings.extend(bypass_warning(pod));

@@ -178,7 +178,9 @@ impl PodCache {
     }
 
     pub(super) fn service(&self, namespace: &str, name: &str) -> Option<Arc<SlimService>> {
-        (self.services.store()).get(&ObjectRef::new(name).within(namespace))
+        self.services
+            .store()
+            .get(&ObjectRef::new(name).within(namespace))
     }
 
     /// Returns the Services that select a pod with these labels.

@@ -49,7 +49,8 @@ impl PodInbound {
 
     fn with_role(mut self, role: PodInboundRole) -> Self {
         let tag = role.tag_value().map(str::to_owned);
-        (self.tags).extend(tag.map(|value| (PodInboundRole::TAG.to_owned(), value)));
+        self.tags
+            .extend(tag.map(|value| (PodInboundRole::TAG.to_owned(), value)));
         self
     }
 }

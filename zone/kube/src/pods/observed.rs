@@ -221,7 +221,10 @@ impl SlimPod {
     /// Returns whether a container is ready, or `None` if it has no status yet.
     pub(super) fn is_ready(&self, container: &str) -> Option<bool> {
         let statuses = &self.status;
-        let mut all = (statuses.container_statuses.iter()).chain(&statuses.init_container_statuses);
+        let mut all = statuses
+            .container_statuses
+            .iter()
+            .chain(&statuses.init_container_statuses);
         all.find(|status| status.name == container)
             .map(|status| status.ready)
     }
@@ -282,7 +285,10 @@ impl SlimService {
     /// Like [`Self::selects`], with a function that returns the value of a label.
     pub(super) fn selects_by<'a>(&self, label: impl Fn(&str) -> Option<&'a str>) -> bool {
         let selector = &self.spec.selector;
-        !selector.is_empty() && (selector.iter()).all(|(key, value)| label(key) == Some(value))
+        !selector.is_empty()
+            && selector
+                .iter()
+                .all(|(key, value)| label(key) == Some(value))
     }
 
     /// Returns the `kuma.io/service` tag of a port (kubernetes §2.4.1).

@@ -151,7 +151,9 @@ impl PodTokenIssuer {
                     reason,
                     "failed to issue dataplane token for pod; retrying"
                 );
-                (context.events).record(&object, true, "FailedToIssueToken", &reason);
+                context
+                    .events
+                    .record(&object, true, "FailedToIssueToken", &reason);
             }
             let failure = IssueFailure::new(reason, previous, Instant::now());
             self.failed.insert(id, failure);

@@ -113,7 +113,10 @@ impl ProxyContainer<'_> {
             field_env_var("INSTANCE_IP", "status.podIP"),
         ];
         let reserved = ["POD_NAME", "POD_NAMESPACE", "INSTANCE_IP"];
-        let others = (self.annotations.env_vars.iter())
+        let others = self
+            .annotations
+            .env_vars
+            .iter()
             .filter(|(name, _)| !reserved.contains(&name.as_str()));
         environment.extend(others.map(|(name, value)| EnvVar {
             name: name.clone(),

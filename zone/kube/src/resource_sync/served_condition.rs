@@ -55,7 +55,9 @@ pub(super) fn served_status(
     let nacked = unacked
         .iter()
         .find_map(|proxy| Some((&proxy.id, proxy.rejections.first()?)));
-    let (errors, warnings): (Vec<_>, Vec<_>) = (cp_status.problems.iter())
+    let (errors, warnings): (Vec<_>, Vec<_>) = cp_status
+        .problems
+        .iter()
         .filter(|problem| scope.is_affected_by(problem, &cp_status.zones))
         .partition(|problem| problem.is_error());
     let describe = |problems: &[&ReportedProblem]| describe(problems, scope.key());

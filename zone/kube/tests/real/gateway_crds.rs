@@ -31,7 +31,7 @@ fn control_plane_stores_and_rejects_what_the_api_server_does() {
                 .map(|it| (kind.clone(), it)),
         );
     }
-    let objects: Vec<Value> = (specs.iter().enumerate())
+    let objects: Vec<Value> = specs.iter().enumerate()
         .map(|(number, (kind, spec))| {
             let metadata = json!({"name": format!("case-{number}")});
             json!({"apiVersion": "gateway.networking.k8s.io/v1", "kind": kind, "metadata": metadata, "spec": spec})

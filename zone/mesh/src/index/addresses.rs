@@ -279,8 +279,10 @@ fn is_in_mesh(
     tables: &Tables,
     context: &CrossMeshContext,
 ) -> bool {
-    let mut roles =
-        (tables.services.instances_of(service)).map(|(tags, _)| PodInboundRole::from_tags(tags));
+    let mut roles = tables
+        .services
+        .instances_of(service)
+        .map(|(tags, _)| PodInboundRole::from_tags(tags));
     if roles.any(|role| role == Some(PodInboundRole::Excluded)) {
         return false;
     }

@@ -135,7 +135,10 @@ impl MeshIndex {
             mtls: self.has_mtls(),
             services: services.collect(),
             advertises_tags: tables.settings().services_mode() != Mode::Exclusive,
-            backends: (tables.mesh_services.backends().values())
+            backends: tables
+                .mesh_services
+                .backends()
+                .values()
                 .filter(|backend| backend.local.is_some())
                 .cloned()
                 .collect(),

@@ -116,7 +116,9 @@ impl Index {
             }
             _ => return None,
         };
-        let hosts = (local.map(|own| &*own.address)).chain(remote.map(|own| &*own.address));
+        let hosts = local
+            .map(|own| &*own.address)
+            .chain(remote.map(|own| &*own.address));
         let counts = hosts.map(|host| self.context.hosts.get(host).map_or(1, |all| all.len()));
         Some(Instance {
             service: backend.port.service.clone(),

@@ -56,7 +56,8 @@ impl MeshServices {
         }
         self.by_key.extend(new.map(|new| (key.clone(), new)));
         self.stale.insert(key.clone());
-        (self.released).extend(before.iter().map(|port| port.service.clone()));
+        self.released
+            .extend(before.iter().map(|port| port.service.clone()));
     }
 
     /// Updates what a MeshService selects, and what selects it.
@@ -68,7 +69,8 @@ impl MeshServices {
     ) {
         let local = new.filter(|new| new.remote_zone(zone).is_none());
         let spec = local.and_then(IndexedMeshService::mesh_service);
-        (self.members).put_service(&key.name, spec.map(|spec| &spec.selector));
+        self.members
+            .put_service(&key.name, spec.map(|spec| &spec.selector));
         for (multi_zone, selected) in &mut self.selections {
             let was_selected = selected.remove(key);
             let selecting = self.by_key.get(multi_zone).zip(new);

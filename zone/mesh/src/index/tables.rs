@@ -103,7 +103,9 @@ impl Tables {
     /// Returns the secrets that the ExternalServices or the MeshExternalService of `service`
     /// reference.
     pub(super) fn external_secrets(&self, service: &str) -> impl Iterator<Item = &Arc<str>> {
-        (self.externals.secrets(service)).chain(self.mesh_services.secrets(service))
+        self.externals
+            .secrets(service)
+            .chain(self.mesh_services.secrets(service))
     }
 
     /// Returns the services that the backends of `routes` resolve to.
@@ -188,7 +190,9 @@ impl Tables {
     ) -> UpstreamView {
         let external = ReferencedNames {
             services: self.externals.services(),
-            secrets: (self.externals.all_secrets())
+            secrets: self
+                .externals
+                .all_secrets()
                 .chain(self.mesh_services.all_secrets())
                 .cloned()
                 .collect(),

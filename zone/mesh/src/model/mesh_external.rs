@@ -97,7 +97,8 @@ fn convert_tls(tls: &ExternalTls, first_host: Option<&str>) -> Tls {
         client_cert: source(settings.client_cert, mode != SkipAll),
         client_key: source(settings.client_key, mode != SkipAll),
         allow_renegotiation: Some(tls.allow_renegotiation),
-        server_name: (settings.server_name)
+        server_name: settings
+            .server_name
             .filter(|name| !skips_names && !name.is_empty())
             .or(first_name),
         skip_hostname_verification: skips_names,

@@ -113,14 +113,18 @@ impl IndexedMeshService {
             }
             TargetKind::MeshMultiZoneService => {
                 let spec = decode_multi_zone_service(resource)?;
-                let ports =
-                    (spec.ports.iter()).map(|own| port(own.port, &own.name, &own.app_protocol));
+                let ports = spec
+                    .ports
+                    .iter()
+                    .map(|own| port(own.port, &own.name, &own.app_protocol));
                 (ports.collect(), ServiceDefinition::MultiZone(spec))
             }
             _ => {
                 let spec = decode_mesh_service(resource)?;
-                let ports =
-                    (spec.ports.iter()).map(|own| port(own.port, &own.name, &own.app_protocol));
+                let ports = spec
+                    .ports
+                    .iter()
+                    .map(|own| port(own.port, &own.name, &own.app_protocol));
                 (ports.collect(), ServiceDefinition::Service(spec))
             }
         };

@@ -64,7 +64,10 @@ impl SharedSidecarState {
         interner: &XdsInterner,
     ) -> Shared<IncrementalOutbounds> {
         let mut view = view.clone();
-        let mut logs = (view.outbound.iter()).flat_map(|client| client.policies::<TrafficLog>());
+        let mut logs = view
+            .outbound
+            .iter()
+            .flat_map(|client| client.policies::<TrafficLog>());
         // Declared outbounds are reported by Dataplane, and access logs contain the proxy's address.
         let is_shared = view.proxy.outbounds().is_empty()
             && logs.next().is_none()

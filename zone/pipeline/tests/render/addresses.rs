@@ -79,7 +79,9 @@ fn render(documents: &[String]) -> Rendered {
 /// Returns the type and service of each cluster of the outbound listener at `address`.
 fn targets(rendered: &Rendered, address: &str) -> Vec<String> {
     let clusters = resources_as_json(&rendered.resources, TypeUrl::Cluster);
-    let listener = (rendered.resources).get(TypeUrl::Listener, &format!("outbound:{address}"));
+    let listener = rendered
+        .resources
+        .get(TypeUrl::Listener, &format!("outbound:{address}"));
     let names = listener.into_iter().flat_map(|listener| &listener.clusters);
     let describe = |name: &Arc<str>| {
         let kind = clusters[&**name]["type"].as_str().unwrap_or("STATIC");

@@ -335,7 +335,9 @@ fn sidecar_route_replaces_traffic_routes_for_all_services_of_its_protocol() {
 #[test]
 fn sidecar_prefers_http_route_and_skips_rules_without_http_backends() {
     let rules = ["cache", "nobody", "nobody, port: 80"].map(backend);
-    let rules: Vec<_> = (rules.iter().zip(["/a", "/b", "/c"]))
+    let rules: Vec<_> = rules
+        .iter()
+        .zip(["/a", "/b", "/c"])
         .map(|(conf, prefix)| rule(prefix, conf))
         .collect();
     let (targets, notes) = outbounds(&[

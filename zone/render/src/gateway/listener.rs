@@ -146,12 +146,12 @@ fn build_chain(
             .as_ref()
             .and_then(|_| wire::millis(context::HANDSHAKE_TIMEOUT_MILLIS)),
         transport_socket: tls.map(|tls| tls.socket),
-        filters: (chain
+        filters: chain
             .connection_rate
             .iter()
-            .map(crate::filters::rate_limit::connection_filter))
-        .chain(filter)
-        .collect(),
+            .map(crate::filters::rate_limit::connection_filter)
+            .chain(filter)
+            .collect(),
         ..FilterChain::default()
     }
 }

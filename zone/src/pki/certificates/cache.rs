@@ -84,7 +84,10 @@ impl CertificateTable {
             signer,
             identity,
             renew_at,
-            count: (self.issued.get(id)).map_or(1, |previous| previous.count.saturating_add(1)),
+            count: self
+                .issued
+                .get(id)
+                .map_or(1, |previous| previous.count.saturating_add(1)),
         };
         self.issued.insert(id.clone(), issued);
     }

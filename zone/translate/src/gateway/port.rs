@@ -62,12 +62,16 @@ impl Translator {
                 .listeners
                 .iter()
                 .map(|(_, listener)| &listener.policies.matched);
-            let faults = (matched.clone().filter(|_| port.is_http())).filter_map(|matched| {
-                fault_injection::mesh::listener(matched, &group.routes, report)
-            });
+            let faults = matched
+                .clone()
+                .filter(|_| port.is_http())
+                .filter_map(|matched| {
+                    fault_injection::mesh::listener(matched, &group.routes, report)
+                });
             let most_faults = faults.map(|faults| faults.len()).max().unwrap_or_default();
             Some(ir::Chain {
-                connection_rate: (matched.clone())
+                connection_rate: matched
+                    .clone()
                     .find_map(|matched| rate_limit::mesh::listener(matched, &port.name, report)),
                 extra_fault_filters: most_faults.saturating_sub(1),
                 source: listener::source(gateway, group.listeners.first()?.1),

@@ -91,8 +91,13 @@ fn changed_backends(previous: Option<ApiInput<'_>>, input: ApiInput<'_>) -> Vec<
     changed.extend(in_mesh.map(mesh_target));
 
     let (before, after) = (&previous.view.upstreams, &input.view.upstreams);
-    let client_certificate =
-        |input: ApiInput<'_>| (input.gateway.client_certificate.as_deref()).map(certificate_name);
+    let client_certificate = |input: ApiInput<'_>| {
+        input
+            .gateway
+            .client_certificate
+            .as_deref()
+            .map(certificate_name)
+    };
     let has_new_policies = previous.policies != input.policies;
     if has_new_policies
         || before.mesh != after.mesh

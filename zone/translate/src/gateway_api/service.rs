@@ -141,7 +141,10 @@ pub(super) fn udp_endpoints(
             .resource
             .field(format!("spec.rules[0].backendRefs[{}]", backend.index));
         let mut usable = match &backend.target {
-            BackendTarget::Service(port) => (input.gateway.services.get(port))
+            BackendTarget::Service(port) => input
+                .gateway
+                .services
+                .get(port)
                 .map(|service| endpoints(input, cluster, service, report).endpoints)
                 .unwrap_or_default(),
             // The resolver does not resolve a UDPRoute to a mesh service.

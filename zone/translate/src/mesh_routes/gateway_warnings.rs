@@ -47,7 +47,11 @@ pub(crate) fn report_route(
     let served: Vec<_> = listeners
         .filter_map(|listener| hostname::normalize(&listener.spec.hostname))
         .collect();
-    if (route.to.iter()).all(|item| item.target_ref.kind != TargetKind::Mesh) {
+    if route
+        .to
+        .iter()
+        .all(|item| item.target_ref.kind != TargetKind::Mesh)
+    {
         if !served.is_empty() {
             let reason = "also selects a builtin gateway; Torii ignores the route there, but Kuma would replace the gateway's routes with it: use kind Mesh with proxyTypes: [Sidecar], or kind Dataplane";
             report.note(location, "spec.targetRef", reason);

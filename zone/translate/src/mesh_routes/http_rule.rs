@@ -56,7 +56,9 @@ pub(crate) fn valid_rules(
             report.error(location, &violation.field, reason);
         }
         let policy = policy.clone();
-        (violations.is_empty()).then(|| (spec.merge_key(), RuleOrigin { policy, item, rule }))
+        violations
+            .is_empty()
+            .then(|| (spec.merge_key(), RuleOrigin { policy, item, rule }))
     });
     valid.collect()
 }

@@ -32,6 +32,7 @@ pub(crate) fn backends(
     }
     let position = |n| BackendPosition::RuleTcp(item, n);
     let references = &rule.default.backend_refs;
-    (violations.is_empty())
+    violations
+        .is_empty()
         .then(|| RouteBackend::resolve_all(references, policy, position, upstreams))
 }

@@ -56,14 +56,18 @@ pub(super) fn translate(merged: &MergedRule) -> impl Iterator<Item = (Rank, Outb
         let mut matcher = HttpMatch::from(criteria);
         // On a sidecar, Kuma uses only the first condition on each header.
         let mut names = BTreeSet::new();
-        (matcher.headers).retain(|header| names.insert(header.name.clone()));
+        matcher
+            .headers
+            .retain(|header| names.insert(header.name.clone()));
         let paths = paths(&matcher.path, filters.path.as_ref()).into_iter();
         paths.map(move |(path, path_rewrite)| {
             let redirect = filters.redirect.as_ref();
             let rule = OutboundRule {
                 source: merged.origin.match_source(index),
                 path: Some(path),
-                method: (matcher.method).map(|method| StringMatch::Exact(method.to_owned())),
+                method: matcher
+                    .method
+                    .map(|method| StringMatch::Exact(method.to_owned())),
                 headers: matcher.headers.clone(),
                 query: matcher.query.clone(),
                 redirect: redirect

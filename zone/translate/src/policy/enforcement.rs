@@ -39,7 +39,9 @@ impl UnenforcedRule {
 /// Returns why a MeshTrafficPermission, MeshTLS or MeshPassthrough cannot be applied, if so.
 /// `effect` says what happens instead.
 pub(super) fn check(policy: &TargetRefPolicy, effect: &str) -> Option<UnenforcedRule> {
-    let violations = (policy.invalid.clone())
+    let violations = policy
+        .invalid
+        .clone()
         .or_else(|| Some(policy.spec::<MeshTrafficPermission>()?.violations()))
         .or_else(|| Some(policy.spec::<MeshTLS>()?.violations()))
         .or_else(|| Some(policy.spec::<MeshPassthrough>()?.violations()))?;

@@ -80,7 +80,7 @@ fn listener(
     Ok(MetricsListener {
         source: source.clone(),
         name: format!("{METRICS_PREFIX}prometheus:{client}"),
-        address: (proxy.address.parse()).map_err(|_| "the Dataplane's address is not an IP address")?,
+        address: proxy.address.parse().map_err(|_| "the Dataplane's address is not an IP address")?,
         port: backend.port,
         path: backend.path.clone(),
         include_unused,

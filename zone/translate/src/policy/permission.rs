@@ -194,7 +194,8 @@ impl<'a> Authorizer<'a> {
         let proxy = backends.sidecar(&resource.mesh, &resource.name)?;
         let mut inbounds = proxy.attachments(&upstreams.zone);
         inbounds.retain(|all| all.inbound.is_some_and(|(_, port)| port == endpoint.port));
-        let matched = (backends.policies)
+        let matched = backends
+            .policies
             .filter(|policy| inbounds.iter().any(|inbound| policy.selects(inbound)));
         let tags = inbounds.first()?.tags;
         Some(self.inbound(&proxy, (tags, &matched), &mut Vec::new()))
@@ -331,5 +332,7 @@ fn access_rules(
 pub fn hidden_by_rules(matched: &MatchedPolicies) -> impl Iterator<Item = &Arc<TargetRefPolicy>> {
     let policies = matched.of_kind::<MeshTrafficPermission>();
     let has_rules = policies.iter().any(|policy| !policy.rules.is_empty());
-    (policies.iter()).filter(move |policy| has_rules && !policy.from.is_empty())
+    policies
+        .iter()
+        .filter(move |policy| has_rules && !policy.from.is_empty())
 }

@@ -37,7 +37,9 @@ pub(super) fn strict_source(matched: &MatchedPolicies) -> Option<Source> {
 pub fn limits(matched: &MatchedPolicies) -> Option<TlsLimits> {
     matched.of_kind::<MeshTLS>().first()?;
     let valid = matched.filter(|policy| {
-        (policy.spec::<MeshTLS>()).is_some_and(|spec| spec.violations().is_empty())
+        policy
+            .spec::<MeshTLS>()
+            .is_some_and(|spec| spec.violations().is_empty())
     });
     let merged = valid.inbound::<MeshTLS>()?;
     let MeshTlsVersions { min, max } = merged.conf.tls_version.unwrap_or_default();

@@ -139,9 +139,9 @@ fn addresses() -> CrdShape {
                 value.parse::<IpAddr>().is_ok(),
                 "value must be an IP address; omit it to have one assigned",
             ),
-            (Some("Hostname"), Some(value)) => {
-                (HOSTNAME.check(value)).map_err(|reason| format!("value {reason}"))
-            }
+            (Some("Hostname"), Some(value)) => HOSTNAME
+                .check(value)
+                .map_err(|reason| format!("value {reason}")),
             _ => Ok(()),
         },
     );

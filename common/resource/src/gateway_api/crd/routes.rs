@@ -184,7 +184,8 @@ fn path_match() -> CrdShape {
             return Ok(());
         }
         let value = path["value"].as_str().unwrap_or_default();
-        (PATH.check(value)).map_err(|reason| format!("value {reason}"))?;
+        PATH.check(value)
+            .map_err(|reason| format!("value {reason}"))?;
         require(
             !["//", "%2f", "%2F"].iter().any(|part| value.contains(part))
                 && !value.split('/').any(|part| matches!(part, "." | "..")),
@@ -196,7 +197,9 @@ fn path_match() -> CrdShape {
 fn check_grpc_method(method: &Value) -> Result<(), String> {
     for (field, pattern) in [("service", &GRPC_SERVICE), ("method", &GRPC_METHOD)] {
         if let Some(name) = method[field].as_str().filter(|_| method["type"] == "Exact") {
-            (pattern.check(name)).map_err(|reason| format!("{field} {reason}"))?;
+            pattern
+                .check(name)
+                .map_err(|reason| format!("{field} {reason}"))?;
         }
     }
     require(

@@ -79,7 +79,8 @@ impl HostnameTemplate {
     pub fn render(&self, service: &Resource, local_zone: &str) -> Result<String, String> {
         let namespace = service.label(label::NAMESPACE).unwrap_or_default();
         let name = service.key.name.as_str();
-        let name = (name.strip_suffix(namespace))
+        let name = name
+            .strip_suffix(namespace)
             .and_then(|name| name.strip_suffix('.'))
             .unwrap_or(name);
         let parts = self.0.iter().map(|part| match part {
@@ -89,9 +90,9 @@ impl HostnameTemplate {
             Part::Namespace => Ok(namespace),
             Part::Mesh => Ok(service.key.mesh.as_str()),
             Part::Zone => Ok(service.label(label::ZONE).unwrap_or(local_zone)),
-            Part::Label(key) => {
-                (service.label(key)).ok_or_else(|| format!("label {key} not found"))
-            }
+            Part::Label(key) => service
+                .label(key)
+                .ok_or_else(|| format!("label {key} not found")),
         });
         let hostname = parts.collect::<Result<String, _>>()?;
         if is_dns_name(&hostname) {

@@ -306,11 +306,15 @@ impl HttpRouteFilter {
         match self.r#type {
             Type::RequestHeaderModifier => (
                 "requestHeaderModifier",
-                (self.request_header_modifier.as_ref()).map(Action::RequestHeaders),
+                self.request_header_modifier
+                    .as_ref()
+                    .map(Action::RequestHeaders),
             ),
             Type::ResponseHeaderModifier => (
                 "responseHeaderModifier",
-                (self.response_header_modifier.as_ref()).map(Action::ResponseHeaders),
+                self.response_header_modifier
+                    .as_ref()
+                    .map(Action::ResponseHeaders),
             ),
             Type::RequestRedirect => (
                 "requestRedirect",
@@ -342,7 +346,9 @@ impl HttpRoutePathRewrite {
 impl HttpRouteMirror {
     /// Returns the share of requests in percent, or `None` if it is not a number.
     pub fn percent(&self) -> Option<f64> {
-        (self.percentage.as_ref()).map_or(Some(100.0), IntOrString::to_f64)
+        self.percentage
+            .as_ref()
+            .map_or(Some(100.0), IntOrString::to_f64)
     }
 }
 

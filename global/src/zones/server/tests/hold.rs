@@ -84,7 +84,9 @@ async fn zone_without_proxies_waits_while_global_has_only_defaults() {
 async fn zone_from_before_upgrade_is_held_only_after_its_zone_is_deleted() {
     let fixture = Fixture::new().await;
     let mut proxy = Resource::new::<Dataplane>("default", "web", &kuma::Dataplane::default());
-    (proxy.labels).extend([(label::ORIGIN, "zone"), (label::ZONE, "east")]);
+    proxy
+        .labels
+        .extend([(label::ORIGIN, "zone"), (label::ZONE, "east")]);
     fixture.commit(vec![create(proxy)]).await;
     Upstream::open(&fixture).await.send_proxies(&["web"]).await;
     assert_eq!(hold_state(&fixture), Some(HoldState::Attached));

@@ -37,7 +37,9 @@ fn create_routes(fixture: &Fixture, numbers: std::ops::Range<usize>) {
     let ids = numbers.map(|number| format!("default/r{number}"));
     let manifests = ids.map(|id| service(&id, 1) + &route(&id, "edge"));
     let manifests: String = manifests.collect();
-    (fixture.kubectl("create --validate=false -f -", &manifests)).unwrap();
+    fixture
+        .kubectl("create --validate=false -f -", &manifests)
+        .unwrap();
 }
 
 fn wait_until_served(fixture: &Fixture, routes: usize) {

@@ -56,7 +56,8 @@ impl GeneratedHostnames {
 
     pub(super) fn invalidate_all(&mut self) {
         let all = self.by_lease.iter();
-        (self.stale).extend(all.map(|(lease, key)| (lease.clone(), key.mesh.clone())));
+        self.stale
+            .extend(all.map(|(lease, key)| (lease.clone(), key.mesh.clone())));
     }
 
     pub(super) fn take_stale(&mut self) -> BTreeSet<(Arc<str>, String)> {

@@ -40,7 +40,9 @@ impl MeshIndex {
         let (new, result) = split_result(resource.map(decode));
         let (new, ports) = new.unzip();
         let tables = &mut self.tables;
-        (tables.mesh_services).put((key, kind), new, tables.catalog.ports_of(key), &tables.zone);
+        tables
+            .mesh_services
+            .put((key, kind), new, tables.catalog.ports_of(key), &tables.zone);
         if tables.catalog.put(key, ports.unwrap_or_default()) {
             self.target_refs.catalog_changed = true;
             self.backend_changes.services.insert(key.name.clone());
@@ -81,8 +83,9 @@ impl MeshIndex {
             self.resolve_backend_refs(&name, affected);
         }
         let tables = &mut self.tables;
-        for service in
-            (tables.mesh_services).refresh((&tables.catalog, &tables.dataplanes), context)
+        for service in tables
+            .mesh_services
+            .refresh((&tables.catalog, &tables.dataplanes), context)
         {
             self.invalidate_service_users(&service, affected);
         }

@@ -123,7 +123,9 @@ impl MeshIndex {
         if before.as_ref() != after {
             for (version, present) in [(before.as_ref(), false), (after, true)] {
                 if let Some(version) = version {
-                    (tables.mesh_services).put_dataplane(&tables.mesh, version, present);
+                    tables
+                        .mesh_services
+                        .put_dataplane(&tables.mesh, version, present);
                 }
             }
         }

@@ -105,7 +105,9 @@ impl MeshIndex {
                 let proxy = sidecar.unpack(self.id(name));
                 let attachments = proxy.attachments(zone);
                 changed.iter().any(|policy| {
-                    (attachments.iter()).any(|attachment| table.selects(policy, attachment))
+                    attachments
+                        .iter()
+                        .any(|attachment| table.selects(policy, attachment))
                 })
             });
             names.extend(selected.map(|(name, _)| name.clone()));

@@ -139,7 +139,9 @@ fn routes(inbound: &ServedInbound<'_>, rules: &InboundPolicies) -> RouteConfigur
     RouteConfiguration {
         name: format!("inbound:{}", inbound.service),
         virtual_hosts: vec![host],
-        typed_per_filter_config: (rules.access.iter())
+        typed_per_filter_config: rules
+            .access
+            .iter()
             .map(|access| (permission::FILTER.to_owned(), access.clone()))
             .collect(),
         request_headers_to_remove: vec![source::HEADER.to_owned()],

@@ -86,7 +86,10 @@ fn build_filter_chains(
     access: &InboundSecurity<'_>,
     rules: &InboundPolicies,
 ) -> (Vec<FilterChain>, Vec<Arc<str>>) {
-    let filters: Vec<_> = (rules.connection_rate.iter().cloned())
+    let filters: Vec<_> = rules
+        .connection_rate
+        .iter()
+        .cloned()
         .chain([filter(inbound, rules)])
         .collect();
     let authorized = access.rbac.iter().chain(&filters).cloned().collect();

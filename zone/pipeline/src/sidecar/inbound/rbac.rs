@@ -171,8 +171,9 @@ fn principals(
     let rules = access.rules.iter().enumerate();
     let rules = rules.filter(|(_, rule)| wanted(rule.action) && applies(rule));
     let with_exceptions = rules.map(|(index, rule)| {
-        let others =
-            (access.overriding(index)).filter(|other| !wanted(other.action) && applies(other));
+        let others = access
+            .overriding(index)
+            .filter(|other| !wanted(other.action) && applies(other));
         let except: Vec<_> = others.map(|other| &other.client).collect();
         (&rule.client, except)
     });
@@ -198,7 +199,10 @@ fn principals(
 fn client(mesh: &str, condition: &ClientCondition) -> Principal {
     let others = condition.tags.iter().filter(|(key, _)| *key != SERVICE);
     let others = others.map(|(key, value)| format!("kuma://{key}/{value}"));
-    let service = (condition.tags.get(SERVICE)).map(|service| format!("spiffe://{mesh}/{service}"));
+    let service = condition
+        .tags
+        .get(SERVICE)
+        .map(|service| format!("spiffe://{mesh}/{service}"));
     let id = condition.spiffe_id.clone().map(|id| match id {
         SpiffeIdPattern::Exact(id) => MatchPattern::Exact(id),
         SpiffeIdPattern::Prefix(prefix) => MatchPattern::Prefix(prefix),

@@ -202,12 +202,15 @@ fn virtual_host(domain: &str, action: Action) -> VirtualHost {
 /// listener of a mesh service. They therefore run only on the ports of the rules, and never on
 /// those of a server-first protocol.
 pub(super) fn listener_filters(rules: &[&PassthroughRule]) -> Vec<ListenerFilter> {
-    let (server_first, inspected): (Vec<&PassthroughRule>, Vec<_>) =
-        (rules.iter()).partition(|rule| rule.protocol == PassthroughProtocol::Mysql);
+    let (server_first, inspected): (Vec<&PassthroughRule>, Vec<_>) = rules
+        .iter()
+        .partition(|rule| rule.protocol == PassthroughProtocol::Mysql);
     if inspected.is_empty() {
         return Vec::new();
     }
-    let unlisted = (inspected.iter().all(|rule| rule.port.is_some()))
+    let unlisted = inspected
+        .iter()
+        .all(|rule| rule.port.is_some())
         .then(|| any_of(port_ranges(&inspected)))
         .flatten()
         .map(|listed| Rule::NotMatch(Box::new(listed)));

@@ -34,8 +34,9 @@ pub fn inbound(
     report: &mut Diagnostics,
 ) -> InboundRateLimits {
     let layers = matched.inbound_layers(MeshRateLimit::DESCRIPTOR.name);
-    let (common, conditional): (Vec<_>, Vec<_>) =
-        (layers.into_iter()).partition(|layer| layer.item.matches.is_empty());
+    let (common, conditional): (Vec<_>, Vec<_>) = layers
+        .into_iter()
+        .partition(|layer| layer.item.matches.is_empty());
     let mut by_client: Vec<(SpiffeIdPattern, Layer<'_>)> = Vec::new();
     for layer in conditional {
         let at = (&**layer.policy, &*layer.item.field);
@@ -124,7 +125,8 @@ fn requests(
     let response = http.on_rate_limit.clone().unwrap_or_default();
     let added = response.headers.add.iter().map(|header| (header, true));
     let set = response.headers.set.iter().map(|header| (header, false));
-    let headers = (added.chain(set))
+    let headers = added
+        .chain(set)
         .filter_map(|(header, append)| header_edit(&header.name, &header.value, append));
     let status = response.status.and_then(|code| u16::try_from(code).ok());
     Some(ir::RateLimit {

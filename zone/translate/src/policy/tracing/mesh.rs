@@ -149,11 +149,11 @@ fn tags(
                 source: Some(source("")),
                 name: tag.name.clone(),
                 header: header.map(|header| header.name.clone()),
-                value: (header
+                value: header
                     .map(|header| &header.default)
-                    .or(tag.literal.as_ref()))
-                .cloned()
-                .unwrap_or_default(),
+                    .or(tag.literal.as_ref())
+                    .cloned()
+                    .unwrap_or_default(),
             }),
             Err((field, reason)) => report_error(&source(field), reason, report),
         }
