@@ -72,9 +72,10 @@ impl ZoneQueryRouter {
             );
             // A node that has just started may not have the zone's status yet, so let the client
             // retry.
-            return Err(match zone.disconnect_reason.is_empty() {
-                true => Problem::unavailable(reason),
-                false => bad_gateway(reason),
+            return Err(if zone.disconnect_reason.is_empty() {
+                Problem::unavailable(reason)
+            } else {
+                bad_gateway(reason)
             });
         }
         let pending = async {
@@ -151,9 +152,10 @@ fn to_http_response(result: QueryResult) -> Result<axum::response::Response, Pro
     let status = u16::try_from(result.status).ok();
     let status = status.and_then(|status| StatusCode::from_u16(status).ok());
     let status = status.ok_or_else(|| Problem::internal("Invalid response from zone"))?;
-    let content_type = match result.plain_text {
-        true => "text/plain; charset=utf-8",
-        false => "application/json",
+    let content_type = if result.plain_text {
+        "text/plain; charset=utf-8"
+    } else {
+        "application/json"
     };
     let headers = [(CONTENT_TYPE, content_type)];
     Ok((status, headers, result.body).into_response())

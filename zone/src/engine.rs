@@ -333,10 +333,10 @@ impl Engine {
             && idle_checkpoint.local_revision <= progress.local_revision
         {
             // A newer batch may have advanced the stored checkpoint in the meantime.
-            match replica::checkpoint(&self.store.view()).as_ref() == Some(&idle_checkpoint.stored)
-            {
-                true => progress.checkpoint = Some(idle_checkpoint.checkpoint.clone()),
-                false => self.idle_checkpoint = None,
+            if replica::checkpoint(&self.store.view()).as_ref() == Some(&idle_checkpoint.stored) {
+                progress.checkpoint = Some(idle_checkpoint.checkpoint.clone());
+            } else {
+                self.idle_checkpoint = None;
             }
         }
         let previous = self.progress.borrow().checkpoint.clone();

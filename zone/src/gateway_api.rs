@@ -86,9 +86,10 @@ impl GatewayDataplane {
             gateway: tags
                 .get(GATEWAY_TAG)
                 .and_then(|tag| NamespacedName::parse(tag)),
-            address: match networking.advertised_address.is_empty() {
-                true => networking.address,
-                false => networking.advertised_address,
+            address: if networking.advertised_address.is_empty() {
+                networking.address
+            } else {
+                networking.advertised_address
             },
         }
     }
@@ -125,9 +126,10 @@ impl GatewayApiStatus {
         // Read these first, so that the snapshots and problems read later are no older.
         let resolved = self.engine.resolved_statuses().borrow().clone()?;
         let view = self.store.view();
-        let proxies = match resolved.statuses.is_empty() {
-            true => BTreeMap::new(),
-            false => self.proxies(&mut state, &view, resolved.revision),
+        let proxies = if resolved.statuses.is_empty() {
+            BTreeMap::new()
+        } else {
+            self.proxies(&mut state, &view, resolved.revision)
         };
         let engine_status = Arc::clone(&self.engine.status().borrow());
         if !Arc::ptr_eq(&engine_status, &state.engine_status) {

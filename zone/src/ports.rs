@@ -51,11 +51,12 @@ impl ZonePorts {
         let http = config.http.then_some(loopback);
         let dataplane = bind(dataplane, "bootstrap and ADS", "--dataplane-port").await?;
         // Optional, because the host may have no IPv6.
-        let dataplane_v6 = match config.address == Ipv4Addr::LOCALHOST {
-            true => TcpListener::bind((Ipv6Addr::LOCALHOST, config.dataplane_port))
+        let dataplane_v6 = if config.address == Ipv4Addr::LOCALHOST {
+            TcpListener::bind((Ipv6Addr::LOCALHOST, config.dataplane_port))
                 .await
-                .ok(),
-            false => None,
+                .ok()
+        } else {
+            None
         };
         Ok(Self {
             dataplane,

@@ -110,9 +110,10 @@ impl Nemesis {
         // Favor membership changes if the cluster can grow to seven, or the run would end before it
         // gets there.
         let force_churn = cluster.nodes.len() == MAX_NODES && self.rng.random_bool(0.3);
-        let fault = match force_churn {
-            true => Some(Fault::Churn),
-            false => self.enabled_faults.choose(&mut self.rng).copied(),
+        let fault = if force_churn {
+            Some(Fault::Churn)
+        } else {
+            self.enabled_faults.choose(&mut self.rng).copied()
         };
         if let Some(fault) = fault
             && self.inject(cluster, fault)

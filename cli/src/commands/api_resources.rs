@@ -59,9 +59,10 @@ fn render_kinds() -> String {
             (true, false) => "global",
             (false, _) => "zone",
         };
-        let effect = match kind.is_json() && !gateway_api::is_kind(kind.name) {
-            true => "none",
-            false => "applied",
+        let effect = if kind.is_json() && !gateway_api::is_kind(kind.name) {
+            "none"
+        } else {
+            "applied"
         };
         let (plural, short) = (kind_arg::plural(kind), kind.short_names.join(","));
         table.plain_row([&plural, &short, kind.name, scope, written_on, effect]);

@@ -118,9 +118,10 @@ pub(super) fn render(applied: &BatchResponse, dry_run: bool) -> String {
     for outcome in &applied.outcomes {
         text.push_str(&format!("{outcome}\n"));
     }
-    text.push_str(&match dry_run {
-        true => "dry run: nothing was written\n".to_owned(),
-        false => format!("revision {}\n", applied.revision),
+    text.push_str(&if dry_run {
+        "dry run: nothing was written\n".to_owned()
+    } else {
+        format!("revision {}\n", applied.revision)
     });
     text
 }

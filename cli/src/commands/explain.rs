@@ -123,9 +123,10 @@ impl Explain {
             }
             proxy => self.run_gateway(&evaluator, proxy, terminal).await?,
         };
-        Ok(match is_served {
-            true => Exit::Success,
-            false => Exit::NotServed,
+        Ok(if is_served {
+            Exit::Success
+        } else {
+            Exit::NotServed
         })
     }
 
@@ -182,9 +183,10 @@ impl Explain {
     /// Resolves a Dataplane's `[MESH/]NAME` with `--mesh`.
     fn proxy_id(&self, text: &str) -> Result<ProxyId, Failure> {
         let mesh = self.mesh.as_deref();
-        let id = match text.contains('/') {
-            true => proxy_arg::parse(text),
-            false => proxy_arg::parse(&format!("{}/{text}", mesh.unwrap_or("default"))),
+        let id = if text.contains('/') {
+            proxy_arg::parse(text)
+        } else {
+            proxy_arg::parse(&format!("{}/{text}", mesh.unwrap_or("default")))
         };
         let id = id.map_err(|error| Failure::Usage(format!("invalid proxy '{text}': {error}")))?;
         match mesh.filter(|mesh| *mesh != id.mesh) {

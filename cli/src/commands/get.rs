@@ -126,9 +126,10 @@ impl Get {
             .at_revision(self.revision)
             .stale(self.stale);
         // Read the revision first, so that a concurrent change is shown twice rather than missed.
-        let from = match self.watch {
-            true => Some(client.revision().await?),
-            false => None,
+        let from = if self.watch {
+            Some(client.revision().await?)
+        } else {
+            None
         };
         let mut found = self.fetch(&client, &target).await?;
         if self.shows_current_state()

@@ -102,9 +102,12 @@ impl Top {
             history: false,
             limit: self.limit.or_else(|| is_table.then_some(30)),
         };
-        let render = |report: &TrafficReport| match is_table {
-            true => Ok(traffic::render(report, terminal.color_stdout)),
-            false => serialize_document(report, self.output),
+        let render = |report: &TrafficReport| {
+            if is_table {
+                Ok(traffic::render(report, terminal.color_stdout))
+            } else {
+                serialize_document(report, self.output)
+            }
         };
         if !self.watch {
             print(&render(&client.traffic(&query).await?)?)?;

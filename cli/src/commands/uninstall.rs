@@ -24,9 +24,10 @@ enum UninstallSubcommand {
 impl Uninstall {
     pub(crate) fn run(self, terminal: Terminal) -> Result<Exit, Failure> {
         let UninstallSubcommand::TransparentProxy = self.command;
-        let message = match torii_transparent_proxy::uninstall()? {
-            true => "transparent proxy removed",
-            false => "no transparent proxy was installed",
+        let message = if torii_transparent_proxy::uninstall()? {
+            "transparent proxy removed"
+        } else {
+            "no transparent proxy was installed"
         };
         error::note(message, terminal);
         Ok(Exit::Success)

@@ -75,9 +75,10 @@ fn normalize(document: &KumaDocument) -> Option<Admitted> {
 fn change(key: &ResourceKey, reason: &str) -> AdoptionChange {
     let kind = key.kind.as_str();
     AdoptionChange {
-        effect: match kind == "Mesh" || ACCESS_KINDS.contains(&kind) {
-            true => AdoptionEffect::Weakened,
-            false => AdoptionEffect::Removed,
+        effect: if kind == "Mesh" || ACCESS_KINDS.contains(&kind) {
+            AdoptionEffect::Weakened
+        } else {
+            AdoptionEffect::Removed
         },
         resource: key.to_string(),
         reason: reason.to_owned(),

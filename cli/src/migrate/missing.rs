@@ -114,9 +114,10 @@ fn report_lost_labels(
         let key = resource.key();
         let is_json = resource.parsed.kind.descriptor.is_json();
         if is_json && !key.mesh.is_empty() && unlabeled.contains(key) {
-            let status = match ACCESS_KINDS.contains(&resource.kind()) {
-                true => MigrationStatus::Missing,
-                false => MigrationStatus::Warning,
+            let status = if ACCESS_KINDS.contains(&resource.kind()) {
+                MigrationStatus::Missing
+            } else {
+                MigrationStatus::Warning
             };
             let detail = "the input lacks its labels, such as kuma.io/effect: shadow; a Universal Kuma exports them only with --format universal";
             report.add(status, key, detail);

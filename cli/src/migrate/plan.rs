@@ -256,9 +256,10 @@ impl<'a> ImportPlan<'a> {
             let named = warning.split_once(": ");
             let named = named.and_then(|(key, detail)| Some((*keys.get(key)?, detail)));
             let (key, detail) = named.unwrap_or((&no_resource, warning));
-            let status = match detail.ends_with(UNKNOWN_FIELD) {
-                true => MigrationStatus::Unknown,
-                false => MigrationStatus::Warning,
+            let status = if detail.ends_with(UNKNOWN_FIELD) {
+                MigrationStatus::Unknown
+            } else {
+                MigrationStatus::Warning
             };
             self.report.add(status, key, detail);
             if status == MigrationStatus::Unknown && ACCESS_KINDS.contains(&key.kind.as_str()) {
@@ -283,12 +284,13 @@ impl<'a> ImportPlan<'a> {
                 stored.labels.is_empty()
                     && default_policies(&key.mesh, &[]).contains(&(stored.key, stored.spec))
             });
-            let (status, detail) = match is_default {
-                true => (MigrationStatus::Removed, "is a default policy of Torii"),
-                false => (
+            let (status, detail) = if is_default {
+                (MigrationStatus::Removed, "is a default policy of Torii")
+            } else {
+                (
                     MigrationStatus::Differs,
                     "is in Torii but not in the import, and stays in effect",
-                ),
+                )
             };
             self.report.add(status, key, detail);
         }

@@ -120,9 +120,10 @@ impl ExplanationWriter {
 
     /// Returns `success` if a backend can respond.
     fn summary(&self, success: &str, is_served: bool) -> String {
-        match is_served {
-            true => TextStyle::Good.apply(success, self.color),
-            false => TextStyle::Bad.apply("no backend can respond", self.color),
+        if is_served {
+            TextStyle::Good.apply(success, self.color)
+        } else {
+            TextStyle::Bad.apply("no backend can respond", self.color)
         }
     }
 

@@ -112,9 +112,10 @@ impl Fixture {
     async fn get(&self, port: u16, path: &str) -> Result<String, String> {
         let url = format!("http://{}:{port}{path}", self.address);
         let response = self.playground.probe().get(&url, None).await?;
-        match response.status.is_success() {
-            true => Ok(response.body),
-            false => Err(format!("{}: {}", response.status, response.body)),
+        if response.status.is_success() {
+            Ok(response.body)
+        } else {
+            Err(format!("{}: {}", response.status, response.body))
         }
     }
 

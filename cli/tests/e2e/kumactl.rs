@@ -150,11 +150,12 @@ pub(crate) async fn replay_exactly(client: &HttpsClient, commands: &[Value]) {
         match document {
             Value::Object(fields) => {
                 for (key, value) in fields {
-                    match ["creationTime", "modificationTime", "creationTimestamp"]
+                    if ["creationTime", "modificationTime", "creationTimestamp"]
                         .contains(&key.as_str())
                     {
-                        true => *value = value.is_string().into(),
-                        false => clear_timestamps(value),
+                        *value = value.is_string().into();
+                    } else {
+                        clear_timestamps(value)
                     }
                 }
             }

@@ -81,9 +81,10 @@ async fn wait_for_report(
 ) -> TrafficReport {
     let check = || async {
         let report = client.traffic(query).await.map_err(|it| it.to_string())?;
-        match holds(&report) {
-            true => Ok(report),
-            false => Err(format!("{report:?}")),
+        if holds(&report) {
+            Ok(report)
+        } else {
+            Err(format!("{report:?}"))
         }
     };
     wait_until(condition, DEADLINE, check).await.unwrap()
@@ -238,9 +239,10 @@ async fn hung_zone_is_stale_on_every_node_and_loses_no_requests() {
     let query = level(TrafficLevel::Gateway);
     let watch = client.watch_traffic(&query, |report| {
         let is_complete = total(&report, |it| it.success) >= before.success + 1000;
-        match is_complete && !report.rows[0].stale {
-            true => Err(Box::<dyn std::error::Error>::from("complete")),
-            false => Ok(()),
+        if is_complete && !report.rows[0].stale {
+            Err(Box::<dyn std::error::Error>::from("complete"))
+        } else {
+            Ok(())
         }
     });
     let ended = tokio::time::timeout(DEADLINE, watch).await.unwrap();

@@ -205,9 +205,10 @@ pub fn is_negative(r#type: &str) -> bool {
 
 /// Returns whether a condition reports a fault.
 pub fn is_fault(condition: &ApiCondition) -> bool {
-    match is_negative(&condition.r#type) {
-        true => condition.status == ApiConditionStatus::True,
-        false => condition.status == ApiConditionStatus::False,
+    if is_negative(&condition.r#type) {
+        condition.status == ApiConditionStatus::True
+    } else {
+        condition.status == ApiConditionStatus::False
     }
 }
 

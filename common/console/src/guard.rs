@@ -27,13 +27,14 @@ const MAX_FORM_BYTES: usize = 2 << 20;
 
 /// Rejects requests from other origins, except links to a page, and adds the security headers.
 pub(crate) async fn same_origin(request: Request, next: Next) -> Response {
-    let mut response = match is_cross_origin(&request) {
-        true => (
+    let mut response = if is_cross_origin(&request) {
+        (
             StatusCode::FORBIDDEN,
             "cross-origin requests are not allowed",
         )
-            .into_response(),
-        false => next.run(request).await,
+            .into_response()
+    } else {
+        next.run(request).await
     };
     for (name, value) in [
         (CONTENT_SECURITY_POLICY, POLICY),

@@ -67,9 +67,12 @@ pub(crate) fn problem(problem: &ReportedProblem) -> Option<String> {
 /// Joins the words of a command, quoting those that a shell would interpret.
 pub(crate) fn command(words: &[&str]) -> String {
     let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_./:=@,".contains(c);
-    let quoted = words.iter().map(|word| match word.chars().all(is_plain) {
-        true => (*word).to_owned(),
-        false => format!("'{}'", word.replace('\'', r"'\''")),
+    let quoted = words.iter().map(|word| {
+        if word.chars().all(is_plain) {
+            (*word).to_owned()
+        } else {
+            format!("'{}'", word.replace('\'', r"'\''"))
+        }
     });
     Vec::from_iter(quoted.filter(|word| !word.is_empty())).join(" ")
 }

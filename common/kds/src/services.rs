@@ -120,9 +120,10 @@ impl ServiceInsights {
         for name in names {
             let count = services.entry(name.clone()).or_default();
             let before = count.service_type();
-            change(match external {
-                true => &mut count.external,
-                false => &mut count.proxies,
+            change(if external {
+                &mut count.external
+            } else {
+                &mut count.proxies
             });
             let after = count.service_type();
             changed |= before != after;
@@ -173,9 +174,10 @@ impl ServiceInsights {
 
     fn key(&self, mesh: &str) -> WireKey {
         let name = display_name(mesh);
-        let name = match self.variant.hashes_names() {
-            true => hashed(mesh, &name, &[]),
-            false => name,
+        let name = if self.variant.hashes_names() {
+            hashed(mesh, &name, &[])
+        } else {
+            name
         };
         WireKey::new(mesh, &name)
     }

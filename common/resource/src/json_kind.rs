@@ -128,9 +128,10 @@ pub(crate) fn warnings<K: JsonKind>(spec: &[u8], schema: &Value) -> Violations {
     };
     let decoded = from_value::<K::Spec>(&fields);
     let mut warnings = decoded.map(|spec| K::warnings(&spec)).unwrap_or_default();
-    let reason = match crate::gateway_api::is_kind(K::DESCRIPTOR.name) {
-        true => "unknown field: it is stored, but has no effect",
-        false => UNKNOWN_FIELD,
+    let reason = if crate::gateway_api::is_kind(K::DESCRIPTOR.name) {
+        "unknown field: it is stored, but has no effect"
+    } else {
+        UNKNOWN_FIELD
     };
     for (field, _) in unknown_fields(schema, &fields) {
         warnings.add(field, reason);

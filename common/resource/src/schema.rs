@@ -198,9 +198,10 @@ impl SchemaDialect {
                     names.chain(one.get("const"))
                 });
                 let names: Vec<_> = names.collect();
-                match names.len() < alternatives.len() {
-                    true => self.derived_type(&Value::Null),
-                    false => self.derived_type(&json!({"type": "string", "enum": names})),
+                if names.len() < alternatives.len() {
+                    self.derived_type(&Value::Null)
+                } else {
+                    self.derived_type(&json!({"type": "string", "enum": names}))
                 }
             }
         };
@@ -245,9 +246,10 @@ impl SchemaDialect {
         let mut object = self.any_object();
         for (name, field) in derived["properties"].as_object().into_iter().flatten() {
             let is_required = required.is_some_and(|names| names.iter().any(|one| one == name));
-            object["properties"][name] = match is_required {
-                true => self.derived(field),
-                false => self.optional(self.derived(field)),
+            object["properties"][name] = if is_required {
+                self.derived(field)
+            } else {
+                self.optional(self.derived(field))
             };
         }
         if let Some(required) = required {

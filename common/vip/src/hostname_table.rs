@@ -207,9 +207,10 @@ impl HostnameTable {
         let mut needs_alias = Vec::new();
         for claim in claims {
             let Some(name) = claim.normalized_name() else {
-                let reason = match validation::is_localhost(&claim.name) {
-                    true => ConflictReason::Localhost,
-                    false => ConflictReason::InvalidDnsName,
+                let reason = if validation::is_localhost(&claim.name) {
+                    ConflictReason::Localhost
+                } else {
+                    ConflictReason::InvalidDnsName
                 };
                 table.record_conflict(claim, reason);
                 continue;
@@ -238,9 +239,10 @@ impl HostnameTable {
                 Entry::Occupied(occupied) => occupied.into_mut(),
             };
             if *existing.tags != claim.tags && !matches!(claim.order, ClaimOrder::Implicit(..)) {
-                let reason = match existing.provider == claim.provider {
-                    true => ConflictReason::Ambiguous,
-                    false => ConflictReason::Taken(existing.provider.clone()),
+                let reason = if existing.provider == claim.provider {
+                    ConflictReason::Ambiguous
+                } else {
+                    ConflictReason::Taken(existing.provider.clone())
                 };
                 table.record_conflict(claim, reason);
             }

@@ -54,11 +54,12 @@ async fn serve_connection(stream: TcpStream, responder: Responder) {
 
 impl Responder {
     fn respond<B>(&self, request: &Request<B>) -> Response<Full<Bytes>> {
-        let body = match self.echo {
-            false => self.message.clone(),
-            true => [&self.message[..], format_head(request).as_bytes()]
+        let body = if self.echo {
+            [&self.message[..], format_head(request).as_bytes()]
                 .concat()
-                .into(),
+                .into()
+        } else {
+            self.message.clone()
         };
         let mut response = Response::new(Full::new(body));
         let plain = HeaderValue::from_static("text/plain; charset=utf-8");

@@ -19,9 +19,10 @@ use super::{
 };
 
 pub(super) async fn start(options: PlaygroundOptions) -> Result<Playground, PlaygroundError> {
-    let envoy = match options.gateways {
-        true => Some(find_envoy(options.envoy.as_deref())?),
-        false => None,
+    let envoy = if options.gateways {
+        Some(find_envoy(options.envoy.as_deref())?)
+    } else {
+        None
     };
     let address_lock = AddressLock::acquire(options.net)?;
     let (dir, temp_dir) = prepare_dir(options.dir.as_deref())?;

@@ -146,9 +146,10 @@ pub(super) async fn register(store: &Store, zone: &str) -> Result<(), Status> {
         let mut proxies = view.list(Dataplane::DESCRIPTOR.name);
         let was_attached = !recovery::is_sent_by_torii(view, zone)
             && proxies.any(|proxy| proxy.label(label::ZONE) == Some(zone));
-        match was_attached {
-            true => HoldState::Attached,
-            false => HoldState::Unchecked,
+        if was_attached {
+            HoldState::Attached
+        } else {
+            HoldState::Unchecked
         }
     };
     let by = format!("zone {zone}");
@@ -169,9 +170,10 @@ pub(super) async fn record_proxies(
     zone: &str,
     has_proxies: bool,
 ) -> Result<(), StoreError> {
-    let next = match has_proxies {
-        true => HoldState::Held,
-        false => HoldState::Attached,
+    let next = if has_proxies {
+        HoldState::Held
+    } else {
+        HoldState::Attached
     };
     let by = format!("zone {zone}");
     let changed = transition(store, zone, &by, |view, state| {

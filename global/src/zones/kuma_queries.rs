@@ -123,16 +123,18 @@ const UNSUPPORTED: &str =
 
 /// Splits the `mesh` of a query, which holds the kind for a zone ingress or egress.
 fn kind_and_mesh(mesh: &str) -> (String, String) {
-    match [ZoneIngress::DESCRIPTOR.name, ZoneEgress::DESCRIPTOR.name].contains(&mesh) {
-        true => (mesh.to_owned(), String::new()),
-        false => (Dataplane::DESCRIPTOR.name.to_owned(), mesh.to_owned()),
+    if [ZoneIngress::DESCRIPTOR.name, ZoneEgress::DESCRIPTOR.name].contains(&mesh) {
+        (mesh.to_owned(), String::new())
+    } else {
+        (Dataplane::DESCRIPTOR.name.to_owned(), mesh.to_owned())
     }
 }
 
 fn output_format(request: &AdminRequest) -> AdminOutputFormat {
-    match request.json {
-        true => AdminOutputFormat::Json,
-        false => AdminOutputFormat::Text,
+    if request.json {
+        AdminOutputFormat::Json
+    } else {
+        AdminOutputFormat::Text
     }
 }
 

@@ -24,9 +24,10 @@ use crate::gateway_api::placement::GatewayPlacement;
 pub(crate) fn secret_placements(view: &View) -> Vec<SecretPlacement> {
     let zones = view.list(Zone::DESCRIPTOR.name).map(|zone| {
         let name = zone.key.name.as_str();
-        let variant = match was_torii(view, name) {
-            true => Variant::Torii,
-            false => Variant::Plain,
+        let variant = if was_torii(view, name) {
+            Variant::Torii
+        } else {
+            Variant::Plain
         };
         (
             name,
@@ -106,9 +107,10 @@ struct ExclusionCache<'a>(BTreeMap<&'a str, ExcludedResources>);
 impl<'a> ExclusionCache<'a> {
     fn for_zone(&mut self, view: &View, zone: &'a str) -> &ExcludedResources {
         self.0.entry(zone).or_insert_with(|| {
-            let variant = match was_torii(view, zone) {
-                true => Variant::Torii,
-                false => Variant::Plain,
+            let variant = if was_torii(view, zone) {
+                Variant::Torii
+            } else {
+                Variant::Plain
             };
             ExcludedResources::for_zone(zone, variant, view)
         })

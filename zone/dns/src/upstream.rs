@@ -149,9 +149,10 @@ async fn query_tcp(server: SocketAddr, query: &[u8]) -> io::Result<Vec<u8>> {
     let sent = with_id(query, rand::random());
     write_message(&mut stream, &sent).await?;
     let answer = read_message(&mut stream).await?;
-    match is_response_to(&answer, &sent) {
-        true => Ok(with_id(&answer, message_id(query))),
-        false => Err(io::ErrorKind::InvalidData.into()),
+    if is_response_to(&answer, &sent) {
+        Ok(with_id(&answer, message_id(query)))
+    } else {
+        Err(io::ErrorKind::InvalidData.into())
     }
 }
 

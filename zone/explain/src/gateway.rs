@@ -206,13 +206,10 @@ fn evaluate_request<'a>(
 }
 
 fn client_validation_note(validation: &ir::ClientVerification) -> String {
-    let note = match validation.insecure_fallback {
-        true => {
-            "the listener asks for a client certificate, but also accepts an invalid one or none"
-        }
-        false => {
-            "the TLS handshake fails unless the client presents a certificate from a CA in spec.tls.frontend of the Gateway"
-        }
+    let note = if validation.insecure_fallback {
+        "the listener asks for a client certificate, but also accepts an invalid one or none"
+    } else {
+        "the TLS handshake fails unless the client presents a certificate from a CA in spec.tls.frontend of the Gateway"
     };
     note.to_owned()
 }

@@ -124,9 +124,10 @@ impl RouteBackends<'_, '_> {
             .filter(|_| takes_policy(usage));
         let target = BackendTarget::Service(used);
         self.used.insert(target.clone());
-        Ok(match policy.is_some_and(|policy| policy.tls.is_err()) {
-            true => BackendTarget::Invalid,
-            false => target,
+        Ok(if policy.is_some_and(|policy| policy.tls.is_err()) {
+            BackendTarget::Invalid
+        } else {
+            target
         })
     }
 

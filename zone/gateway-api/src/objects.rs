@@ -285,9 +285,10 @@ impl ApiObjects {
             let Some(("Gateway", gateway)) = parent else {
                 continue;
             };
-            match is_current {
-                true => self.sets_by_gateway.insert(gateway.clone(), key.clone()),
-                false => self.sets_by_gateway.remove(gateway.clone(), key.clone()),
+            if is_current {
+                self.sets_by_gateway.insert(gateway.clone(), key.clone())
+            } else {
+                self.sets_by_gateway.remove(gateway.clone(), key.clone())
             }
             change.inputs.push(ResolverInput::ListenerSets(gateway));
         }

@@ -169,11 +169,12 @@ fn forward(
 }
 
 fn reject_persistence(is_set: bool, field: &str) -> Result<(), String> {
-    match is_set {
-        true => Err(format!(
+    if is_set {
+        Err(format!(
             "{field}.sessionPersistence: is not supported: use a MeshLoadBalancingStrategy"
-        )),
-        false => Ok(()),
+        ))
+    } else {
+        Ok(())
     }
 }
 

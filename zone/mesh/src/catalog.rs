@@ -133,9 +133,10 @@ impl ServiceCatalog {
         origin: &ResourceIdentity,
         zone: &str,
     ) -> Vec<&Arc<CatalogPort>> {
-        let name = match target.labels.is_empty() {
-            true => Some(&target.name),
-            false => target.labels.get(label::DISPLAY_NAME),
+        let name = if target.labels.is_empty() {
+            Some(&target.name)
+        } else {
+            target.labels.get(label::DISPLAY_NAME)
         };
         let mut ports: Vec<_> = match name {
             Some(name) => self.named(name).collect(),
@@ -195,11 +196,12 @@ impl ServiceCatalog {
         let matching = self.matching(target, route, zone).into_iter();
         let oldest = matching.min_by_key(|port| port.age());
         let Some(oldest) = oldest else {
-            return Err(match target.labels.is_empty() {
-                true => format!(
+            return Err(if target.labels.is_empty() {
+                format!(
                     "{kind} '{name}' does not exist in this zone and namespace: create it, or select it by labels"
-                ),
-                false => format!("no {kind} has these labels"),
+                )
+            } else {
+                format!("no {kind} has these labels")
             });
         };
         let section = match backend.port {

@@ -176,9 +176,10 @@ fn bench_sidecar(services: usize, by_name: bool) {
         format!("{{port: {port}, tags: {{kuma.io/service: svc-{i}}}}}")
     });
     let outbounds: Vec<String> = outbounds.collect();
-    let redirected = match by_name {
-        true => ", transparentProxying: {redirectPortInbound: 15006, redirectPortOutbound: 15001}",
-        false => "",
+    let redirected = if by_name {
+        ", transparentProxying: {redirectPortInbound: 15006, redirectPortOutbound: 15001}"
+    } else {
+        ""
     };
     let mut all = vec![resource(&format!(
         "{{type: Dataplane, name: app, networking: {{address: 127.0.0.1, gateway: {{type: DELEGATED, tags: \

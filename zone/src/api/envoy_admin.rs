@@ -40,9 +40,10 @@ impl ProxyQueryHandler {
             let masked = blocking_pool::run(page.len(), move || mask_config_dump(&page)).await?;
             page = masked.map_err(|_| failed("its config dump is not JSON"))?;
         }
-        let content_type = match is_dump || is_json {
-            true => "application/json",
-            false => "text/plain; charset=utf-8",
+        let content_type = if is_dump || is_json {
+            "application/json"
+        } else {
+            "text/plain; charset=utf-8"
         };
         Ok(Some(([(CONTENT_TYPE, content_type)], page).into_response()))
     }

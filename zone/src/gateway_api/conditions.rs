@@ -140,9 +140,10 @@ impl GatewayProxies {
             .find(|(resource, _)| is_used(resource));
         ObjectDelivery {
             proxies: self,
-            progress: match rejection.is_some() || self.health.missing.iter().any(is_used) {
-                true => self.applied,
-                false => self.answered,
+            progress: if rejection.is_some() || self.health.missing.iter().any(is_used) {
+                self.applied
+            } else {
+                self.answered
             },
             rejection: rejection.map(|(_, message)| &**message),
         }
@@ -157,9 +158,10 @@ impl ObjectDelivery<'_> {
 
     /// Returns `Programmed` for a listener or ListenerSet that changed at `since`.
     pub(super) fn programmed(&self, gateway: &NamespacedName, since: Revision) -> ApiCondition {
-        match self.progress.by_any >= Some(since) {
-            true => ApiCondition::ok(PROGRAMMED),
-            false => self.unconfirmed(PROGRAMMED, reason::PENDING, gateway),
+        if self.progress.by_any >= Some(since) {
+            ApiCondition::ok(PROGRAMMED)
+        } else {
+            self.unconfirmed(PROGRAMMED, reason::PENDING, gateway)
         }
     }
 
@@ -181,9 +183,10 @@ impl ObjectDelivery<'_> {
 
     /// Returns `torii.io/Served` for a route that changed at `since`.
     pub(super) fn served(&self, gateway: &NamespacedName, since: Revision) -> ApiCondition {
-        match self.all_have(since) {
-            true => ApiCondition::new(SERVED, true, "Served", ""),
-            false => self.unconfirmed(SERVED, reason::NO_PROXY, gateway),
+        if self.all_have(since) {
+            ApiCondition::new(SERVED, true, "Served", "")
+        } else {
+            self.unconfirmed(SERVED, reason::NO_PROXY, gateway)
         }
     }
 

@@ -252,9 +252,10 @@ impl StatusTracker {
             if &*id.kind == GATEWAY {
                 status.addresses = proxies_of(gateway).addresses();
                 // Deployments are reported only for global Gateways, which a local one can hide.
-                let programmed = match id.global {
-                    true => proxies.gateway_programmed(gateway, since),
-                    false => programmed,
+                let programmed = if id.global {
+                    proxies.gateway_programmed(gateway, since)
+                } else {
+                    programmed
                 };
                 add_if_missing(&mut status.conditions, programmed);
             } else {

@@ -65,9 +65,10 @@ impl<'a> InsightFeed<'a> {
         self.not_before = Instant::now() + MIN_INTERVAL;
         let delta = self.kds.inventory.since(self.cursor);
         self.cursor = delta.cursor;
-        let mut stale = match delta.full {
-            true => std::mem::take(&mut self.sent),
-            false => BTreeMap::new(),
+        let mut stale = if delta.full {
+            std::mem::take(&mut self.sent)
+        } else {
+            BTreeMap::new()
         };
         let removed = delta.removed.iter().map(ToString::to_string);
         stale.extend(removed.filter_map(|id| self.sent.remove_entry(&id)));

@@ -102,9 +102,10 @@ impl KumaAdminRequest for XdsConfigRequest {
     type Response = XdsConfigResponse;
 
     fn subject(&self) -> Subject {
-        let form = match self.include_eds {
-            true => ConfigForm::DumpWithEndpoints,
-            false => ConfigForm::Dump,
+        let form = if self.include_eds {
+            ConfigForm::DumpWithEndpoints
+        } else {
+            ConfigForm::Dump
         };
         Subject::Config(ConfigQuery {
             mesh: mesh_or_kind(&self.resource_mesh, &self.resource_type),

@@ -129,9 +129,10 @@ fn base_report(
         })
         .unwrap_or_default();
     let trust_bundle = kds.trust_bundle();
-    let trust_bundle = match trust_bundle.trusted.is_empty() {
-        true => String::new(),
-        false => trust_bundle.digest(),
+    let trust_bundle = if trust_bundle.trusted.is_empty() {
+        String::new()
+    } else {
+        trust_bundle.digest()
     };
     ZoneReport {
         trust_bundle_digest: trust_bundle,

@@ -385,9 +385,10 @@ impl ProxyAdmission {
             // created is kept.
             let self_registered =
                 existing.is_none() || view.metadata_value(&metadata_key).is_some();
-            let metadata_key = match self_registered {
-                true => metadata_key.clone(),
-                false => replica::overwritten_key(id),
+            let metadata_key = if self_registered {
+                metadata_key.clone()
+            } else {
+                replica::overwritten_key(id)
             };
             let mut resource = resource.clone();
             if id.is_ingress() {

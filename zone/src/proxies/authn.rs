@@ -95,9 +95,10 @@ fn check_privileges(
         return Err(TokenError::UnlistedTag { tag });
     }
     if allow_name_only && claims.is_untyped() {
-        return match is_builtin && claims.tags.contains_key(SERVICE) {
-            true => claims.check_least_privilege(dataplane),
-            false => Ok(()),
+        return if is_builtin && claims.tags.contains_key(SERVICE) {
+            claims.check_least_privilege(dataplane)
+        } else {
+            Ok(())
         };
     }
     if self_registered {

@@ -189,9 +189,10 @@ fn lowest_port(mut first: u16, predicate: impl Fn(u16) -> bool) -> u16 {
     let mut last = u16::MAX;
     while first < last {
         let middle = first.midpoint(last);
-        match predicate(middle) {
-            true => last = middle,
-            false => first = middle + 1,
+        if predicate(middle) {
+            last = middle;
+        } else {
+            first = middle + 1;
         }
     }
     first

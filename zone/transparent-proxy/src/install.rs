@@ -87,9 +87,10 @@ pub fn uninstall() -> Result<bool, RedirectError> {
 fn list_table() -> Result<Option<String>, RedirectError> {
     let output = nft(&["list", "table", "inet", TABLE], "")?;
     let missing = String::from_utf8_lossy(&output.stderr).contains("No such file or directory");
-    match missing {
-        true => Ok(None),
-        false => check_output(output).map(Some),
+    if missing {
+        Ok(None)
+    } else {
+        check_output(output).map(Some)
     }
 }
 

@@ -193,9 +193,10 @@ fn parse_range<N: FromStr + PartialOrd + Copy>(text: &str) -> Option<(N, N)> {
 }
 
 fn write_range(f: &mut fmt::Formatter<'_>, first: u32, last: u32) -> fmt::Result {
-    match first == last {
-        true => write!(f, "{first}"),
-        false => write!(f, "{first}-{last}"),
+    if first == last {
+        write!(f, "{first}")
+    } else {
+        write!(f, "{first}-{last}")
     }
 }
 

@@ -163,10 +163,11 @@ fn vip_cidr_conflict(vip_cidr: IpNet, config: &RedirectConfig, host: &HostInfo) 
         let can_narrow = vip_cidr.contains(&allocated)
             && !allocated.contains(&conflict.network())
             && !conflict.network().contains(&allocated);
-        let fix = match can_narrow {
-            true => format!("use --vip-cidr {ALLOCATED_VIP_CIDR}, which covers all allocated VIPs"),
-            false => "choose another range with `torii zone run --vip-cidr CIDR` and pass the same --vip-cidr here"
-                .to_owned(),
+        let fix = if can_narrow {
+            format!("use --vip-cidr {ALLOCATED_VIP_CIDR}, which covers all allocated VIPs")
+        } else {
+            "choose another range with `torii zone run --vip-cidr CIDR` and pass the same --vip-cidr here"
+                .to_owned()
         };
         return Some(format!("VIP CIDR {vip_cidr} overlaps {conflict}; {fix}"));
     }

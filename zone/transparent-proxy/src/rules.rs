@@ -392,9 +392,10 @@ impl RedirectConfig {
     /// Returns the liveness condition for UDP queries, with a trailing space. Empty for
     /// fail-closed, which redirects even when the sidecar is down.
     fn udp_liveness_condition(&self) -> String {
-        match self.fail_open {
-            true => format!("{DNS_KEY} @alive "),
-            false => String::new(),
+        if self.fail_open {
+            format!("{DNS_KEY} @alive ")
+        } else {
+            String::new()
         }
     }
 

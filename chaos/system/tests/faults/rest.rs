@@ -97,9 +97,10 @@ impl Rest {
 
     /// Gets one route, or lists routes if `name` starts with `?`.
     pub(crate) async fn get(&self, node: usize, name: &str) -> Reply {
-        let path = match name.starts_with('?') {
-            true => name.to_owned(),
-            false => format!("/{name}"),
+        let path = if name.starts_with('?') {
+            name.to_owned()
+        } else {
+            format!("/{name}")
         };
         self.send(node, Method::GET, &path, Condition::None, None)
             .await

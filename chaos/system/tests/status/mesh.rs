@@ -241,9 +241,10 @@ impl<'a> TestMesh<'a> {
             let synced = reported.iter().filter(|proxy| {
                 matches!(proxy.state, SyncState::Acknowledged | SyncState::Rejected)
             });
-            match synced.count() == ids.len() {
-                true => Ok(()),
-                false => Err(format!("{reported:?}")),
+            if synced.count() == ids.len() {
+                Ok(())
+            } else {
+                Err(format!("{reported:?}"))
             }
         });
         connected.await.unwrap();

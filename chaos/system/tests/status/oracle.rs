@@ -87,9 +87,10 @@ impl Change<'_> {
             is_defect(probe) || self.backends(probe).any(is_suspect)
         };
         let mut in_scope = probes().filter(|probe| self.affects_gateway(probe.route.gateway));
-        match in_scope.any(may_report) || self.affects_faulty_sidecar() {
-            true => Expected::Either,
-            false => Expected::Green,
+        if in_scope.any(may_report) || self.affects_faulty_sidecar() {
+            Expected::Either
+        } else {
+            Expected::Green
         }
     }
 

@@ -177,9 +177,10 @@ async fn settle(
 async fn check_status(mesh: &TestMesh<'_>, probes: &[Probe]) -> Check {
     let name = mesh.names.mesh();
     let is_alone = mesh.site.meshes == 1 && !mesh.state.proxies.contains_key(&Proxy::Unrelated);
-    let arguments: &[&str] = match is_alone {
-        true => &["status", "--check"],
-        false => &["status", "--check", "--mesh", &name],
+    let arguments: &[&str] = if is_alone {
+        &["status", "--check"]
+    } else {
+        &["status", "--check", "--mesh", &name]
     };
     Check {
         command: "status --check",

@@ -58,9 +58,10 @@ impl AddZones {
                 Err(cause) => failures.push(format!("failed to add context {zone}: {cause}")),
             }
         }
-        match failures.is_empty() {
-            true => Ok(()),
-            false => Err(Failure::Other(failures.join("\n"))),
+        if failures.is_empty() {
+            Ok(())
+        } else {
+            Err(Failure::Other(failures.join("\n")))
         }
     }
 

@@ -108,9 +108,10 @@ impl DataplaneToken {
             (self.name, self.mesh, self.tags) = (proxy.name, proxy.mesh, proxy.tags);
         }
         if !self.tags.iter().any(|(key, _)| key == SERVICE) {
-            let effect = match self.name.is_empty() {
-                true => "no name and no kuma.io/service tag, so zones reject it by default",
-                false => "no kuma.io/service tag, so it works only with a pre-created Dataplane",
+            let effect = if self.name.is_empty() {
+                "no name and no kuma.io/service tag, so zones reject it by default"
+            } else {
+                "no kuma.io/service tag, so it works only with a pre-created Dataplane"
             };
             let fix = "add --dataplane-file FILE or --tag kuma.io/service=SERVICE";
             let warning = format!("the token has {effect}; for a self-registering proxy, {fix}");

@@ -43,9 +43,10 @@ pub(super) struct ZoneToken {
 
 /// Validates a zone name.
 fn parse_zone_name(text: &str) -> Result<String, ZoneConfigError> {
-    match is_zone_name(text) {
-        true => Ok(text.to_owned()),
-        false => Err(ZoneConfigError::InvalidName(text.to_owned())),
+    if is_zone_name(text) {
+        Ok(text.to_owned())
+    } else {
+        Err(ZoneConfigError::InvalidName(text.to_owned()))
     }
 }
 

@@ -188,9 +188,10 @@ pub(super) fn render_table(
         if kind.scope == Scope::Mesh {
             cells.push(text(&resource["mesh"]));
         }
-        match has_namespace(kind) {
-            true => cells.extend(gateway_columns::namespace_and_name(resource)),
-            false => cells.push(text(&resource["name"])),
+        if has_namespace(kind) {
+            cells.extend(gateway_columns::namespace_and_name(resource))
+        } else {
+            cells.push(text(&resource["name"]))
         }
         cells.extend(kind_columns().map(|column| (column.value)(resource)));
         cells.push(since(&text(&resource["creationTime"]), now));

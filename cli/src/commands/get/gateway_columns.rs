@@ -68,9 +68,10 @@ fn names(references: &Value) -> String {
 
 fn hostnames(route: &Value) -> String {
     let all: Vec<String> = items(&route["spec"]["hostnames"]).map(text).collect();
-    match all.is_empty() {
-        true => "*".to_owned(),
-        false => abbreviate(all),
+    if all.is_empty() {
+        "*".to_owned()
+    } else {
+        abbreviate(all)
     }
 }
 

@@ -79,9 +79,10 @@ fn print_tables(list: &HostnameList) -> Result<(), Failure> {
             }
         }
     }
-    match assigned.is_empty() {
-        true => print_stderr("no hostnames found: there are no services or cross-mesh gateways"),
-        false => print(&assigned.render())?,
+    if assigned.is_empty() {
+        print_stderr("no hostnames found: there are no services or cross-mesh gateways")
+    } else {
+        print(&assigned.render())?
     }
     if list.unassigned.is_empty() {
         return Ok(());

@@ -25,12 +25,13 @@ impl GetTarget {
     pub(super) fn parse(kind_arg_text: &str, name: Option<&str>) -> Result<Self, Failure> {
         let (kind_arg_text, name) = split(kind_arg_text, name)?;
         let all = kind_arg_text.eq_ignore_ascii_case("all");
-        let kinds: Vec<_> = match all {
-            true => Vec::new(),
-            false => kind_arg_text
+        let kinds: Vec<_> = if all {
+            Vec::new()
+        } else {
+            kind_arg_text
                 .split(',')
                 .map(kind_arg::find)
-                .collect::<Result<_, _>>()?,
+                .collect::<Result<_, _>>()?
         };
         match (name, &kinds[..]) {
             (None, _) if all => Ok(Self::All),

@@ -63,9 +63,10 @@ impl AdoptZone {
         let client = connect(&self.connection, terminal)?;
         let zone = &self.zone;
         let mut review = client.review_zone(zone).await?;
-        let obstacle = match review.held {
-            true => self.compare(&client, &mut review).await?,
-            false => None,
+        let obstacle = if review.held {
+            self.compare(&client, &mut review).await?
+        } else {
+            None
         };
         match self.output {
             OutputFormat::Table if review.held => print(&render(&review))?,
@@ -119,9 +120,10 @@ fn render(review: &ZoneAdoption) -> String {
     let section = |title: &str, lines: Vec<String>| {
         // The zone chooses the names of its proxies.
         let lines: Vec<_> = lines.iter().map(|it| sanitize::single_line(it)).collect();
-        match lines.is_empty() {
-            true => format!("{title}: nothing found\n"),
-            false => format!("{title}:\n  {}\n", lines.join("\n  ")),
+        if lines.is_empty() {
+            format!("{title}: nothing found\n")
+        } else {
+            format!("{title}:\n  {}\n", lines.join("\n  "))
         }
     };
     let changes = |effect| {
@@ -143,9 +145,10 @@ fn render(review: &ZoneAdoption) -> String {
 fn describe_mesh(mesh: &AdoptedMesh) -> String {
     let counts = mesh.resources.iter();
     let counts: Vec<_> = counts.map(|(kind, n)| format!("{n} {kind}")).collect();
-    let counts = match counts.is_empty() {
-        true => "no gateways, routes or policies".to_owned(),
-        false => counts.join(", "),
+    let counts = if counts.is_empty() {
+        "no gateways, routes or policies".to_owned()
+    } else {
+        counts.join(", ")
     };
     format!("Mesh {} (proxies: {}): {counts}", mesh.name, mesh.proxies)
 }

@@ -167,9 +167,10 @@ impl VerifyMigration {
             }
             format => print_document(&output, format)?,
         }
-        Ok(match output.different.is_empty() {
-            true => Exit::Success,
-            false => Exit::NotServed,
+        Ok(if output.different.is_empty() {
+            Exit::Success
+        } else {
+            Exit::NotServed
         })
     }
 
@@ -258,9 +259,10 @@ impl VerifyOutput {
                 table.plain_row([&request, part, &join(old), &join(new)].map(String::as_str));
             }
         }
-        let mut text = match table.is_empty() {
-            true => String::new(),
-            false => table.render(),
+        let mut text = if table.is_empty() {
+            String::new()
+        } else {
+            table.render()
         };
         let (different, requests) = (self.different.len(), self.requests);
         text.push_str(&format!("{different} of {requests} answers differ\n"));

@@ -174,10 +174,13 @@ impl WaitTarget {
             .any(|zone| zone.reports_proxies() && !zone.proxies.is_empty());
         let has_kuma_zone = zones.iter().any(|zone| zone.kind == "kuma");
         let unserved = self.written().filter_map(|scope| scope.unserved(zones));
-        outcome.extend(unserved.map(|problem| match is_known && has_kuma_zone {
-            // A gateway of that zone may serve it.
-            true => as_warning(problem),
-            false => problem,
+        outcome.extend(unserved.map(|problem| {
+            if is_known && has_kuma_zone {
+                // A gateway of that zone may serve it.
+                as_warning(problem)
+            } else {
+                problem
+            }
         }));
         outcome.extend(self.status_problems(status));
         // No zone reports a problem if all zones of a Gateway are disconnected.

@@ -73,9 +73,10 @@ fn page_is_up_to_date() {
 
 fn overview(kinds: &[&Descriptor]) -> String {
     let rows = kinds.iter().map(|kind| {
-        let name = match kind.is_json() {
-            true => kind.name.to_owned(),
-            false => format!("[{}](#{})", kind.name, kind.name.to_lowercase()),
+        let name = if kind.is_json() {
+            kind.name.to_owned()
+        } else {
+            format!("[{}](#{})", kind.name, kind.name.to_lowercase())
         };
         let scope = match kind.scope {
             Scope::Mesh => "mesh",

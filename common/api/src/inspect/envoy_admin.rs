@@ -111,9 +111,10 @@ fn subject(mesh: String, name: String, request: &AuthenticatedRequest) -> Result
         let reason = format!("must be at most {MAX_FILTER_BYTES} bytes long");
         return Err(Problem::invalid_field(title::REQUEST, "filter", reason));
     }
-    let page = match request.uri.path().ends_with("/clusters") {
-        true => AdminPage::Clusters,
-        false => AdminPage::Stats,
+    let page = if request.uri.path().ends_with("/clusters") {
+        AdminPage::Clusters
+    } else {
+        AdminPage::Stats
     };
     let request = Some(AdminRequest {
         page: page.into(),

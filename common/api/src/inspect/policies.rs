@@ -330,12 +330,13 @@ impl<'a> Policies<'a> {
         networking: &Networking,
         only: Option<&ResourceKey>,
     ) -> Vec<PolicyAttachment> {
-        let matched = match is_builtin_gateway(networking) {
-            true => (
+        let matched = if is_builtin_gateway(networking) {
+            (
                 self.target_refs.for_api_gateway(dataplane, networking),
                 Vec::new(),
-            ),
-            false => self.target_refs.for_sidecar(dataplane, networking),
+            )
+        } else {
+            self.target_refs.for_sidecar(dataplane, networking)
         };
         let all = attachments(&self.tables, networking, &matched).into_iter();
         let selected =

@@ -125,9 +125,10 @@ impl<'a> PolicyValueCollector<'a> {
                     required.iter().all(|(tag, it)| tags.get(tag) == Some(it))
                 });
                 let listed = tags.iter().map(|(tag, value)| format!("{tag}={value}"));
-                let traffic = match tags.is_empty() {
-                    true => "from all".to_owned(),
-                    false => format!("from {}", Vec::from_iter(listed).join(",")),
+                let traffic = if tags.is_empty() {
+                    "from all".to_owned()
+                } else {
+                    format!("from {}", Vec::from_iter(listed).join(","))
                 };
                 add(
                     &mut self.values,
@@ -168,9 +169,10 @@ fn add(values: &mut Vec<PolicyValue>, part: &str, traffic: &str, layers: Vec<Lay
             let own = layer.item.default.get(&field)?;
             Some((layer.origin(&field), own))
         });
-        let origins = match field.starts_with("append") {
-            true => appended.collect(),
-            false => vec![(merged.origin(&field), value)],
+        let origins = if field.starts_with("append") {
+            appended.collect()
+        } else {
+            vec![(merged.origin(&field), value)]
         };
         values.extend(origins.into_iter().map(|(origin, value)| PolicyValue {
             part: part.to_owned(),

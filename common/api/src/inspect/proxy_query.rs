@@ -296,8 +296,9 @@ pub(super) async fn run_query(
 }
 
 fn limited_body(request: &AuthenticatedRequest) -> Result<Vec<u8>, Problem> {
-    match request.body.len() > MAX_BODY_BYTES {
-        true => Err(Problem::too_large(MAX_BODY_BYTES)),
-        false => Ok(request.body.to_vec()),
+    if request.body.len() > MAX_BODY_BYTES {
+        Err(Problem::too_large(MAX_BODY_BYTES))
+    } else {
+        Ok(request.body.to_vec())
     }
 }

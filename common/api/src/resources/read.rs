@@ -28,9 +28,12 @@ pub(crate) async fn requested_view(request: &AuthenticatedRequest) -> Result<Vie
 /// write.
 async fn view_for_kind(request: &AuthenticatedRequest, kind: &Descriptor) -> Result<View, Problem> {
     let store = &request.api.store;
-    select_view(request, |revision| match kind.sync.is_zone_owned() {
-        true => store.view_at(revision),
-        false => store.user_view_at(revision),
+    select_view(request, |revision| {
+        if kind.sync.is_zone_owned() {
+            store.view_at(revision)
+        } else {
+            store.user_view_at(revision)
+        }
     })
     .await
 }
@@ -58,11 +61,10 @@ async fn select_view(
 
 /// Returns 410 for a revision that is not available, with the fix.
 pub(crate) fn revision_unavailable(error: &RevisionUnavailable) -> Problem {
-    let remedy = match error.requested > error.newest {
-        true => "",
-        false => {
-            "; it is available only in a backup from that time (`torii global snapshot`). To retain more history, run the global control plane with a larger --history-revisions"
-        }
+    let remedy = if error.requested > error.newest {
+        ""
+    } else {
+        "; it is available only in a backup from that time (`torii global snapshot`). To retain more history, run the global control plane with a larger --history-revisions"
     };
     let detail = format!("{error}{remedy}");
     Problem::new(StatusCode::GONE, title::RETRIEVE, detail)

@@ -335,9 +335,10 @@ impl DataplaneClaims {
     /// Returns [`TokenError::UnlistedTag`] or [`TokenError::NoSubject`].
     pub fn check_least_privilege(&self, dataplane: &Dataplane) -> Result<(), TokenError> {
         if !self.tags.contains_key(SERVICE) {
-            return match self.name.is_empty() && self.workload.is_empty() {
-                true => Err(TokenError::NoSubject),
-                false => Ok(()),
+            return if self.name.is_empty() && self.workload.is_empty() {
+                Err(TokenError::NoSubject)
+            } else {
+                Ok(())
             };
         }
         let has_application = DataplaneRole::of(dataplane) != DataplaneRole::BuiltinGateway;

@@ -8,9 +8,12 @@ use clap::builder::Resettable;
 /// leave (`TORII_CONTEXT=`). No file, address or context has an empty name.
 pub fn without_empty_variables(command: clap::Command) -> clap::Command {
     command
-        .mut_args(|argument| match has_empty_variable(&argument) {
-            true => argument.env(Resettable::Reset),
-            false => argument,
+        .mut_args(|argument| {
+            if has_empty_variable(&argument) {
+                argument.env(Resettable::Reset)
+            } else {
+                argument
+            }
         })
         .mut_subcommands(without_empty_variables)
 }

@@ -303,9 +303,10 @@ fn render(
             }
         }
     };
-    let (title, command) = match is_new {
-        true => ("New resource".to_owned(), "torii apply -f FILE".to_owned()),
-        false => (format!("Edit {}", address.name), address.command("edit")),
+    let (title, command) = if is_new {
+        ("New resource".to_owned(), "torii apply -f FILE".to_owned())
+    } else {
+        (format!("Edit {}", address.name), address.command("edit"))
     };
     let page = ConsolePage {
         status,

@@ -34,14 +34,13 @@ pub(super) struct ExplainForm {
 
 pub(super) async fn page(request: PageRequest, Query(form): Query<ExplainForm>) -> PageResult {
     let status = request.rest.status().await?;
-    let result = match form.url.is_empty() {
-        true => {
-            html! { section.card { (empty("Enter the URL of a request", "The gateway's configuration is evaluated. No request is sent.")) } }
-        }
-        false => explain(&request, &form).await.map_or_else(
+    let result = if form.url.is_empty() {
+        html! { section.card { (empty("Enter the URL of a request", "The gateway's configuration is evaluated. No request is sent.")) } }
+    } else {
+        explain(&request, &form).await.map_or_else(
             |error| error.markup(),
             |explanation| render(&explanation, &form.zone),
-        ),
+        )
     };
     let body = html! {
         form.card.explain method="post" action="/gui/explain" {

@@ -195,9 +195,10 @@ pub(super) async fn revision(request: PageRequest) -> PageResult {
         .rest
         .get(&format!("/torii/changes/{number}"))
         .await?;
-    let record = match request.can_write {
-        true => audit(&request, number - 1, number).await?.pop(),
-        false => None,
+    let record = if request.can_write {
+        audit(&request, number - 1, number).await?.pop()
+    } else {
+        None
     };
     let (state, receipt) = delivery(&request, number).await?;
     let (shown, pager) = paged(&request, "offset", 10, &changes.documents);

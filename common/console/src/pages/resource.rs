@@ -151,9 +151,10 @@ async fn references(
         .map(|kind| &kind.descriptor)
         .filter(|kind| kind.access == Access::Open)
     {
-        let collection = match kind.scope == Scope::Mesh && !address.mesh.is_empty() {
-            true => format!("/meshes/{}/{}", encode_segment(&address.mesh), kind.plural),
-            false => format!("/{}", kind.plural),
+        let collection = if kind.scope == Scope::Mesh && !address.mesh.is_empty() {
+            format!("/meshes/{}/{}", encode_segment(&address.mesh), kind.plural)
+        } else {
+            format!("/{}", kind.plural)
         };
         for offset in (0..).step_by(SCAN_SIZE) {
             let path = format!("{collection}?size={SCAN_SIZE}&offset={offset}&consistency=stale");

@@ -56,9 +56,10 @@ pub(super) async fn list(request: PageRequest) -> PageResult {
         &kind
     })?;
     let has_mesh = kind.scope == Scope::Mesh;
-    let path = match has_mesh && !mesh.is_empty() {
-        true => format!("/meshes/{}/{}", encode_segment(&mesh), kind.plural),
-        false => format!("/{}", kind.plural),
+    let path = if has_mesh && !mesh.is_empty() {
+        format!("/meshes/{}/{}", encode_segment(&mesh), kind.plural)
+    } else {
+        format!("/{}", kind.plural)
     };
     let (key, value) = filter.split_once('=').unwrap_or_default();
     let (size, offset, key) = (
@@ -73,16 +74,15 @@ pub(super) async fn list(request: PageRequest) -> PageResult {
         ("name", &search),
         (&key, value),
     ];
-    let list = match !filter.is_empty() && value.is_empty() {
-        true => Err(ConsoleError::bad_request(
+    let list = if !filter.is_empty() && value.is_empty() {
+        Err(ConsoleError::bad_request(
             "invalid label filter: write it as KEY=VALUE",
-        )),
-        false => {
-            request
-                .rest
-                .get::<ResourceList<Value>>(&links::with_query(&path, &query))
-                .await
-        }
+        ))
+    } else {
+        request
+            .rest
+            .get::<ResourceList<Value>>(&links::with_query(&path, &query))
+            .await
     };
     let body = html! {
         div.browser {

@@ -75,9 +75,10 @@ pub(super) fn backend_name(backend: &BackendTrace) -> String {
     } else {
         &backend.service
     };
-    match backend.tags.is_empty() {
-        true => name.to_owned(),
-        false => format!("{name} ({})", backend.tags.join(", ")),
+    if backend.tags.is_empty() {
+        name.to_owned()
+    } else {
+        format!("{name} ({})", backend.tags.join(", "))
     }
 }
 

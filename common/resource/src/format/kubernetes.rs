@@ -60,9 +60,12 @@ pub fn to_object(resource: &Resource, system_namespace: &str) -> Result<Value, V
     let mut object = type_meta(API_VERSION, name);
     // A namespace would confine a policy, so a dot in the name alone does not give it one.
     let is_labeled = kind.descriptor.is_json() && name != KubernetesService::DESCRIPTOR.name;
-    let is_namespace = |suffix: &str| match is_labeled {
-        true => resource.label(label::NAMESPACE) == Some(suffix),
-        false => !suffix.is_empty(),
+    let is_namespace = |suffix: &str| {
+        if is_labeled {
+            resource.label(label::NAMESPACE) == Some(suffix)
+        } else {
+            !suffix.is_empty()
+        }
     };
     let (name, namespace) = match resource.key.name.rsplit_once('.') {
         _ if !kind.descriptor.namespaced => (resource.key.name.as_str(), None),

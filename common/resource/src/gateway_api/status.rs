@@ -96,9 +96,10 @@ impl ApiCondition {
     pub fn new(r#type: &str, holds: bool, reason: &str, message: impl Into<String>) -> Self {
         Self {
             r#type: r#type.to_owned(),
-            status: match holds {
-                true => ApiConditionStatus::True,
-                false => ApiConditionStatus::False,
+            status: if holds {
+                ApiConditionStatus::True
+            } else {
+                ApiConditionStatus::False
             },
             reason: reason.to_owned(),
             message: message.into(),

@@ -146,9 +146,12 @@ impl MatchedPolicies {
     /// for the kinds that allow only Mesh there.
     pub fn inbound_layers(&self, kind: &str) -> Vec<Layer<'_>> {
         let policies = self.named(kind).iter();
-        let layers = policies.flat_map(|policy| match policy.rules.is_empty() {
-            true => Layer::all(policy, &policy.from),
-            false => Layer::all(policy, &policy.rules),
+        let layers = policies.flat_map(|policy| {
+            if policy.rules.is_empty() {
+                Layer::all(policy, &policy.from)
+            } else {
+                Layer::all(policy, &policy.rules)
+            }
         });
         layers.collect()
     }

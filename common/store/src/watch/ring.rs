@@ -166,9 +166,10 @@ impl Ring {
 
     /// Returns the oldest revision that [`user_view_at`](Self::user_view_at) can read.
     pub(super) fn oldest_user_revision(&self, view: &View) -> Revision {
-        match self.batches.is_empty() {
-            true => view.revision(),
-            false => self.user_history.oldest_revision(),
+        if self.batches.is_empty() {
+            view.revision()
+        } else {
+            self.user_history.oldest_revision()
         }
     }
 

@@ -81,9 +81,10 @@ fn http_outcome(status: u16, details: &str, series: &str) -> Outcome {
 
 fn tcp_outcome(flags: &str) -> Outcome {
     let mut flags = flags.split(',');
-    match flags.any(|flag| matches!(flag, "UH" | "UF" | "UO" | "URX" | "NC" | "NR")) {
-        true => Outcome::Failed,
-        false => Outcome::Success,
+    if flags.any(|flag| matches!(flag, "UH" | "UF" | "UO" | "URX" | "NC" | "NR")) {
+        Outcome::Failed
+    } else {
+        Outcome::Success
     }
 }
 

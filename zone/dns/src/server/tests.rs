@@ -253,9 +253,10 @@ async fn unknown_mesh_hostname_is_answered_from_refreshed_table() {
     for (name, over_tcp) in [("udp.mesh", false), ("tcp.mesh", true)] {
         let (port, query) = (fixture.port, build_query(name));
         let client = async {
-            match over_tcp {
-                true => query_tcp(port, &query).await,
-                false => query_udp(LOOPBACK, port, &query).await,
+            if over_tcp {
+                query_tcp(port, &query).await
+            } else {
+                query_udp(LOOPBACK, port, &query).await
             }
         };
         let refresh = async {

@@ -186,9 +186,10 @@ impl GatewayResolver {
         let step = |count: usize| if is_added { count + 1 } else { count - 1 };
         for (listener, route) in &attached.listeners {
             let routes = self.listener_routes.entry(listener.clone()).or_default();
-            match is_added {
-                true => routes.served.insert(route.resource.clone(), route.clone()),
-                false => routes.served.remove(&route.resource),
+            if is_added {
+                routes.served.insert(route.resource.clone(), route.clone())
+            } else {
+                routes.served.remove(&route.resource)
             };
             if attached.is_accepted {
                 routes.accepted = step(routes.accepted);

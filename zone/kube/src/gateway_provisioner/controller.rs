@@ -165,9 +165,10 @@ fn reflect_definitions(
         let changed = ids.filter(|id| before.get(*id) != current.get(*id));
         let changed = changed.map(|id| {
             let object = DynamicObject::new(&id.1, &gateway_kind()).within(&id.0);
-            writer.apply_watcher_event(&match current.contains_key(id) {
-                true => Event::Apply(object.clone()),
-                false => Event::Delete(object.clone()),
+            writer.apply_watcher_event(&if current.contains_key(id) {
+                Event::Apply(object.clone())
+            } else {
+                Event::Delete(object.clone())
             });
             object
         });

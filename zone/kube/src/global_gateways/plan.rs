@@ -87,11 +87,12 @@ pub(super) fn write_failure(
     error: &ApiError,
     exists: bool,
 ) -> String {
-    match error.is_conflict() && !exists {
-        true => format!(
+    if error.is_conflict() && !exists {
+        format!(
             "the cluster already has a Gateway {namespace}/{name}, which is never overwritten. Rename one of them"
-        ),
-        false => format!("failed to write the copy of Gateway {namespace}/{name}: {error}"),
+        )
+    } else {
+        format!("failed to write the copy of Gateway {namespace}/{name}: {error}")
     }
 }
 

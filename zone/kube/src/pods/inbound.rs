@@ -92,10 +92,10 @@ pub(super) fn build_inbounds<'a>(
                 name: port_name(container, number),
                 address: None,
                 tags: inbound_tags(pod, service, (port.port, protocol)),
-                ready: match ignores_readiness && !pod.is_terminating() && !pod.is_marked_unready()
-                {
-                    true => pod.is_ready(SIDECAR),
-                    false => readiness(pod, container),
+                ready: if ignores_readiness && !pod.is_terminating() && !pod.is_marked_unready() {
+                    pod.is_ready(SIDECAR)
+                } else {
+                    readiness(pod, container)
                 },
             };
             if is_excluded(pod, number) {

@@ -49,9 +49,10 @@ impl MeshIndex {
     /// Marks a proxy as disconnected or reconnected. Returns whether this changed the state of a
     /// cross-mesh gateway.
     fn set_disconnected(&mut self, name: &str, disconnected: bool) -> bool {
-        let changed = match disconnected {
-            true => self.disconnected.insert(Arc::from(name)),
-            false => self.disconnected.remove(name),
+        let changed = if disconnected {
+            self.disconnected.insert(Arc::from(name))
+        } else {
+            self.disconnected.remove(name)
         };
         changed && self.is_cross_mesh_gateway(name)
     }

@@ -282,9 +282,10 @@ impl MeshHostnames {
         if let Some((primary, entry)) = entry {
             let provider = entry.ports.values().next()?.provider.clone();
             let has_vip = leases.addresses(primary).next().is_some();
-            return Some(match has_vip {
-                true => UnresolvedReason::NotReachable(provider),
-                false => UnresolvedReason::NoVip(provider),
+            return Some(if has_vip {
+                UnresolvedReason::NotReachable(provider)
+            } else {
+                UnresolvedReason::NoVip(provider)
             });
         }
         let mut conflicts = table.conflicts().iter();

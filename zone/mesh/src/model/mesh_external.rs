@@ -53,9 +53,10 @@ impl IndexedExternalService {
                 tags: [(SERVICE, &**service), (PROTOCOL, protocol.as_str())]
                     .into_iter()
                     .collect(),
-                address: match host.contains(':') {
-                    true => format!("[{host}]:{port}"),
-                    false => format!("{host}:{port}"),
+                address: if host.contains(':') {
+                    format!("[{host}]:{port}")
+                } else {
+                    format!("{host}:{port}")
                 },
                 has_host_dns_entry: false,
                 secrets: sources.flatten().filter_map(secret_name).collect(),

@@ -26,9 +26,10 @@ pub(super) fn forward(forward: &Forward, context: HostContext<'_>) -> RouteActio
         policy => policy,
     };
     let mirrors = forward.mirrors.iter();
-    let not_found = match forward.grpc {
-        true => ClusterNotFoundResponseCode::ServiceUnavailable,
-        false => ClusterNotFoundResponseCode::InternalServerError,
+    let not_found = if forward.grpc {
+        ClusterNotFoundResponseCode::ServiceUnavailable
+    } else {
+        ClusterNotFoundResponseCode::InternalServerError
     };
     RouteAction {
         cluster_not_found_response_code: not_found as i32,

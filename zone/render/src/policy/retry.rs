@@ -170,9 +170,10 @@ fn header_matcher(header: &ir::HeaderMatch) -> HeaderMatcher {
 fn rate_limited_back_off(back_off: &ir::RateLimitedBackOff) -> RateLimitedRetryBackOff {
     let headers = back_off.reset_headers.iter().map(|header| ResetHeader {
         name: header.name.clone(),
-        format: match header.is_timestamp {
-            true => ResetHeaderFormat::UnixTimestamp as i32,
-            false => ResetHeaderFormat::Seconds as i32,
+        format: if header.is_timestamp {
+            ResetHeaderFormat::UnixTimestamp as i32
+        } else {
+            ResetHeaderFormat::Seconds as i32
         },
     });
     RateLimitedRetryBackOff {

@@ -103,9 +103,10 @@ impl SplitRouteTable {
             table.insert_into(output);
         }
         let exact = self.hosts.values().filter(|host| host.table.is_some());
-        let threshold = match self.has_many_hosts {
-            true => MERGE_HOSTS,
-            false => SPLIT_HOSTS,
+        let threshold = if self.has_many_hosts {
+            MERGE_HOSTS
+        } else {
+            SPLIT_HOSTS
         };
         self.has_many_hosts = exact.count() >= threshold;
         // Envoy rejects duplicate domains, which it would not see in separate tables.

@@ -60,9 +60,10 @@ pub(crate) fn downstream_validating(
     http: bool,
     validation: &ir::ClientVerification,
 ) -> TlsSocket {
-    let verification = match validation.insecure_fallback {
-        true => TrustChainVerification::AcceptUntrusted,
-        false => TrustChainVerification::VerifyTrustChain,
+    let verification = if validation.insecure_fallback {
+        TrustChainVerification::AcceptUntrusted
+    } else {
+        TrustChainVerification::VerifyTrustChain
     };
     let rules = CertificateValidationContext {
         trust_chain_verification: verification as i32,

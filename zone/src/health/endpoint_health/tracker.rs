@@ -125,9 +125,10 @@ impl EndpointHealthTracker {
         }
         let applied = now.checked_add(PROPAGATION_TIME).ok();
         for (id, reported) in &mut self.lock().proxies {
-            let connections = match id.is_zone_proxy() {
-                true => meshes.values().max(),
-                false => meshes.get(&*id.mesh),
+            let connections = if id.is_zone_proxy() {
+                meshes.values().max()
+            } else {
+                meshes.get(&*id.mesh)
             };
             let Some(connections) = connections else {
                 continue;

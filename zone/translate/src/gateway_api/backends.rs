@@ -19,9 +19,10 @@ pub(crate) fn target(view: &GatewayGroupView, backend: &BackendTarget) -> Target
     };
     let is_in_mesh = matches!(backend, BackendTarget::Mesh(..))
         && destination_info(&view.upstreams, &destination).kind != UpstreamKind::External;
-    match is_in_mesh {
-        true => Target::Mesh(cluster),
-        false => Target::External(cluster),
+    if is_in_mesh {
+        Target::Mesh(cluster)
+    } else {
+        Target::External(cluster)
     }
 }
 

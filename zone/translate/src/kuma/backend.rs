@@ -106,9 +106,10 @@ impl BackendPosition {
         if let UnusableBackend::Denied(decision) = cause
             && let Some(source) = &decision.source
         {
-            let fix = match decision.by_rules {
-                true => "allow the gateway",
-                false => "add the gateway as a source",
+            let fix = if decision.by_rules {
+                "allow the gateway"
+            } else {
+                "add the gateway as a source"
             };
             let reason = format!(
                 "denies a gateway that routes to service '{service}': {fix}, or remove the route"

@@ -57,9 +57,10 @@ impl Authorization<'_> {
             Self::Open => (PermissionAction::Allow, None),
             Self::TrafficPermission(None) => (PermissionAction::Deny, None),
             Self::TrafficPermission(Some(permission)) => {
-                let action = match policy::has_source(permission, tag_sets) {
-                    true => PermissionAction::Allow,
-                    false => PermissionAction::Deny,
+                let action = if policy::has_source(permission, tag_sets) {
+                    PermissionAction::Allow
+                } else {
+                    PermissionAction::Deny
                 };
                 let resource = ResourceRef::from_key::<TrafficPermission>(&permission.key);
                 (action, Some(resource.field("sources")))
@@ -153,9 +154,10 @@ impl<'a> Authorizer<'a> {
         if upstreams.backends.contains_key(service) {
             let mesh = ResourceRef::of::<Mesh>("", self.mesh.name.clone());
             let source = mesh.field("routing.defaultForbidMeshExternalServiceAccess");
-            return match self.mesh.forbids_external_services() {
-                true => Authorization::Rules(AccessRules::deny_all(source)),
-                false => Authorization::Open,
+            return if self.mesh.forbids_external_services() {
+                Authorization::Rules(AccessRules::deny_all(source))
+            } else {
+                Authorization::Open
             };
         }
         if !self.access.has_permissions {

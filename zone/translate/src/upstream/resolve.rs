@@ -71,12 +71,11 @@ pub fn addresses(
             .collect()
     };
     let mut addresses = usable(local, "networking.inbound");
-    addresses.extend(merge_duplicates(
-        match leaves_through_egress(upstream, info) {
-            true => remote,
-            false => usable(remote, "networking.advertisedPort"),
-        },
-    ));
+    addresses.extend(merge_duplicates(if leaves_through_egress(upstream, info) {
+        remote
+    } else {
+        usable(remote, "networking.advertisedPort")
+    }));
     addresses.sort_unstable();
     addresses
 }

@@ -35,9 +35,10 @@ pub(super) async fn round(site: &TwoZoneSite, number: usize) {
         site,
         number,
         zone,
-        mesh: match has_new_mesh {
-            true => format!("mesh-{number}"),
-            false => "default".to_owned(),
+        mesh: if has_new_mesh {
+            format!("mesh-{number}")
+        } else {
+            "default".to_owned()
         },
         global: site.playground.client().unwrap(),
         zone_api: site.playground.zone_client(ZONES[zone]).unwrap(),

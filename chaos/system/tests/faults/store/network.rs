@@ -116,8 +116,9 @@ fn ip(arguments: &str) -> Result<(), String> {
     let failed = |reason: &str| format!("ip {arguments}: {}", reason.trim());
     let output = Command::new("ip").args(arguments.split(' ')).output();
     let output = output.map_err(|error| failed(&error.to_string()))?;
-    match output.status.success() {
-        true => Ok(()),
-        false => Err(failed(&String::from_utf8_lossy(&output.stderr))),
+    if output.status.success() {
+        Ok(())
+    } else {
+        Err(failed(&String::from_utf8_lossy(&output.stderr)))
     }
 }

@@ -120,9 +120,10 @@ impl AllocatedHostnames {
             self.cross_mesh.insert(name.clone());
         }
         let outbound = Arc::new(outbound);
-        match outbound.is_backend() {
-            true => self.of_backends.insert(name.clone(), outbound.clone()),
-            false => self.of_tags.insert(name.clone(), outbound.clone()),
+        if outbound.is_backend() {
+            self.of_backends.insert(name.clone(), outbound.clone())
+        } else {
+            self.of_tags.insert(name.clone(), outbound.clone())
         };
         self.all.insert(name, outbound);
     }

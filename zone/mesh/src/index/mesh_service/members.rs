@@ -90,9 +90,10 @@ impl ServiceMembers {
                 .selector
                 .selects(&dataplane.name, labels, tag_sets())
             {
-                match present {
-                    true => selection.dataplanes.insert(dataplane.name.clone()),
-                    false => selection.dataplanes.remove(&dataplane.name),
+                if present {
+                    selection.dataplanes.insert(dataplane.name.clone())
+                } else {
+                    selection.dataplanes.remove(&dataplane.name)
                 };
                 services.push(name.clone());
             }

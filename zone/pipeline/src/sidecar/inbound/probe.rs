@@ -133,10 +133,11 @@ pub fn apply_probe_results(dataplane: &mut DataplaneSpec, report: &EndpointHealt
         else {
             continue;
         };
-        let (state, health) = match is_unhealthy {
+        let (state, health) = if is_unhealthy {
             // Older Kuma versions read `health` instead of `state`.
-            true => (State::NotReady, Some(Health { ready: false })),
-            false => (State::Ready, None),
+            (State::NotReady, Some(Health { ready: false }))
+        } else {
+            (State::Ready, None)
         };
         if is_ready(inbound) == *is_unhealthy {
             inbound.set_state(state);

@@ -175,9 +175,12 @@ impl ServedGateway {
     /// status, followed by the location if there is one.
     pub(super) fn send(&mut self, request: &GatewayRequest) -> (String, Response) {
         let response = self.exchange(request);
-        let forwarded = |backend: &str, path: &str| match path == request.target {
-            true => backend.to_owned(),
-            false => format!("{backend} {path}"),
+        let forwarded = |backend: &str, path: &str| {
+            if path == request.target {
+                backend.to_owned()
+            } else {
+                format!("{backend} {path}")
+            }
         };
         let answered = |status: u16, location: Option<&String>| match location {
             Some(location) => format!("{status} {location}"),

@@ -50,9 +50,10 @@ fn roots(network: &Network) -> Arc<RootCertStore> {
 fn https_app(network: &Network, port: u16, requires_certificate: bool) -> App {
     let provider = Arc::new(default_provider());
     let verifier = WebPkiClientVerifier::builder_with_provider(roots(network), provider.clone());
-    let verifier = match requires_certificate {
-        true => verifier.build().unwrap(),
-        false => WebPkiClientVerifier::no_client_auth(),
+    let verifier = if requires_certificate {
+        verifier.build().unwrap()
+    } else {
+        WebPkiClientVerifier::no_client_auth()
     };
     let (chain, key) = der(&issue(network));
     let config = ServerConfig::builder_with_provider(provider)

@@ -10,9 +10,12 @@ const DEFAULT_MAX_AGE: u32 = 5;
 /// Translates the filter.
 pub(super) fn translate(filter: &CorsFilter) -> CorsRules {
     let credentials = filter.allow_credentials.unwrap_or(false);
-    let any_or_listed = |names: &[String]| match names.iter().any(|name| name == ANY) {
-        true => vec![ANY.to_owned()],
-        false => names.to_vec(),
+    let any_or_listed = |names: &[String]| {
+        if names.iter().any(|name| name == ANY) {
+            vec![ANY.to_owned()]
+        } else {
+            names.to_vec()
+        }
     };
     // With credentials, browsers read `*` as the name of a header.
     let exposed = filter.expose_headers.iter();
@@ -31,9 +34,10 @@ pub(super) fn translate(filter: &CorsFilter) -> CorsRules {
 /// default port of its scheme.
 fn origin(allowed: &str) -> ValueMatch {
     let allowed = allowed.to_ascii_lowercase();
-    let default_port = match allowed.starts_with("https://") {
-        true => ":443",
-        false => ":80",
+    let default_port = if allowed.starts_with("https://") {
+        ":443"
+    } else {
+        ":80"
     };
     let allowed = allowed.strip_suffix(default_port).unwrap_or(&allowed);
     if allowed == ANY || !allowed.contains(ANY) {

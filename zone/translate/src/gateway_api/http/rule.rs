@@ -89,9 +89,10 @@ pub(super) fn translate(
 }
 
 fn failure(rule: &ResolvedRule, grpc: bool) -> ir::FailedRule {
-    let reason = match rule.is_invalid {
-        true => "the rule is invalid; see the status of the route",
-        false => "the rule has no backend with a weight above 0",
+    let reason = if rule.is_invalid {
+        "the rule is invalid; see the status of the route"
+    } else {
+        "the rule has no backend with a weight above 0"
     };
     ir::FailedRule {
         status: if grpc { 503 } else { 500 },

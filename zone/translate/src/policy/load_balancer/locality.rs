@@ -163,9 +163,10 @@ fn apply(
         else {
             return true;
         };
-        let priority = match through_egress {
-            true => priority(&cross_zone, own_zone, None).map(|_| 1),
-            false => priority(&cross_zone, own_zone, Some(zone)),
+        let priority = if through_egress {
+            priority(&cross_zone, own_zone, None).map(|_| 1)
+        } else {
+            priority(&cross_zone, own_zone, Some(zone))
         };
         priorities.extend(priority.map(|priority| (zone.to_owned(), priority)));
         priority.is_some()
