@@ -79,7 +79,9 @@ struct GatewayDataplane {
 impl GatewayDataplane {
     fn new(resource: &Arc<Resource>) -> Self {
         let networking = resource.decode::<Dataplane>().ok();
-        let networking = networking.and_then(|it| it.networking).unwrap_or_default();
+        let networking = networking
+            .and_then(|dataplane| dataplane.networking)
+            .unwrap_or_default();
         let tags = networking.gateway.unwrap_or_default().tags;
         Self {
             resource: Arc::clone(resource),
@@ -245,7 +247,10 @@ impl GatewayApiStatus {
             match self.status_table.get(id) {
                 Some(mut status) if status.connected => {
                     let published = desired.map(|desired| desired.local_revision);
-                    let answered = status.answered.as_mut().map(|it| &mut it.local_revision);
+                    let answered = status
+                        .answered
+                        .as_mut()
+                        .map(|answered| &mut answered.local_revision);
                     for own in status.applied.iter_mut().chain(answered) {
                         if published.is_some_and(|published| *own >= published) {
                             *own = revision.max(*own);

@@ -50,7 +50,7 @@ fn main() -> Fallible<()> {
     uncounted.set_variable("TORII_DP_TRAFFIC_COUNTERS", Some("false"));
     runtime.block_on(uncounted.start())?;
     let connect =
-        || async { TcpStream::connect((other_address, 8080)).map_err(|it| it.to_string()) };
+        || async { TcpStream::connect((other_address, 8080)).map_err(|error| error.to_string()) };
     runtime.block_on(wait_until("the second gateway listens", TIMEOUT, connect))?;
     runtime.block_on(playground.wait_for_proxies())?;
     let mut gateways = [

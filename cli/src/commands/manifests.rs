@@ -112,7 +112,8 @@ impl Manifests {
         if mode == ParseMode::ReadOnly && manifests.keys().any(is_gateway) {
             manifests.documents.extend(take_services(&mut skipped)?);
         }
-        let warning = |it: SkippedEntry<'_>| format!("{}: skipped: {}", it.location, it.reason);
+        let warning =
+            |entry: SkippedEntry<'_>| format!("{}: skipped: {}", entry.location, entry.reason);
         manifests.skipped = skipped.into_iter().map(warning).collect();
         if manifests.documents.is_empty() {
             return Err(Failure::Usage(manifests.no_documents_message()));
@@ -183,7 +184,10 @@ fn take_services(skipped: &mut Vec<SkippedEntry<'_>>) -> Result<Vec<Document>, F
         if file.replace(entry.location.file.clone()).as_ref() != Some(&entry.location.file) {
             objects = format::parse_values(entry.text, &entry.location.file).map_err(failure)?;
         }
-        match objects.get(entry.index).map(|(_, it)| services.add(it)) {
+        match objects
+            .get(entry.index)
+            .map(|(_, object)| services.add(object))
+        {
             Some(Ok(true)) => {}
             Some(Err(error)) => return Err(Failure::Other(format!("{}: {error}", entry.location))),
             _ => skipped.push(entry),

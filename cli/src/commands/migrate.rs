@@ -129,7 +129,9 @@ impl Migrate {
             (Err(failure), _) => Err(failure),
             (Ok(()), Some(batch)) if !self.dry_run => {
                 let applied = client.apply(batch, |_, _| String::new()).await;
-                applied.map(|it| Some(it.revision)).map_err(batch_failure)
+                applied
+                    .map(|applied| Some(applied.revision))
+                    .map_err(batch_failure)
             }
             (Ok(()), _) => Ok(None),
         };

@@ -61,7 +61,10 @@ impl RequestList {
 /// Returns a request for each match and hostname, and then requests at the edges of the matches.
 pub(crate) fn from_routes(documents: &[KumaDocument]) -> RequestList {
     let mut listener_hosts: BTreeMap<_, BTreeSet<_>> = BTreeMap::new();
-    for gateway in documents.iter().filter(|it| it.kind() == "MeshGateway") {
+    for gateway in documents
+        .iter()
+        .filter(|document| document.kind() == "MeshGateway")
+    {
         let listeners = items(&gateway.spec()["conf"]["listeners"]).iter();
         let hosts = listener_hosts.entry(&gateway.key.mesh).or_default();
         hosts.extend(listeners.map(|listener| example_host(text(&listener["hostname"]))));
@@ -167,7 +170,11 @@ fn example(pattern: &Hir) -> Option<String> {
         HirKind::Literal(literal) => String::from_utf8(literal.0.to_vec()).ok()?,
         HirKind::Class(Class::Bytes(_)) => return None,
         HirKind::Class(Class::Unicode(class)) => {
-            let is_member = |c: &char| class.iter().any(|it| (it.start()..=it.end()).contains(c));
+            let is_member = |c: &char| {
+                class
+                    .iter()
+                    .any(|range| (range.start()..=range.end()).contains(c))
+            };
             let mut candidates = ('a'..='z').chain('0'..='9').chain('!'..='~');
             candidates.find(is_member)?.to_string()
         }

@@ -243,9 +243,11 @@ fn losses_are_what_only_one_product_has_and_what_differs() {
     let zone = "{type: Zone, name: east}";
     let kuma = parse(&[zone, MESH, GATEWAY, &allow, &deny, &of_zone]);
     let losses = |torii: &[&str]| {
-        let stored = parse(torii).into_iter().map(|it| (it.key, it.value));
+        let stored = parse(torii)
+            .into_iter()
+            .map(|document| (document.key, document.value));
         let changes = losses::find(&kuma, &stored.collect(), "").into_iter();
-        Vec::from_iter(changes.map(|it| format!("{:?} {}", it.effect, it.resource)))
+        Vec::from_iter(changes.map(|change| format!("{:?} {}", change.effect, change.resource)))
     };
     let slow = timeout("slow", "");
     assert!(losses(&[MESH, GATEWAY, &allow, &deny, &slow]).is_empty());
@@ -347,7 +349,7 @@ fn differences_depend_on_the_rest_of_the_installation() {
         {kind: MeshService, name: a}, rules: [{matches: [{path: {type: PathPrefix, value: /}}], default: {}}]}]}}";
     let differs = |documents: &[&str]| {
         let imported = import(documents);
-        ["only to sidecars", "own zone"].map(|it| imported.has("Differs MeshHTTPRoute", it))
+        ["only to sidecars", "own zone"].map(|text| imported.has("Differs MeshHTTPRoute", text))
     };
     assert_eq!(differs(&[route]), [false, false]);
     assert_eq!(differs(&[route, GATEWAY]), [true, false]);
@@ -430,7 +432,11 @@ fn comparison_tells_differences_from_variation() {
         ("closed", "closed", "status", ""),
     ] {
         let found = compare(&answers(old), &answers(new));
-        let parts: String = found.differences.into_iter().map(|it| it.part).collect();
+        let parts: String = found
+            .differences
+            .into_iter()
+            .map(|difference| difference.part)
+            .collect();
         let found = (&*parts, &*found.varying.concat());
         assert_eq!(found, (differing, varying), "{old} / {new}");
     }

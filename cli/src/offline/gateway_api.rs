@@ -22,10 +22,11 @@ const ADDRESS: &str = "192.0.2.1";
 pub(super) fn complete(resources: &mut Vec<Arc<Resource>>, zone: Option<&str>) {
     let is_global = resources.iter().any(|resource| {
         resource.key.kind.as_str() == Gateway::DESCRIPTOR.name
-            && Gateway::decode(&resource.spec).is_ok_and(|it| it.gateway_class_name == GLOBAL_CLASS)
+            && Gateway::decode(&resource.spec)
+                .is_ok_and(|gateway| gateway.gateway_class_name == GLOBAL_CLASS)
     });
     let objects = resources.iter_mut();
-    for object in objects.filter(|it| gateway_api::is_kind(it.key.kind.as_str())) {
+    for object in objects.filter(|object| gateway_api::is_kind(object.key.kind.as_str())) {
         let is_service = object.key.kind.as_str() == BackendService::DESCRIPTOR.name;
         let labels = &mut Arc::make_mut(object).labels;
         // An object that has yet to be created is newer than those exported from a cluster.
@@ -38,7 +39,8 @@ pub(super) fn complete(resources: &mut Vec<Arc<Resource>>, zone: Option<&str>) {
     }
     let served = proxies(resources);
     let gateways = resources.iter();
-    let gateways = gateways.filter(|it| it.key.kind.as_str() == Gateway::DESCRIPTOR.name);
+    let gateways =
+        gateways.filter(|resource| resource.key.kind.as_str() == Gateway::DESCRIPTOR.name);
     let generated = gateways.filter_map(|gateway| {
         let name = SourceMeta::of(gateway).name;
         let mesh = gateway.label(common::MESH).unwrap_or("default");
@@ -51,7 +53,8 @@ pub(super) fn complete(resources: &mut Vec<Arc<Resource>>, zone: Option<&str>) {
 /// Returns one proxy for each Gateway that a Dataplane names in its tags.
 pub(super) fn proxies(resources: &[Arc<Resource>]) -> BTreeMap<NamespacedName, ProxyId> {
     let dataplanes = resources.iter();
-    let dataplanes = dataplanes.filter(|it| it.key.kind.as_str() == Dataplane::DESCRIPTOR.name);
+    let dataplanes =
+        dataplanes.filter(|resource| resource.key.kind.as_str() == Dataplane::DESCRIPTOR.name);
     let tagged = dataplanes.filter_map(|resource| {
         let gateway = resource.decode::<Dataplane>().ok()?.networking?.gateway?;
         let id = ProxyId {

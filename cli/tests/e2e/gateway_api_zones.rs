@@ -117,7 +117,9 @@ fn verdict(change: &StatusChange) -> String {
     let served = status.parents.first();
     let served = served.and_then(|parent| find(&parent.conditions, SERVED));
     let condition = served.or_else(|| find(&status.conditions, PROGRAMMED));
-    condition.map_or_else(String::new, |it| format!("{:?} {}", it.status, it.reason))
+    condition.map_or_else(String::new, |condition| {
+        format!("{:?} {}", condition.status, condition.reason)
+    })
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -136,8 +138,8 @@ async fn gateway_written_once_is_served_in_every_selected_zone() {
     // A zone without a proxy fails the wait, although the other zone serves.
     let _east = start_proxy(&playground, "east").await;
     expect_exit_code(3, apply(&both, "1s").await);
-    wait_for_status(&global, "west has no proxy", |it| {
-        verdict(it) == "False NoProxy"
+    wait_for_status(&global, "west has no proxy", |change| {
+        verdict(change) == "False NoProxy"
     })
     .await;
     let stderr = expect_exit_code(3, apply(&both, "5s").await);
@@ -158,11 +160,14 @@ async fn gateway_written_once_is_served_in_every_selected_zone() {
     let addresses = ZONES.map(|zone| address(&playground, zone));
     wait_for_status(&global, "the Gateway has both addresses", |change| {
         let all = change.status.iter().flat_map(|status| &status.addresses);
-        verdict(change) == "True Programmed" && all.map(|it| &it.value).eq(&addresses)
+        verdict(change) == "True Programmed" && all.map(|address| &address.value).eq(&addresses)
     })
     .await;
     let status = playground.torii(&["status"], "").await.unwrap();
-    assert!(addresses.iter().all(|it| status.contains(it)), "{status}");
+    assert!(
+        addresses.iter().all(|address| status.contains(address)),
+        "{status}"
+    );
     let explain = ["explain", "http://example.com:8081/shop", "--zone", "west"];
     let explanation = playground.torii(&explain, "").await.unwrap();
     assert!(
@@ -247,8 +252,8 @@ async fn rejected_listener_affects_only_the_status_of_its_own_routes() {
     ];
     let apply = async |yaml: &str| playground.torii(&["apply", "-f", "-"], yaml).await.unwrap();
     apply(&documents.join("---\n")).await;
-    wait_for_status(&global, "the listener is rejected", |it| {
-        it.name == "blocked" && verdict(it) == "False Invalid"
+    wait_for_status(&global, "the listener is rejected", |change| {
+        change.name == "blocked" && verdict(change) == "False Invalid"
     })
     .await;
 
@@ -258,21 +263,23 @@ async fn rejected_listener_affects_only_the_status_of_its_own_routes() {
         "demo-app",
     ))
     .await;
-    wait_for_status(&global, "the other route is served", |it| {
-        it.name == "shop" && verdict(it) == "True Served"
+    wait_for_status(&global, "the other route is served", |change| {
+        change.name == "shop" && verdict(change) == "True Served"
     })
     .await;
     assert_ne!(get(&playground, "east", "/shop").await, "404");
-    wait_for_status(&global, "each parent has its own condition", |it| {
-        let parents = it.status.iter().flat_map(|status| &status.parents);
+    wait_for_status(&global, "each parent has its own condition", |change| {
+        let parents = change.status.iter().flat_map(|status| &status.parents);
         let served = parents.filter_map(|own| find(&own.conditions, SERVED));
-        served.map(|it| it.holds()).eq([true, false])
+        served.map(|condition| condition.holds()).eq([true, false])
     })
     .await;
-    wait_for_status(&global, "only one listener is programmed", |it| {
-        let listeners = it.status.iter().flat_map(|status| &status.listeners);
+    wait_for_status(&global, "only one listener is programmed", |change| {
+        let listeners = change.status.iter().flat_map(|status| &status.listeners);
         let programmed = listeners.filter_map(|own| find(&own.conditions, PROGRAMMED));
-        programmed.map(|it| it.holds()).eq([true, false])
+        programmed
+            .map(|condition| condition.holds())
+            .eq([true, false])
     })
     .await;
 }

@@ -83,11 +83,16 @@ async fn import_is_atomic_and_keeps_tokens_of_both_products() {
     let output: Value = serde_json::from_str(&output.await).unwrap();
     let changes = client.changes(&output["revision"].to_string()).await;
     let changes = changes.unwrap().outcomes;
-    let routes = changes.iter().filter(|it| it.kind == "MeshGatewayRoute");
+    let routes = changes
+        .iter()
+        .filter(|change| change.kind == "MeshGatewayRoute");
     assert_eq!(routes.count(), ROUTES);
     let rows = output["report"].as_array().unwrap().iter();
     let removed = rows.filter(|row| row["status"] == "removed").count();
-    let deleted = changes.iter().filter(|it| it.outcome == "deleted").count();
+    let deleted = changes
+        .iter()
+        .filter(|change| change.outcome == "deleted")
+        .count();
     assert_eq!(removed, deleted);
     assert_eq!(count("TrafficPermission").await + count("Timeout").await, 0);
 

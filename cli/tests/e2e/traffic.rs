@@ -80,7 +80,10 @@ async fn wait_for_report(
     holds: impl Fn(&TrafficReport) -> bool,
 ) -> TrafficReport {
     let check = || async {
-        let report = client.traffic(query).await.map_err(|it| it.to_string())?;
+        let report = client
+            .traffic(query)
+            .await
+            .map_err(|error| error.to_string())?;
         if holds(&report) {
             Ok(report)
         } else {
@@ -109,7 +112,7 @@ async fn settled_totals(playground: &Playground, mark: u64) -> OutcomeCounts {
     let request = request.header("name_with_underscores", "1").body(());
     let response = HttpProbe::new().send(request.unwrap()).await;
     assert_eq!(response.unwrap().status, 400);
-    let has_mark = |report: &TrafficReport| total(report, |it| it.rejected) == mark;
+    let has_mark = |report: &TrafficReport| total(report, |counts| counts.rejected) == mark;
     let (client, query) = (playground.client().unwrap(), level(TrafficLevel::Gateway));
     let report = wait_for_report(&client, &query, "the mark is counted", has_mark).await;
     report.rows[0].total
@@ -238,7 +241,7 @@ async fn hung_zone_is_stale_on_every_node_and_loses_no_requests() {
     let client = playground.client().unwrap();
     let query = level(TrafficLevel::Gateway);
     let watch = client.watch_traffic(&query, |report| {
-        let is_complete = total(&report, |it| it.success) >= before.success + 1000;
+        let is_complete = total(&report, |counts| counts.success) >= before.success + 1000;
         if is_complete && !report.rows[0].stale {
             Err(Box::<dyn std::error::Error>::from("complete"))
         } else {

@@ -183,7 +183,9 @@ impl GatewayInZone {
             zone: zone.to_owned(),
             programmed: programmed.map_or(ApiConditionStatus::Unknown, |found| found.status),
             reason: programmed.map_or_else(String::new, |found| found.reason.clone()),
-            attached_routes: listeners.fold(0, |sum, it| sum.saturating_add(it.attached_routes)),
+            attached_routes: listeners.fold(0, |sum, listener| {
+                sum.saturating_add(listener.attached_routes)
+            }),
             addresses: addresses.map(|address| address.value.clone()).collect(),
         }
     }

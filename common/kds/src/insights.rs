@@ -72,12 +72,16 @@ impl InsightKind {
             connected_since_unix_ms: to_unix_ms(last.connect_time),
             disconnected_since_unix_ms: to_unix_ms(last.disconnect_time),
             envoy_version: versions.envoy.unwrap_or_default().version,
-            agent_version: agent.map_or_else(String::new, |it| format!("{KUMA_AGENT_PREFIX}{it}")),
+            agent_version: agent.map_or_else(String::new, |version| {
+                format!("{KUMA_AGENT_PREFIX}{version}")
+            }),
             activity: Some(ProxyActivity {
                 responses_sent: sum(|totals| totals.sent),
                 responses_acknowledged: sum(|totals| totals.acknowledged),
                 responses_rejected: sum(|totals| totals.rejected),
-                updated_at_unix_ms: to_unix_ms(last.status.and_then(|it| it.last_update_time)),
+                updated_at_unix_ms: to_unix_ms(
+                    last.status.and_then(|status| status.last_update_time),
+                ),
                 certificate_backend: certificate.issued_backend,
                 certificate_issued_at_unix_ms: to_unix_ms(certificate.last_regeneration),
                 certificate_expires_at_unix_ms: to_unix_ms(certificate.expiration_time),
@@ -153,7 +157,9 @@ fn to_unix_ms(time: Option<Timestamp>) -> u64 {
 
 fn to_timestamp(unix_ms: u64) -> Option<Timestamp> {
     Some(Timestamp {
-        seconds: i64::try_from(unix_ms / 1_000).ok().filter(|it| *it > 0)?,
+        seconds: i64::try_from(unix_ms / 1_000)
+            .ok()
+            .filter(|seconds| *seconds > 0)?,
         nanos: i32::try_from(unix_ms % 1_000 * 1_000_000).ok()?,
     })
 }

@@ -59,8 +59,9 @@ pub fn check(
     let namespaces = [labels.get(label::NAMESPACE), in_name, in_service];
 
     let inbounds = networking.inbound.iter().enumerate();
-    let inbounds = inbounds.map(|(n, it)| (format!("networking.inbound[{n}].tags"), &it.tags));
-    let gateway = gateway.map(|it| ("networking.gateway.tags".to_owned(), &it.tags));
+    let inbounds =
+        inbounds.map(|(n, inbound)| (format!("networking.inbound[{n}].tags"), &inbound.tags));
+    let gateway = gateway.map(|gateway| ("networking.gateway.tags".to_owned(), &gateway.tags));
     let (mut tag_sets, no_tags) = (inbounds.chain(gateway).collect::<Vec<_>>(), Tags::new());
     if tag_sets.is_empty() {
         tag_sets.push(("networking".to_owned(), &no_tags));

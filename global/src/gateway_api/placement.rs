@@ -35,7 +35,11 @@ pub(crate) struct GatewayZones {
 
 impl GatewayZones {
     pub(crate) fn contains(&self, zone: &str) -> bool {
-        self.selected.contains(zone) && self.mesh.as_ref().is_some_and(|it| it.contains(zone))
+        self.selected.contains(zone)
+            && self
+                .mesh
+                .as_ref()
+                .is_some_and(|selection| selection.contains(zone))
     }
 }
 
@@ -58,7 +62,7 @@ impl GatewayPlacement {
             let mesh = view.get(&ResourceKey::of::<Mesh>("", mesh));
             let zones = GatewayZones {
                 selected: ZoneSelection::from_labels(&resource.labels),
-                mesh: mesh.map(|it| ZoneSelection::from_labels(&it.labels)),
+                mesh: mesh.map(|mesh| ZoneSelection::from_labels(&mesh.labels)),
             };
             placement
                 .gateways
@@ -92,8 +96,12 @@ impl GatewayPlacement {
         references: impl Iterator<Item = &'a ObjectRef>,
         grants: &[(NamespacedName, ReferenceGrant)],
     ) {
-        let is_secret = |it: &&ObjectRef| {
-            it.group.is_empty() && it.kind.as_deref().is_none_or(|kind| kind == "Secret")
+        let is_secret = |reference: &&ObjectRef| {
+            reference.group.is_empty()
+                && reference
+                    .kind
+                    .as_deref()
+                    .is_none_or(|kind| kind == "Secret")
         };
         for reference in references.filter(is_secret) {
             let namespace = reference.namespace.as_deref().unwrap_or(&owner.namespace);
@@ -169,7 +177,9 @@ pub(super) fn parent_refs(resource: &Resource) -> Vec<ParentRef> {
 }
 
 fn certificates(listeners: &[Listener]) -> impl Iterator<Item = &ObjectRef> {
-    let tls = listeners.iter().filter_map(|it| it.tls.as_ref());
+    let tls = listeners
+        .iter()
+        .filter_map(|listener| listener.tls.as_ref());
     tls.flat_map(|tls| &tls.certificate_refs)
 }
 

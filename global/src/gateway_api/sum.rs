@@ -61,7 +61,7 @@ pub(super) fn conditions(
     }
     let sum = |r#type| {
         let in_zones = answers.iter();
-        let in_zones = in_zones.filter_map(|it| Some((it.zone, in_zone(it, r#type)?)));
+        let in_zones = in_zones.filter_map(|answer| Some((answer.zone, in_zone(answer, r#type)?)));
         condition(r#type, &Vec::from_iter(in_zones), answers.len())
     };
     types.into_iter().filter_map(sum).collect()
@@ -74,7 +74,8 @@ pub(super) fn in_zone(
 ) -> Option<ApiCondition> {
     let reported = answer.value.and_then(|all| find(all, r#type)).cloned();
     if is_negative(r#type) {
-        return reported.filter(|it| answer.freshness == Freshness::Current || !is_fault(it));
+        return reported
+            .filter(|condition| answer.freshness == Freshness::Current || !is_fault(condition));
     }
     Some(match answer.freshness {
         Freshness::Current => reported.unwrap_or_else(|| {
@@ -107,9 +108,14 @@ fn condition(r#type: &str, zones: &[(&str, ApiCondition)], total: usize) -> Opti
         let message = "no zone that supports Gateway API is selected";
         return (!is_negative(r#type)).then(|| unknown(r#type, reason::ZONE_UNAVAILABLE, message));
     };
-    let holding = zones.iter().filter(|(_, it)| it.holds()).count();
+    let holding = zones
+        .iter()
+        .filter(|(_, condition)| condition.holds())
+        .count();
     let mut message = format!("true in {holding} of {total} zones");
-    let notable = zones.iter().filter(|(_, it)| !it.message.is_empty());
+    let notable = zones
+        .iter()
+        .filter(|(_, condition)| !condition.message.is_empty());
     for (zone, it) in notable.take(MAX_NAMED_ZONES) {
         let detail: String = it.message.chars().take(MAX_DETAIL_CHARS).collect();
         message.push_str(&format!("; {zone}: {}: {detail}", it.reason));
@@ -127,32 +133,47 @@ pub(super) fn gateway(
     required: &[&str],
 ) -> ObjectStatus {
     let statuses = || answers.iter().filter_map(|answer| answer.value);
-    let is_current = |it: &&ZoneAnswer<'_, _>| it.freshness == Freshness::Current;
+    let is_current = |answer: &&ZoneAnswer<'_, _>| answer.freshness == Freshness::Current;
     let mut preferred = answers.iter().filter(is_current).chain(answers);
-    let listeners = preferred.find_map(|it| it.value.filter(|it| !it.listeners.is_empty()));
+    let listeners =
+        preferred.find_map(|answer| answer.value.filter(|status| !status.listeners.is_empty()));
     let listeners = listeners.iter().flat_map(|status| &status.listeners);
     let listeners = listeners.map(|listener| {
         let of_zones = Vec::from_iter(answers.iter().map(|answer| {
-            answer.part(|status| status.listeners.iter().find(|it| it.name == listener.name))
+            answer.part(|status| {
+                status
+                    .listeners
+                    .iter()
+                    .find(|entry| entry.name == listener.name)
+            })
         }));
-        let routes = of_zones.iter().filter_map(|it| it.value);
+        let routes = of_zones.iter().filter_map(|answer| answer.value);
         let of_zones_conditions = of_zones
             .iter()
-            .map(|it| it.part(|it| Some(&*it.conditions)));
+            .map(|answer| answer.part(|status| Some(&*status.conditions)));
         ListenerStatus {
-            attached_routes: routes.map(|it| it.attached_routes).max().unwrap_or(0),
+            attached_routes: routes
+                .map(|status| status.attached_routes)
+                .max()
+                .unwrap_or(0),
             conditions: conditions(&Vec::from_iter(of_zones_conditions), &[]),
             ..listener.clone()
         }
     });
     let addresses = statuses().flat_map(|status| &status.addresses);
-    let addresses: BTreeSet<_> = addresses.map(|it| (&it.value, &it.r#type)).collect();
+    let addresses: BTreeSet<_> = addresses
+        .map(|address| (&address.value, &address.r#type))
+        .collect();
     let addresses = addresses.into_iter().take(MAX_ADDRESSES);
-    let own = answers.iter().map(|it| it.part(|it| Some(&*it.conditions)));
+    let own = answers
+        .iter()
+        .map(|answer| answer.part(|status| Some(&*status.conditions)));
     ObjectStatus {
         conditions: conditions(&Vec::from_iter(own), required),
         listeners: listeners.collect(),
-        attached_listener_sets: statuses().filter_map(|it| it.attached_listener_sets).max(),
+        attached_listener_sets: statuses()
+            .filter_map(|status| status.attached_listener_sets)
+            .max(),
         addresses: Vec::from_iter(addresses.map(|(value, r#type)| GatewayAddress {
             r#type: r#type.clone(),
             value: value.clone(),

@@ -71,7 +71,11 @@ impl Summary {
 
     /// Returns whether no status lacks the report of a zone.
     pub(super) fn has_all_reports(&self) -> bool {
-        self.objects.is_empty() || self.zones.values().all(|it| it.link != ZoneLink::Silent)
+        self.objects.is_empty()
+            || self
+                .zones
+                .values()
+                .all(|zone| zone.link != ZoneLink::Silent)
     }
 
     /// Applies a newer view and the current reports of all zones.
@@ -153,7 +157,9 @@ impl Summary {
             };
             Some((
                 status,
-                answers.iter().any(|it| it.freshness == Freshness::Behind),
+                answers
+                    .iter()
+                    .any(|answer| answer.freshness == Freshness::Behind),
             ))
         });
         let Some((status, is_behind)) = status else {
@@ -176,10 +182,12 @@ impl Summary {
         object: &Object,
         gateways: &[&'a GatewayZones],
     ) -> Vec<ZoneAnswer<'a, &'a ObjectStatus>> {
-        let named = gateways.iter().filter_map(|it| match &it.selected {
-            ZoneSelection::Named(zones) => Some(zones),
-            ZoneSelection::All => None,
-        });
+        let named = gateways
+            .iter()
+            .filter_map(|gateway| match &gateway.selected {
+                ZoneSelection::Named(zones) => Some(zones),
+                ZoneSelection::All => None,
+            });
         let named: BTreeSet<&String> = named.flatten().collect();
         let names: BTreeSet<&String> = self.zones.keys().chain(named.iter().copied()).collect();
         let epoch = self.view.as_ref().map_or(0, View::epoch);
@@ -188,8 +196,10 @@ impl Summary {
             let zone = self.zones.get(name);
             let value = zone.and_then(|zone| zone.objects.statuses.get(id));
             let freshness = match zone.map(|zone| (zone, zone.link)) {
-                _ if gateways.iter().all(|it| it.mesh.is_none()) => Freshness::Unsupported(NO_MESH),
-                _ if !gateways.iter().any(|it| it.contains(name)) => {
+                _ if gateways.iter().all(|gateway| gateway.mesh.is_none()) => {
+                    Freshness::Unsupported(NO_MESH)
+                }
+                _ if !gateways.iter().any(|gateway| gateway.contains(name)) => {
                     Freshness::Unsupported("is outside the zones of the Gateway's mesh")
                 }
                 None => Freshness::Unsupported("does not exist; check torii.io/zones"),
@@ -213,7 +223,10 @@ impl Summary {
     }
 
     fn has_placement(&self, zone: &ZoneObjects) -> bool {
-        let latest = self.view.as_ref().map(|it| (it.epoch(), it.revision().0));
+        let latest = self
+            .view
+            .as_ref()
+            .map(|view| (view.epoch(), view.revision().0));
         !zone.objects.is_incomplete && Some(zone.position) >= latest
     }
 
@@ -229,7 +242,9 @@ impl Summary {
             "GatewayClass" => status.conditions.push(accept_class(&object.resource)?),
             "ListenerSet" if self.is_orphan(id, object) => {
                 let types = [ACCEPTED, PROGRAMMED];
-                status.conditions = types.map(|it| no_parent(it, "ParentNotAccepted")).into();
+                status.conditions = types
+                    .map(|r#type| no_parent(r#type, "ParentNotAccepted"))
+                    .into();
             }
             "Gateway" | "ListenerSet" => status = sum::gateway(answers, &[ACCEPTED, PROGRAMMED]),
             "BackendTLSPolicy" => status.parents = ancestors(answers),
@@ -246,7 +261,7 @@ impl Summary {
             _ if id.is_route() => {
                 let parents = object.parents.iter();
                 status.parents =
-                    Vec::from_iter(parents.filter_map(|it| self.parent(id, object, it)));
+                    Vec::from_iter(parents.filter_map(|parent| self.parent(id, object, parent)));
             }
             _ => return None,
         }
@@ -257,7 +272,7 @@ impl Summary {
     fn is_orphan(&self, id: &ApiObjectId, object: &Object) -> bool {
         let mut parents = object.parents.iter();
         (id.is_route() || &*id.kind == "ListenerSet")
-            && parents.all(|it| self.placement.parent(it, &id.name.namespace).is_none())
+            && parents.all(|parent| self.placement.parent(parent, &id.name.namespace).is_none())
     }
 
     /// Returns a message for each parent that this control plane does not have. In a Kubernetes
@@ -292,11 +307,12 @@ impl Summary {
         };
         let answers = self.answers(id, object, &[zones]);
         let answers = Vec::from_iter(answers.iter().map(|answer| {
-            answer.part(|it| {
+            answer.part(|status| {
                 Some(
-                    &*it.parents
+                    &*status
+                        .parents
                         .iter()
-                        .find(|it| is_same(&it.parent_ref))?
+                        .find(|entry| is_same(&entry.parent_ref))?
                         .conditions,
                 )
             })
@@ -355,7 +371,7 @@ impl Summary {
             if !is_gateway {
                 continue;
             }
-            if zones.iter().all(|it| it.mesh.is_none()) {
+            if zones.iter().all(|placement| placement.mesh.is_none()) {
                 let mesh = object.resource.label(label::MESH).unwrap_or("default");
                 problems.push(error(format!(
                     "no zone receives it, because Mesh {mesh} does not exist. Create the Mesh, or correct {}",
@@ -366,9 +382,9 @@ impl Summary {
                 problems.push(problem(Severity::Error, ProblemCategory::NoEffect, reason));
             }
             let skipped = self.zones.iter().filter(|(name, _)| {
-                zones
-                    .iter()
-                    .any(|it| it.selected == ZoneSelection::All && it.contains(name))
+                zones.iter().any(|placement| {
+                    placement.selected == ZoneSelection::All && placement.contains(name)
+                })
             });
             for (name, zone) in skipped {
                 if let ZoneLink::Unsupported(why) = zone.link {

@@ -40,7 +40,9 @@ impl Fixture {
             created: Stamp::default(),
             modified: Stamp::default(),
         };
-        resource.labels.extend(zones.map(|it| (label::ZONES, it)));
+        resource
+            .labels
+            .extend(zones.map(|zones| (label::ZONES, zones)));
         let proposal = Proposal {
             changes: vec![create(resource)],
             ..Proposal::default()
@@ -51,9 +53,11 @@ impl Fixture {
     fn placed(&self, zone: &str) -> Vec<String> {
         let view = self.summed.store.view();
         let placement = GatewayPlacement::new(&view);
-        let objects = view.iter().filter(|it| is_kind(it.key.kind.as_str()));
-        let placed = objects.filter(|it| placement.includes(zone, it));
-        let mut names = Vec::from_iter(placed.map(|it| it.key.name.clone()));
+        let objects = view
+            .iter()
+            .filter(|resource| is_kind(resource.key.kind.as_str()));
+        let placed = objects.filter(|resource| placement.includes(zone, resource));
+        let mut names = Vec::from_iter(placed.map(|resource| resource.key.name.clone()));
         names.sort();
         names
     }
@@ -99,7 +103,7 @@ impl Fixture {
     fn programmed(&self) -> String {
         let status = Arc::clone(&self.summed.refreshed().statuses()[&edge()]);
         let it = find(&status.conditions, PROGRAMMED).unwrap();
-        let addresses = Vec::from_iter(status.addresses.iter().map(|it| &*it.value));
+        let addresses = Vec::from_iter(status.addresses.iter().map(|address| &*address.value));
         format!(
             "{:?} {} {addresses:?}: {}",
             it.status, it.reason, it.message
@@ -263,7 +267,7 @@ async fn named_zone_that_cannot_serve_and_route_without_gateway_are_errors() {
     assert!(global.programmed().starts_with("False ZoneUnavailable"));
     let (_, problems) = global.summed.report();
     assert!(problems.iter().all(ReportedProblem::is_error));
-    let resources = Vec::from_iter(problems.iter().map(|it| &*it.resource));
+    let resources = Vec::from_iter(problems.iter().map(|problem| &*problem.resource));
     assert_eq!(
         resources,
         ["Gateway edge.shop", "Gateway edge.shop", "HTTPRoute a.shop"]

@@ -365,7 +365,8 @@ mod tests {
     fn peer_receives_only_the_changed_statuses_of_gateway_api_objects() {
         use torii_proto::torii::status::v1::{GatewayApiObject, GatewayApiReport};
 
-        let [local, peer] = ["n1", "n2"].map(|it| SharedStatus::new(it, CancellationToken::new()));
+        let [local, peer] =
+            ["n1", "n2"].map(|node| SharedStatus::new(node, CancellationToken::new()));
         local.record_connect("east", Connection::default());
         let (mut counter, mut sent) = (0, SentStatuses::new());
         let mut report = |sequence, objects: &[(&str, &str)]| {

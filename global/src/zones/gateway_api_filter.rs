@@ -37,7 +37,7 @@ impl GatewayApiFilter {
     pub(super) fn adapt_snapshot(&self, view: &View, snapshot: &mut FullSnapshot) {
         for (kind, entries) in &mut snapshot.types {
             if gateway_api::is_kind(kind.as_str()) {
-                let placed = self.placed(view.list(kind.as_str()).map(|it| &**it));
+                let placed = self.placed(view.list(kind.as_str()).map(|resource| &**resource));
                 let kept = entries.iter().filter(|entry| placed.contains(&entry.key));
                 *entries = kept.cloned().collect();
             }
@@ -48,12 +48,17 @@ impl GatewayApiFilter {
     pub(super) fn adapt_changes(&self, batch: &Batch, changed: &mut PeerChanges) {
         for (kind, changes) in &mut changed.types {
             if gateway_api::is_kind(kind.as_str()) {
-                let of_kind = batch.changes.iter().filter(|it| it.key.kind == *kind);
-                let placed = self.placed(of_kind.filter_map(|it| it.after.as_deref()));
+                let of_kind = batch
+                    .changes
+                    .iter()
+                    .filter(|change| change.key.kind == *kind);
+                let placed = self.placed(of_kind.filter_map(|change| change.after.as_deref()));
                 let withheld = changes
                     .upserts
-                    .extract_if(.., |it| !placed.contains(&it.key));
-                changes.removals.extend(withheld.map(|it| it.key.clone()));
+                    .extract_if(.., |resource| !placed.contains(&resource.key));
+                changes
+                    .removals
+                    .extend(withheld.map(|resource| resource.key.clone()));
                 changed.shared.remove(kind);
             }
         }
@@ -61,7 +66,7 @@ impl GatewayApiFilter {
 
     fn placed<'a>(&self, resources: impl Iterator<Item = &'a Resource>) -> BTreeSet<WireKey> {
         let scope = scope(Variant::Torii);
-        let placed = resources.filter(|it| self.placement.includes(&self.zone, it));
+        let placed = resources.filter(|resource| self.placement.includes(&self.zone, resource));
         placed.filter_map(|resource| scope.key(resource)).collect()
     }
 }

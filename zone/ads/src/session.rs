@@ -133,7 +133,7 @@ impl Session {
         Some(AnsweredConfig {
             local_revision: desired.local_revision,
             rejected: rejections
-                .map(|it| (it.type_url, it.resource.clone()))
+                .map(|sent| (sent.type_url, sent.resource.clone()))
                 .collect(),
         })
     }

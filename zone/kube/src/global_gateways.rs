@@ -103,8 +103,10 @@ impl GatewayCopier {
             };
             let copies_of = resources
                 .iter()
-                .filter_map(|it| plan::copy_of(it, &api_resource()));
-            let wanted: Objects = copies_of.map(|it| (namespaced_name(&it), it)).collect();
+                .filter_map(|resource| plan::copy_of(resource, &api_resource()));
+            let wanted: Objects = copies_of
+                .map(|copy| (namespaced_name(&copy), copy))
+                .collect();
             if copies.events.is_none() && (has_copies || !wanted.is_empty()) {
                 let api = Api::all_with(self.client.clone(), &api_resource());
                 // A missing copy must not make the webhooks unready.
@@ -208,15 +210,20 @@ impl GatewayCopier {
     async fn delete(&self, copy: &DynamicObject) -> Result<(), String> {
         // A zone that lost its disk has no Gateways until it syncs. Deleting a copy would release
         // its load balancer.
-        let status = self.zone.status().await.map_err(|it| it.to_string())?;
+        let status = self
+            .zone
+            .status()
+            .await
+            .map_err(|error| error.to_string())?;
         let resources = self.zone.list(&Gateway::DESCRIPTOR).await;
-        let (resources, _) = resources.map_err(|it| it.to_string())?;
+        let (resources, _) = resources.map_err(|error| error.to_string())?;
         let id = namespaced_name(copy);
         let mut wanted = resources
             .iter()
-            .filter_map(|it| plan::copy_of(it, &api_resource()));
+            .filter_map(|resource| plan::copy_of(resource, &api_resource()));
         let is_allowed = plan::refusal(&id.0, self.namespaces.get(&id.0)).is_none();
-        if status.cluster_id.is_empty() || is_allowed && wanted.any(|it| namespaced_name(&it) == id)
+        if status.cluster_id.is_empty()
+            || is_allowed && wanted.any(|copy| namespaced_name(&copy) == id)
         {
             return Err("the zone is still syncing from the global control plane".to_owned());
         }

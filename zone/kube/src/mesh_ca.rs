@@ -23,7 +23,11 @@ pub(crate) type CaErrorsByMesh = BTreeMap<String, String>;
 fn ca_errors(status: &Status) -> CaErrorsByMesh {
     let mut errors = CaErrorsByMesh::new();
     for zone in &status.zones {
-        for problem in zone.problems.iter().filter(|it| it.field == "mtls") {
+        for problem in zone
+            .problems
+            .iter()
+            .filter(|problem| problem.field == "mtls")
+        {
             if let Some(mesh) = problem.resource.strip_prefix("Mesh ") {
                 let message = errors.entry(mesh.to_owned()).or_default();
                 let separator = if message.is_empty() { "" } else { "; " };

@@ -58,7 +58,9 @@ impl MeshAccess {
         let (system, confined): (Vec<_>, Vec<_>) =
             permissions.partition(|policy| policy.role == PolicyRole::System);
         self.has_permissions = !system.is_empty();
-        let namespaces = confined.iter().filter_map(|it| it.identity.namespace());
+        let namespaces = confined
+            .iter()
+            .filter_map(|member| member.identity.namespace());
         self.namespaces_with_permissions = namespaces.map(str::to_owned).collect();
         let mut faults = all.of_kind::<MeshFaultInjection>().iter();
         self.has_client_faults = faults.any(|policy| !policy.from.is_empty());

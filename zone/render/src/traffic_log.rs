@@ -34,7 +34,9 @@ pub fn add(listeners: &[ir::Listener], pipe: &str, snapshot: &mut XdsSnapshot) {
         };
         let (http, tcp) = (log(HTTP_RESULT, "%ROUTE_NAME%"), log(TCP_RESULT, "-"));
         let rendered = snapshot.get(TypeUrl::Listener, &listener.name);
-        if let Some(logged) = rendered.and_then(|it| access_log::with_logs(it, &http, &tcp)) {
+        if let Some(logged) =
+            rendered.and_then(|listener| access_log::with_logs(listener, &http, &tcp))
+        {
             snapshot.upsert(TypeUrl::Listener, logged);
         }
     }

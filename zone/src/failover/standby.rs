@@ -153,9 +153,9 @@ pub(crate) async fn restore_cluster_objects(store: &Store, dir: &Path) -> io::Re
         return Ok(());
     };
     // The snapshot has no other Gateway API objects of the zone's own.
-    snapshot
-        .resources
-        .retain(|it| gateway_api::is_kind(it.key.kind.as_str()) && !replica::is_from_global(it));
+    snapshot.resources.retain(|resource| {
+        gateway_api::is_kind(resource.key.kind.as_str()) && !replica::is_from_global(resource)
+    });
     snapshot.metadata.clear();
     snapshot.restore(store).await
 }

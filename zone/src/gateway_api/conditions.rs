@@ -75,8 +75,14 @@ impl GatewayProxies {
     /// Adds a connected proxy.
     pub(super) fn add_connected(&mut self, id: &ProxyId, status: ProxyStatus) {
         let (applied, rejections) = (status.applied, &status.rejections);
-        let answered = status.answered.as_ref().map(|it| it.local_revision);
-        let missing = status.answered.into_iter().flat_map(|it| it.rejected);
+        let answered = status
+            .answered
+            .as_ref()
+            .map(|answered| answered.local_revision);
+        let missing = status
+            .answered
+            .into_iter()
+            .flat_map(|answered| answered.rejected);
         self.health.missing.extend(missing);
         self.health.has_proxy = true;
         self.health.has_synced |= answered.is_some();

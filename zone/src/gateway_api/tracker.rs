@@ -141,9 +141,9 @@ impl StatusTracker {
         let parents = parents(&id, resource, status);
         let generation = status.observed_generation;
         let previous = self.unlink(&key);
-        let same = previous
-            .as_ref()
-            .filter(|it| (&it.id, it.generation, &it.parents) == (&id, generation, &parents));
+        let same = previous.as_ref().filter(|previous| {
+            (&previous.id, previous.generation, &previous.parents) == (&id, generation, &parents)
+        });
         let since = same.map_or(revision, |same| same.since);
         if let Some(previous) = previous.filter(|previous| previous.id != id) {
             self.statuses.remove(&previous.id);
@@ -194,7 +194,7 @@ impl StatusTracker {
     }
 
     fn set_proxies(&mut self, proxies: BTreeMap<NamespacedName, GatewayProxies>) {
-        let gone = self.proxies.keys().filter(|it| !proxies.contains_key(it));
+        let gone = self.proxies.keys().filter(|key| !proxies.contains_key(key));
         for gateway in proxies.keys().chain(gone) {
             let (before, after) = (self.proxies.get(gateway), proxies.get(gateway));
             let affected = match before.zip(after) {
@@ -296,7 +296,8 @@ impl StatusTracker {
 /// with that name count.
 fn uses(gateway: &ResolvedGateway, (key, name): (&ResourceKey, Option<&str>), xds: &str) -> bool {
     let listeners = gateway.listeners.iter();
-    let mut listeners = listeners.filter(|it| name.is_none_or(|name| *name == *it.name));
+    let mut listeners =
+        listeners.filter(|listener| name.is_none_or(|name| *name == *listener.name));
     let Some(kind) = RouteKind::of(key) else {
         return listeners.any(|listener| {
             listener.source.resource.key() == *key && listener_uses(gateway, listener, xds)
@@ -354,7 +355,7 @@ fn parents(id: &ApiObjectId, resource: &Resource, status: &ObjectStatus) -> Vec<
 /// The resolver sets `Programmed` only on listeners that cannot be served.
 fn invalid_listeners(status: &ObjectStatus) -> Option<InvalidListeners> {
     let listeners = status.listeners.iter();
-    let invalid = listeners.filter(|it| find(&it.conditions, PROGRAMMED).is_some());
+    let invalid = listeners.filter(|listener| find(&listener.conditions, PROGRAMMED).is_some());
     let names: Vec<String> = invalid.map(|listener| listener.name.clone()).collect();
     let is_all = names.len() == status.listeners.len();
     (!names.is_empty()).then_some(InvalidListeners { names, is_all })

@@ -34,9 +34,9 @@ pub(super) async fn run(kds: &KdsClient, channel: Channel) -> String {
     };
     let (mut dumps, mut stats, mut clusters) = (client(), client(), client());
     tokio::select! {
-        end = serve::<XdsConfigRequest, _>(kds, |it| dumps.stream_xds_configs(it)) => end,
-        end = serve::<StatsRequest, _>(kds, |it| stats.stream_stats(it)) => end,
-        end = serve::<ClustersRequest, _>(kds, |it| clusters.stream_clusters(it)) => end,
+        end = serve::<XdsConfigRequest, _>(kds, |responses| dumps.stream_xds_configs(responses)) => end,
+        end = serve::<StatsRequest, _>(kds, |responses| stats.stream_stats(responses)) => end,
+        end = serve::<ClustersRequest, _>(kds, |responses| clusters.stream_clusters(responses)) => end,
     }
 }
 

@@ -93,6 +93,6 @@ async fn query_result(id: u64, response: Response) -> QueryResult {
         id,
         status: head.status.as_u16().into(),
         body: body.unwrap_or_default().to_vec(),
-        plain_text: content_type.is_some_and(|it| it.as_bytes().starts_with(b"text/plain")),
+        plain_text: content_type.is_some_and(|value| value.as_bytes().starts_with(b"text/plain")),
     }
 }

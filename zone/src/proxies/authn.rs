@@ -114,9 +114,12 @@ fn wildcard_gateway<'a>(view: &'a View, mesh: &'a str, tags: &Tags) -> Option<&'
         let selectors = gateway.decode::<MeshGateway>().ok()?.selectors;
         let mut selectors = selectors.iter().map(|selector| &selector.r#match);
         // The first matching selector ranks a MeshGateway (gateway-xds §1).
-        let rank = selectors.clone().find_map(|it| match_rank(it, tags))?;
-        let names_service = selectors
-            .any(|it| it.get(SERVICE) == tags.get(SERVICE) && match_rank(it, tags).is_some());
+        let rank = selectors
+            .clone()
+            .find_map(|selector| match_rank(selector, tags))?;
+        let names_service = selectors.any(|selector| {
+            selector.get(SERVICE) == tags.get(SERVICE) && match_rank(selector, tags).is_some()
+        });
         // Among equal ranks, assume that the wildcard wins.
         Some(((rank, !names_service), &**gateway))
     });

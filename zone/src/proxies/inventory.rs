@@ -189,10 +189,14 @@ impl InventoryState {
             } else {
                 report.disconnected_since_unix_ms = since(disconnected);
             }
-            if let Some(activity) = report.activity.as_mut().filter(|it| it.responses_sent > 0) {
+            if let Some(activity) = report
+                .activity
+                .as_mut()
+                .filter(|activity| activity.responses_sent > 0)
+            {
                 let before = previous.and_then(|previous| previous.activity.as_ref());
-                let same = before.filter(|it| it.responses_sent == activity.responses_sent);
-                activity.updated_at_unix_ms = same.map_or(now, |it| it.updated_at_unix_ms);
+                let same = before.filter(|before| before.responses_sent == activity.responses_sent);
+                activity.updated_at_unix_ms = same.map_or(now, |before| before.updated_at_unix_ms);
             }
         }
         if previous == report.as_ref() {

@@ -66,7 +66,10 @@ fn write_series(series: &[(String, Counts)], text: &mut String) -> std::fmt::Res
     }
     let name = DURATION.name;
     writeln!(text, "{DURATION}")?;
-    for (labels, counts) in series.iter().filter(|(_, it)| !it.durations.is_empty()) {
+    for (labels, counts) in series
+        .iter()
+        .filter(|(_, counts)| !counts.durations.is_empty())
+    {
         let mut count = 0_u64;
         for bucket in 0..=DURATION_BOUNDS_US.len() {
             count = count.saturating_add(counts.durations.get(bucket).copied().unwrap_or(0));

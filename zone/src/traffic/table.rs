@@ -134,7 +134,11 @@ impl TrafficTable {
             series.retain(|_, counter| counter.finish_step(WINDOW_STEPS));
             gateway.all.finish_step(HISTORY_STEPS)
         });
-        self.series_count = self.gateways.values().map(|it| it.series.len()).sum();
+        self.series_count = self
+            .gateways
+            .values()
+            .map(|gateway| gateway.series.len())
+            .sum();
         let gateways = self.gateways.iter().map(|(id, gateway)| {
             let series = gateway.series.iter();
             let series = series.filter(|(_, counter)| counter.idle_steps <= HISTORY_STEPS);
@@ -245,7 +249,11 @@ mod tests {
         }
         let gateway = table.finish_step().gateways.remove(0);
         assert_eq!(gateway.series.len(), 10 + MAX_OTHER_SERIES + 1);
-        let sum: u64 = gateway.series.iter().map(|it| requests(&it.total)).sum();
+        let sum: u64 = gateway
+            .series
+            .iter()
+            .map(|series| requests(&series.total))
+            .sum();
         assert_eq!((sum, requests(&gateway.total)), (5101, 5101));
     }
 }

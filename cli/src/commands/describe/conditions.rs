@@ -22,33 +22,42 @@ pub(super) async fn read(
         async { false }
     });
     watch.await?;
-    let own = changes.into_iter().find(|it| {
-        let name = NamespacedName::new(&it.namespace, &it.name).resource_name();
-        it.kind == kind && it.global == is_global && name == original_name(kind, &key.name)
+    let own = changes.into_iter().find(|change| {
+        let name = NamespacedName::new(&change.namespace, &change.name).resource_name();
+        change.kind == kind && change.global == is_global && name == original_name(kind, &key.name)
     });
-    Ok(lines(&own.and_then(|it| it.status).unwrap_or_default()))
+    Ok(lines(
+        &own.and_then(|change| change.status).unwrap_or_default(),
+    ))
 }
 
 fn lines(status: &ObjectStatus) -> Vec<String> {
     let mut lines = Vec::from_iter(status.conditions.iter().map(line));
     if !status.addresses.is_empty() {
-        let addresses = Vec::from_iter(status.addresses.iter().map(|it| &*it.value));
+        let addresses = Vec::from_iter(status.addresses.iter().map(|address| &*address.value));
         lines.push(format!("Addresses: {}", addresses.join(", ")));
     }
-    let listeners = status.listeners.iter().map(|it| {
-        let title = format!("Listener {} (routes: {}):", it.name, it.attached_routes);
-        (title, &it.conditions)
+    let listeners = status.listeners.iter().map(|listener| {
+        let title = format!(
+            "Listener {} (routes: {}):",
+            listener.name, listener.attached_routes
+        );
+        (title, &listener.conditions)
     });
-    let parents = status.parents.iter().map(|it| {
-        let title = match &it.parent_ref.section_name {
-            Some(section) => format!("Gateway {}, listener {section}:", it.gateway),
-            None => format!("Gateway {}:", it.gateway),
+    let parents = status.parents.iter().map(|parent| {
+        let title = match &parent.parent_ref.section_name {
+            Some(section) => format!("Gateway {}, listener {section}:", parent.gateway),
+            None => format!("Gateway {}:", parent.gateway),
         };
-        (title, &it.conditions)
+        (title, &parent.conditions)
     });
     for (title, conditions) in listeners.chain(parents) {
         lines.push(title);
-        lines.extend(conditions.iter().map(|it| format!("  {}", line(it))));
+        lines.extend(
+            conditions
+                .iter()
+                .map(|condition| format!("  {}", line(condition))),
+        );
     }
     lines
 }

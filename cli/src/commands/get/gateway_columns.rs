@@ -25,9 +25,11 @@ pub(super) fn columns(kind: &str) -> &'static [Column] {
         "Gateway" => {
             &const {
                 [
-                    column("CLASS", |it| text(&it["spec"]["gatewayClassName"])),
+                    column("CLASS", |gateway| {
+                        text(&gateway["spec"]["gatewayClassName"])
+                    }),
                     LISTENERS,
-                    wide_column("ZONES", |it| text(&it["labels"][label::ZONES])),
+                    wide_column("ZONES", |gateway| text(&gateway["labels"][label::ZONES])),
                 ]
             }
         }
@@ -43,7 +45,13 @@ pub(super) fn columns(kind: &str) -> &'static [Column] {
             &const { [PARENTS, column("HOSTNAMES", hostnames), BACKENDS] }
         }
         "TCPRoute" | "UDPRoute" => &[PARENTS, BACKENDS],
-        "BackendTLSPolicy" => &const { [column("TARGETS", |it| names(&it["spec"]["targetRefs"]))] },
+        "BackendTLSPolicy" => {
+            &const {
+                [column("TARGETS", |policy| {
+                    names(&policy["spec"]["targetRefs"])
+                })]
+            }
+        }
         "BackendService" => &const { [column("PORTS (ENDPOINTS)", ports)] },
         _ => &[],
     }

@@ -119,7 +119,10 @@ impl AdoptZone {
 fn render(review: &ZoneAdoption) -> String {
     let section = |title: &str, lines: Vec<String>| {
         // The zone chooses the names of its proxies.
-        let lines: Vec<_> = lines.iter().map(|it| sanitize::single_line(it)).collect();
+        let lines: Vec<_> = lines
+            .iter()
+            .map(|line| sanitize::single_line(line))
+            .collect();
         if lines.is_empty() {
             format!("{title}: nothing found\n")
         } else {

@@ -27,17 +27,17 @@ pub(super) const RULES: &[DifferenceRule] = &[
     ),
     (
         &["Mesh"],
-        |it| {
+        |subject| {
             // Kuma's default MeshTimeout for gateways does not set the connect timeout.
-            it.mesh.has("MeshGateway")
-                || !it.mesh.has("MeshTimeout")
-                || !it.mesh.has("MeshCircuitBreaker")
+            subject.mesh.has("MeshGateway")
+                || !subject.mesh.has("MeshTimeout")
+                || !subject.mesh.has("MeshCircuitBreaker")
         },
         "timeouts and connection limits that no policy sets have Torii's defaults, such as 2 s to connect",
     ),
     (
         &["Mesh"],
-        |it| it.mesh.has_mtls,
+        |subject| subject.mesh.has_mtls,
         "with strict mTLS, sidecars close undeclared ports and the other addresses of their host",
     ),
     (
@@ -47,36 +47,42 @@ pub(super) const RULES: &[DifferenceRule] = &[
     ),
     (
         &["MeshGateway"],
-        |it| it.mesh.gateway_routes > 0,
+        |subject| subject.mesh.gateway_routes > 0,
         "a listener or hostname without routes answers 404; Kuma may close the connection or stop updating the gateway",
     ),
     (
         ROUTES,
-        |it| it.selects_gateways() && !it.to().all(|to| to["targetRef"]["kind"] == "Mesh"),
+        |subject| {
+            subject.selects_gateways() && !subject.to().all(|to| to["targetRef"]["kind"] == "Mesh")
+        },
         "`to` a service applies only to sidecars; Kuma also serves such rules on the mesh's gateways",
     ),
     (
         ROUTES,
-        |it| it.selects_gateways() && it.mesh.has("MeshGatewayRoute"),
+        |subject| subject.selects_gateways() && subject.mesh.has("MeshGatewayRoute"),
         "MeshGatewayRoutes are served on the listeners that it has no rules for; Kuma turns them all off",
     ),
     (
         HTTP_ROUTE,
-        |it| gateway_matches(it.spec).any(|matches| it.mesh.matches.get(&matches) > Some(&1)),
+        |subject| {
+            gateway_matches(subject.spec)
+                .any(|matches| subject.mesh.matches.get(&matches) > Some(&1))
+        },
         "of gateway routes with equal matches, the more specific target and then the first name wins; in Kuma the last name wins",
     ),
     (
         HTTP_ROUTE,
-        |it| {
-            it.rules()
+        |subject| {
+            subject
+                .rules()
                 .any(|rule| has(rule, "requestRedirect") && has(rule, "backendRefs"))
         },
         "a redirect wins over backendRefs; Kuma's gateways forward the request",
     ),
     (
         HTTP_ROUTE,
-        |it| {
-            find(it.spec, "urlRewrite", &|rewrite| {
+        |subject| {
+            find(subject.spec, "urlRewrite", &|rewrite| {
                 has(rewrite, "replacePrefixMatch")
                     && (has(rewrite, "hostname") || rewrite["hostToBackendHostname"] == true)
             })
@@ -85,8 +91,8 @@ pub(super) const RULES: &[DifferenceRule] = &[
     ),
     (
         HTTP_ROUTE,
-        |it| {
-            find(it.spec, "requestMirror", &|mirror| {
+        |subject| {
+            find(subject.spec, "requestMirror", &|mirror| {
                 has(mirror, "port") || has(mirror, "labels")
             })
         },
@@ -94,8 +100,8 @@ pub(super) const RULES: &[DifferenceRule] = &[
     ),
     (
         HTTP_ROUTE,
-        |it| {
-            find(it.spec, "queryParams", &|list| {
+        |subject| {
+            find(subject.spec, "queryParams", &|list| {
                 let is_regex = |parameter: &Value| parameter["type"] == "RegularExpression";
                 items(list).len() > 1 && items(list).iter().any(is_regex)
             })
@@ -104,37 +110,38 @@ pub(super) const RULES: &[DifferenceRule] = &[
     ),
     (
         HTTP_ROUTE,
-        |it| it.selects_gateways() && has(it.spec, "requestRedirect"),
+        |subject| subject.selects_gateways() && has(subject.spec, "requestRedirect"),
         "a gateway's redirect keeps the query, and uses the default port of a new scheme; Kuma drops the query and uses the listener's port",
     ),
     (
         HTTP_ROUTE,
-        |it| it.selects_gateways() && has(it.spec, "requestMirror"),
+        |subject| subject.selects_gateways() && has(subject.spec, "requestMirror"),
         "a gateway's mirror keeps the host; Kuma appends -shadow",
     ),
     (
         HTTP_ROUTE,
-        |it| {
+        |subject| {
             let lacks_slash = |prefix: &Value| !text(prefix).ends_with('/');
-            it.spec["targetRef"]["kind"] != "MeshGateway"
-                && find(it.spec, "replacePrefixMatch", &lacks_slash)
+            subject.spec["targetRef"]["kind"] != "MeshGateway"
+                && find(subject.spec, "replacePrefixMatch", &lacks_slash)
         },
         "replacing the prefix /old with /new turns /old/a into /new/a; Kuma's sidecars make it /newa",
     ),
     (
         HTTP_ROUTE,
-        |it| {
-            let mut matches = it.rules().flat_map(|rule| items(&rule["matches"]));
-            let is_narrow = |it: &Value| it.as_object().is_some_and(|fields| fields.len() > 1);
-            it.selects_gateways()
-                && matches.any(|it| it["path"]["type"] == "Exact" && is_narrow(it))
+        |subject| {
+            let mut matches = subject.rules().flat_map(|rule| items(&rule["matches"]));
+            let is_narrow =
+                |entry: &Value| entry.as_object().is_some_and(|fields| fields.len() > 1);
+            subject.selects_gateways()
+                && matches.any(|entry| entry["path"]["type"] == "Exact" && is_narrow(entry))
         },
         "a request that has an Exact path but fails its other conditions can match a PathPrefix; Kuma's gateways answer 404",
     ),
     (
         HTTP_ROUTE,
-        |it| {
-            find(it.spec, "backendRefs", &|list| {
+        |subject| {
+            find(subject.spec, "backendRefs", &|list| {
                 let fields = ["kind", "name", "namespace", "port", "labels", "tags"];
                 let identity = |backend: &Value| fields.map(|field| backend[field].to_string());
                 let backends: BTreeSet<_> = items(list).iter().map(identity).collect();
@@ -150,49 +157,55 @@ pub(super) const RULES: &[DifferenceRule] = &[
     ),
     (
         &["MeshExternalService"],
-        |it| has(it.spec, "extension"),
+        |subject| has(subject.spec, "extension"),
         "extension is not supported",
     ),
     (
         ANY_KIND,
-        |it| it.is_synced && refers_by_name(it.spec),
+        |subject| subject.is_synced && refers_by_name(subject.spec),
         "a reference by name also finds the resource of that name in each proxy's own zone; in multi-zone Kuma it finds nothing",
     ),
     (
         &["HostnameGenerator"],
-        |it| {
+        |subject| {
             [".Zone", label::ZONE]
                 .iter()
-                .any(|part| text(&it.spec["template"]).contains(part))
+                .any(|part| text(&subject.spec["template"]).contains(part))
         },
         "its hostnames contain the zone's name, so clients need other ones for a Torii zone with another name",
     ),
     (
         ANY_KIND,
-        |it| {
-            let target = &it.spec["targetRef"];
-            !ROUTES.contains(&it.kind) && target["kind"] == "MeshGateway" && has(target, "tags")
+        |subject| {
+            let target = &subject.spec["targetRef"];
+            !ROUTES.contains(&subject.kind)
+                && target["kind"] == "MeshGateway"
+                && has(target, "tags")
         },
         "applies only to the listeners with these tags where Envoy allows it; Kuma applies it to all hostnames of their port",
     ),
     (
         &["MeshRetry"],
-        |it| find(it.spec, "numRetries", &|retries| *retries == 0),
+        |subject| find(subject.spec, "numRetries", &|retries| *retries == 0),
         "numRetries: 0 turns off retries; in Kuma a less specific policy still applies",
     ),
     (
         &["MeshRetry"],
-        |it| it.selects_gateways() && it.mesh.has_listener("TLS") && has(it.spec, "tcp"),
+        |subject| {
+            subject.selects_gateways()
+                && subject.mesh.has_listener("TLS")
+                && has(subject.spec, "tcp")
+        },
         "tcp applies to every hostname of a TLS listener; in Kuma only to the first",
     ),
     (
         &["MeshHealthCheck"],
-        |it| it.selects_gateways(),
+        |subject| subject.selects_gateways(),
         "gateways check each backend once, on all listeners; Kuma omits or repeats checks, and orders policies by name",
     ),
     (
         &["MeshRateLimit"],
-        |it| it.selects_gateways() && has(it.spec, "connectionRate"),
+        |subject| subject.selects_gateways() && has(subject.spec, "connectionRate"),
         "connectionRate also limits TCP and TLS listeners; Kuma skips them",
     ),
     (
@@ -202,17 +215,21 @@ pub(super) const RULES: &[DifferenceRule] = &[
     ),
     (
         &["MeshAccessLog"],
-        |it| it.selects_gateways() && it.mesh.has_listener("HTTPS") && !has(it.spec, "format"),
+        |subject| {
+            subject.selects_gateways()
+                && subject.mesh.has_listener("HTTPS")
+                && !has(subject.spec, "format")
+        },
         "HTTPS listeners log in the HTTP format; Kuma uses the TCP format",
     ),
     (
         &["MeshLoadBalancingStrategy"],
-        |it| it.selects_gateways() && has(it.spec, "hashPolicies"),
+        |subject| subject.selects_gateways() && has(subject.spec, "hashPolicies"),
         "gateway routes use the hash policies of their own backends; Kuma uses any one backend's for the whole listener",
     ),
     (
         &["MeshExternalService"],
-        |it| !it.mesh.uses_egress,
+        |subject| !subject.mesh.uses_egress,
         "is reached directly, because the mesh has no routing.zoneEgress; in Kuma it is unreachable",
     ),
     (
@@ -222,7 +239,7 @@ pub(super) const RULES: &[DifferenceRule] = &[
     ),
     (
         &["MeshTLS", "MeshTrafficPermission"],
-        |it| !it.mesh.has_mtls,
+        |subject| !subject.mesh.has_mtls,
         "the mesh has no mTLS, so a sidecar that must deny some clients denies all; Kuma ignores the policy",
     ),
     (
@@ -232,34 +249,36 @@ pub(super) const RULES: &[DifferenceRule] = &[
             "MeshTimeout",
             "MeshTrafficPermission",
         ],
-        |it| it.mesh.has_mtls && find(it.spec, "spiffeID", &|id| id["type"] == "Exact"),
+        |subject| {
+            subject.mesh.has_mtls && find(subject.spec, "spiffeID", &|id| id["type"] == "Exact")
+        },
         "an Exact spiffeID matches certificates of the Mesh's mtls backend, and can allow more clients; in Kuma it matches none of them",
     ),
     (
         &["MeshTimeout"],
-        |it| it.selects_gateways() && !has(it.spec, "streamIdleTimeout"),
+        |subject| subject.selects_gateways() && !has(subject.spec, "streamIdleTimeout"),
         "unless another policy sets streamIdleTimeout, a request on a gateway can be idle for 30 min; in Kuma for 5 s",
     ),
     (
         &["MeshTimeout"],
-        |it| it.selects_gateways() && has(it.spec, "spiffeID"),
+        |subject| subject.selects_gateways() && has(subject.spec, "spiffeID"),
         "matches on spiffeID apply only to sidecars; Kuma also applies them on cross-mesh listeners",
     ),
     (
         &["MeshRateLimit"],
-        |it| it.selects_gateways() && has(it.spec, "requestRate"),
+        |subject| subject.selects_gateways() && has(subject.spec, "requestRate"),
         "a gateway counts only the requests that it forwards; Kuma also limits redirects",
     ),
     (
         &["MeshFaultInjection", "MeshRateLimit", "MeshTimeout"],
-        |it| has(it.spec, "sni"),
+        |subject| has(subject.spec, "sni"),
         "matches on sni are not applied",
     ),
     (
         &["MeshRetry"],
-        |it| {
-            has(it.spec, "retriableResponseHeaders")
-                || find(it.spec, "retryOn", &|list| {
+        |subject| {
+            has(subject.spec, "retriableResponseHeaders")
+                || find(subject.spec, "retryOn", &|list| {
                     items(list).contains(&"Canceled".into())
                 })
         },
@@ -267,7 +286,7 @@ pub(super) const RULES: &[DifferenceRule] = &[
     ),
     (
         &["MeshLoadBalancingStrategy"],
-        |it| has(it.spec, "affinityTags"),
+        |subject| has(subject.spec, "affinityTags"),
         "affinityTags match only tags; Kuma falls back to the labels of Dataplanes",
     ),
     (
@@ -277,20 +296,20 @@ pub(super) const RULES: &[DifferenceRule] = &[
     ),
     (
         &["ProxyTemplate"],
-        |it| items(&it.spec["conf"]["imports"]).contains(&"default-proxy".into()),
+        |subject| items(&subject.spec["conf"]["imports"]).contains(&"default-proxy".into()),
         "is not applied to sidecars",
     ),
     (
         &["ExternalService"],
-        |it| {
-            let tls = &it.spec["networking"]["tls"];
+        |subject| {
+            let tls = &subject.spec["networking"]["tls"];
             tls["enabled"] == true && !has(tls, "caCert")
         },
         "the server's certificate is verified against the system trust store; Kuma accepts any",
     ),
     (
         &["Retry"],
-        |it| has(it.spec, "http") && !has(it.spec, "retriableMethods"),
+        |subject| has(subject.spec, "http") && !has(subject.spec, "retriableMethods"),
         "requests that were sent are retried only for GET, HEAD and OPTIONS",
     ),
     (
@@ -300,27 +319,27 @@ pub(super) const RULES: &[DifferenceRule] = &[
     ),
     (
         &["Timeout"],
-        |it| it.mesh.has("MeshTimeout"),
+        |subject| subject.mesh.has("MeshTimeout"),
         "supplies the fields that no MeshTimeout sets; in Kuma a MeshTimeout replaces it",
     ),
     (
         &["Retry"],
-        |it| it.mesh.has("MeshRetry"),
+        |subject| subject.mesh.has("MeshRetry"),
         "supplies the fields that no MeshRetry sets; in Kuma a MeshRetry replaces it",
     ),
     (
         &["Timeout"],
-        |it| has(it.spec, "grpc"),
+        |subject| has(subject.spec, "grpc"),
         "the grpc section replaces the request timeout; in Kuma streams still end at http.requestTimeout",
     ),
     (
         &["FaultInjection"],
-        |it| it.mesh.has("MeshGateway"),
+        |subject| subject.mesh.has("MeshGateway"),
         "also applies to gateways",
     ),
     (
         &["TrafficPermission"],
-        |it| has(&it.spec["sources"], label::MESH),
+        |subject| has(&subject.spec["sources"], label::MESH),
         "kuma.io/mesh in a source restricts cross-mesh listeners; Kuma ignores it",
     ),
 ];

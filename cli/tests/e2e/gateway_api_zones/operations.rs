@@ -149,7 +149,11 @@ async fn certificate_is_rotated_and_its_key_stays_hidden() {
     let own = second.secret();
     playground.torii_in("east", &arguments, &own).await.unwrap();
     let listed = torii_in_east(playground, "get tlssecrets").await.unwrap();
-    let origins = Vec::from_iter(listed.lines().filter_map(|it| it.split(' ').next_back()));
+    let origins = Vec::from_iter(
+        listed
+            .lines()
+            .filter_map(|line| line.split(' ').next_back()),
+    );
     assert_eq!(origins, ["ORIGIN", "zone", "global"]);
     let delete = "delete tlssecret tls -n kuma-demo";
     torii_in_east(playground, delete).await.unwrap();

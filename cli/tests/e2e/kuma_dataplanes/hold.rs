@@ -72,8 +72,9 @@ async fn zone_with_proxies_is_held_across_restart_until_adopted() {
     .await
     .unwrap();
     let subscriptions = messages(&kds, "GlobalToZoneSync", "client->server").map(message);
-    let subscriptions = subscriptions
-        .filter(|it: &DeltaDiscoveryRequest| ["Mesh", "Timeout"].contains(&it.type_url.as_str()));
+    let subscriptions = subscriptions.filter(|request: &DeltaDiscoveryRequest| {
+        ["Mesh", "Timeout"].contains(&request.type_url.as_str())
+    });
     let mut subscriber =
         FakeKumaZone::subscribe(&playground, &subscriptions.collect::<Vec<_>>()).await;
     let review = torii(&["global", "adopt-zone", ZONE], "").await.unwrap();
@@ -107,7 +108,9 @@ async fn zone_with_proxies_is_held_across_restart_until_adopted() {
     let accepted: Value = serde_json::from_str(&torii(&accept, "").await.unwrap()).unwrap();
     assert_eq!(accepted["held"], true);
     let timeouts = subscriber.next_of_kind("Timeout").await.resources;
-    let has_late = timeouts.iter().any(|it| it.name.starts_with("late-"));
+    let has_late = timeouts
+        .iter()
+        .any(|timeout| timeout.name.starts_with("late-"));
     assert!(has_late, "a response preceded the adoption: {timeouts:?}");
     let status = torii(&["status", "-o", "json"], "").await.unwrap();
     assert!(!status.contains("adopt-zone"), "{status}");

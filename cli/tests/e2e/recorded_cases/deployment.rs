@@ -164,7 +164,10 @@ impl CaseDeployment {
             .into_iter()
             .partition(|document| document["type"] == "MeshService");
         // The recorded mesh has no source/destination policies. `torii migrate` does the same.
-        for mesh in others.iter_mut().filter(|it| it["type"] == "Mesh") {
+        for mesh in others
+            .iter_mut()
+            .filter(|document| document["type"] == "Mesh")
+        {
             mesh["skipCreatingInitialPolicies"] = json!(["*"]);
         }
         if !others.is_empty() {

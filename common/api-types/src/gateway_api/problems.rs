@@ -22,13 +22,13 @@ pub fn object_problems(
     let mut add = |field: &dyn Fn() -> String, conditions: &[ApiCondition]| {
         is_pending |= conditions
             .iter()
-            .any(|it| it.status == ApiConditionStatus::Unknown);
+            .any(|condition| condition.status == ApiConditionStatus::Unknown);
         // An object that is not programmed because of another fault has only that fault.
         let has_cause = conditions
             .iter()
-            .any(|it| is_fault(it) && it.r#type == ACCEPTED);
-        let faults = conditions.iter().filter(|it| is_fault(it));
-        for fault in faults.filter(|it| !has_cause || it.r#type != PROGRAMMED) {
+            .any(|condition| is_fault(condition) && condition.r#type == ACCEPTED);
+        let faults = conditions.iter().filter(|condition| is_fault(condition));
+        for fault in faults.filter(|condition| !has_cause || condition.r#type != PROGRAMMED) {
             let (severity, category) = classify(fault);
             // The listeners of a Gateway that has no proxy would all repeat its problem.
             if category == ProblemCategory::NoEffect && !id.is_route() && !field().is_empty() {

@@ -32,7 +32,9 @@ fn event_has_everything_at_first_and_then_only_changes() {
     after.remove(&id("HTTPRoute", "r8", true));
     let next = StatusEvent::between(Some(&before), &after);
     let changes = next.changes.iter();
-    let changes: Vec<_> = changes.map(|it| (&*it.name, it.status.is_some())).collect();
+    let changes: Vec<_> = changes
+        .map(|change| (&*change.name, change.status.is_some()))
+        .collect();
     assert_eq!(
         (next.full, changes),
         (false, vec![("r7", true), ("r8", false)])

@@ -49,7 +49,8 @@ pub fn review(view: &View, zone: &ReportedZone) -> ZoneAdoption {
     for (name, proxies) in meshes {
         let key = ResourceKey::of::<Mesh>("", name);
         let mesh = view.get(&key);
-        let mesh = mesh.filter(|it| ZoneSelection::from_labels(&it.labels).contains(&zone.name));
+        let mesh =
+            mesh.filter(|mesh| ZoneSelection::from_labels(&mesh.labels).contains(&zone.name));
         let mut resources = BTreeMap::new();
         if let Some(mesh) = mesh.and_then(|mesh| mesh.decode::<Mesh>().ok()) {
             let reported = proxies.iter().filter_map(|proxy| reports.report(proxy, ""));
@@ -100,7 +101,7 @@ fn count_resources(view: &View, mesh: &str) -> BTreeMap<String, usize> {
         let resources = view.list_in(kind.name, mesh);
         let own = resources.filter(|resource| resource.label(label::ORIGIN) != Some("zone"));
         let count = own
-            .filter(|it| it.label(label::EFFECT) != Some("shadow"))
+            .filter(|policy| policy.label(label::EFFECT) != Some("shadow"))
             .count();
         (count > 0).then(|| (kind.name.to_owned(), count))
     });

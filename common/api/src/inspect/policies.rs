@@ -92,8 +92,14 @@ impl<'a> Policies<'a> {
             };
         };
         let mut policies = self.proxy_wide_policies(&networking);
-        let matched = listeners.iter().flat_map(|it| it.matched.iter());
-        policies.extend(matched.filter(|it| !it.is_route()).map(|it| it.key.clone()));
+        let matched = listeners
+            .iter()
+            .flat_map(|listener| listener.matched.iter());
+        policies.extend(
+            matched
+                .filter(|policy| !policy.is_route())
+                .map(|policy| policy.key.clone()),
+        );
         DataplanePolicies::MeshGatewayDataplane {
             gateway: name_of(gateway),
             listeners: self.listeners(&listeners, None),
@@ -149,7 +155,9 @@ impl<'a> Policies<'a> {
                     });
                 };
                 if policy.kind.as_str() == MeshGatewayRoute::DESCRIPTOR.name {
-                    let mut routes = listeners.iter().flat_map(|it| self.attached_routes(it));
+                    let mut routes = listeners
+                        .iter()
+                        .flat_map(|listener| self.attached_routes(listener));
                     let is_served = routes.any(|attached| attached.route == policy);
                     return is_served.then(|| matched(&dataplane.key));
                 }

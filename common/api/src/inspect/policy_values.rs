@@ -69,7 +69,8 @@ impl<'a> PolicyValueCollector<'a> {
         let tagged = |service| Destination::Tagged { service, zone };
         for kind in kinds(policies) {
             let defaults = policies.named(kind).iter();
-            let defaults = defaults.flat_map(|it| Layer::all(it, it.default.as_slice()));
+            let defaults =
+                defaults.flat_map(|policy| Layer::all(policy, policy.default.as_slice()));
             add(&mut self.values, part, "", defaults.collect());
 
             let general = policies.to_layers(kind, Destination::Any, &[]);
@@ -122,7 +123,9 @@ impl<'a> PolicyValueCollector<'a> {
             for tags in merging.iter().map(clients).collect::<BTreeSet<_>>() {
                 let applying = merging.iter().filter(|layer| {
                     let required = clients(layer);
-                    required.iter().all(|(tag, it)| tags.get(tag) == Some(it))
+                    required
+                        .iter()
+                        .all(|(tag, value)| tags.get(tag) == Some(value))
                 });
                 let listed = tags.iter().map(|(tag, value)| format!("{tag}={value}"));
                 let traffic = if tags.is_empty() {

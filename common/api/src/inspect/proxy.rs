@@ -106,7 +106,7 @@ impl<'a> Proxies<'a> {
 
 /// Returns the version number of an agent or Envoy, or Kuma's placeholder if it is not reported.
 pub(super) fn version_number(reported: &str) -> String {
-    let number = reported.rsplit(' ').next().filter(|it| !it.is_empty());
+    let number = reported.rsplit(' ').next().filter(|word| !word.is_empty());
     number.unwrap_or("unknown").to_owned()
 }
 

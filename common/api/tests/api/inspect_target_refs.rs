@@ -34,7 +34,7 @@ async fn get(fixture: &Fixture, path: &str) -> Value {
 fn each<'a>(list: &'a Value, pointer: &str) -> Vec<&'a str> {
     let items = list.as_array().unwrap().iter();
     items
-        .filter_map(|it| it.pointer(pointer)?.as_str())
+        .filter_map(|item| item.pointer(pointer)?.as_str())
         .collect()
 }
 

@@ -142,7 +142,10 @@ fn server_labels(meta: &DocumentNode) -> impl Iterator<Item = (String, String)> 
     let generation = meta.get("generation").map(DocumentNode::to_json);
     let numbers = [
         (label::CREATED, created.map(Timestamp::as_second)),
-        (label::GENERATION, generation.and_then(|it| it.as_i64())),
+        (
+            label::GENERATION,
+            generation.and_then(|value| value.as_i64()),
+        ),
     ];
     numbers
         .into_iter()
@@ -228,7 +231,7 @@ fn object_metadata(document: &Value, is_namespaced: bool) -> Map<String, Value> 
         Some(seconds) => seconds
             .parse()
             .ok()
-            .and_then(|it| Timestamp::from_second(it).ok()),
+            .and_then(|seconds| Timestamp::from_second(seconds).ok()),
         None => document["creationTime"]
             .as_str()
             .and_then(|time| time.parse().ok()),

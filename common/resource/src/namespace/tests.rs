@@ -217,13 +217,15 @@ fn service_selects_only_in_its_namespace() {
             let spec = decode_mesh_service(&service(selector)).unwrap();
             let selected = members
                 .each_ref()
-                .map(|it| spec.selector.selects("db", it, [it]));
+                .map(|tags| spec.selector.selects("db", tags, [tags]));
             assert_eq!(selected, expected, "{name} {selector}");
         }
         let multi_zone = service(r#""meshService":{"matchLabels":{"app":"db"}}"#);
         let spec = decode_multi_zone_service(&multi_zone).unwrap();
         assert_eq!(
-            members.each_ref().map(|it| spec.selector.selects(it)),
+            members
+                .each_ref()
+                .map(|member| spec.selector.selects(member)),
             expected
         );
     }

@@ -69,7 +69,9 @@ impl MatchedPolicies {
 
     fn with_home(mut self, home: Option<Arc<(String, String)>>) -> Self {
         self.home = home.filter(|home| {
-            let mut producers = self.iter().filter(|it| it.role == PolicyRole::Producer);
+            let mut producers = self
+                .iter()
+                .filter(|policy| policy.role == PolicyRole::Producer);
             producers.any(|policy| policy.is_local_to(&home.0, &home.1))
         });
         self

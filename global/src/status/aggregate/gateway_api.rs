@@ -18,10 +18,15 @@ impl StatusAggregate {
         let local = self.local.get(zone);
         let local = local.map(|local| (&local.state, local.objects.as_ref()));
         let remote = self.remote.iter().filter_map(|(node, zones)| {
-            let objects = self.remote_objects.get(node).and_then(|it| it.get(zone));
+            let objects = self
+                .remote_objects
+                .get(node)
+                .and_then(|zones| zones.get(zone));
             Some((zones.get(zone)?, objects))
         });
-        let newest = remote.chain(local).max_by_key(|(it, _)| precedence(it));
+        let newest = remote
+            .chain(local)
+            .max_by_key(|(report, _)| precedence(report));
         let Some((state, objects)) = newest else {
             return ZoneObjects::default();
         };
@@ -48,7 +53,11 @@ impl StatusAggregate {
         zone: &str,
         sent: &mut SentStatuses,
     ) -> Option<GatewayApiReport> {
-        let Some(objects) = self.local.get(zone).and_then(|it| it.objects.as_ref()) else {
+        let Some(objects) = self
+            .local
+            .get(zone)
+            .and_then(|local| local.objects.as_ref())
+        else {
             sent.remove(zone);
             return None;
         };

@@ -40,7 +40,8 @@ impl HttpTarget {
             let is_redirect = matches!(response.status().as_u16(), 301..=303 | 307 | 308);
             let location = response.headers().get(LOCATION).filter(|_| is_redirect);
             let location = location.map(|value| String::from_utf8_lossy(value.as_bytes()));
-            let Some((next, location)) = location.and_then(|it| Some((self.follow(&it)?, it)))
+            let Some((next, location)) =
+                location.and_then(|location| Some((self.follow(&location)?, location)))
             else {
                 return Ok(response.status());
             };

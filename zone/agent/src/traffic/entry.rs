@@ -68,7 +68,12 @@ fn http_outcome(status: u16, details: &str, series: &str) -> Outcome {
         }
         "local_rate_limited" => Outcome::RateLimited,
         _ if details.starts_with("rbac_access_denied") => Outcome::Denied,
-        _ if BACKEND_FAILURES.iter().any(|it| details.starts_with(it)) => Outcome::Failed,
+        _ if BACKEND_FAILURES
+            .iter()
+            .any(|prefix| details.starts_with(prefix)) =>
+        {
+            Outcome::Failed
+        }
         // The client left, possibly during the response.
         _ if details.starts_with("downstream_") => of_backend,
         _ => match of_backend {

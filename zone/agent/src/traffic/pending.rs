@@ -94,7 +94,10 @@ mod tests {
         }
         let series = pending.take().unwrap().series;
         assert_eq!(series.len(), MAX_SERIES + 1);
-        let other = series.iter().find(|it| it.route == OTHER_SERIES).unwrap();
+        let other = series
+            .iter()
+            .find(|entry| entry.route == OTHER_SERIES)
+            .unwrap();
         assert_eq!(
             (other.port, &other.counts.as_ref().unwrap().outcomes[..]),
             (80, &[7][..])

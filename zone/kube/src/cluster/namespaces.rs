@@ -40,7 +40,7 @@ impl NamespaceCache {
         };
         let reflector = events.for_each(move |event| {
             let changes = cache
-                .apply(event.modify(|it| trim_metadata(it.meta_mut())))
+                .apply(event.modify(|object| trim_metadata(object.meta_mut())))
                 .into_iter();
             for namespace in changes.filter_map(CachedObjectChange::into_latest) {
                 // There are no subscribers while another replica is the leader.
@@ -73,7 +73,11 @@ impl NamespaceCache {
         let batches = stream::unfold(state, |(mut changed, store)| async move {
             let names = match changed.recv().await {
                 Ok(name) => vec![name],
-                Err(RecvError::Lagged(_)) => store.state().iter().map(|it| it.name_any()).collect(),
+                Err(RecvError::Lagged(_)) => store
+                    .state()
+                    .iter()
+                    .map(|namespace| namespace.name_any())
+                    .collect(),
                 Err(RecvError::Closed) => return None,
             };
             Some((stream::iter(names), (changed, store)))

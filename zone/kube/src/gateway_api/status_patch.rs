@@ -71,7 +71,8 @@ impl<'a> StatusPatch<'a> {
     pub(super) fn set_listeners(&mut self, status: &ObjectStatus) {
         self.set_conditions(&status.conditions);
         let listeners = status.listeners.iter().map(|listener| {
-            let before = items(&self.before["listeners"]).find(|it| it["name"] == listener.name);
+            let before =
+                items(&self.before["listeners"]).find(|entry| entry["name"] == listener.name);
             let kinds = listener.supported_kinds.iter();
             let kinds = kinds.map(|kind| json!({ "group": GROUP, "kind": kind }));
             json!({
@@ -126,7 +127,7 @@ impl<'a> StatusPatch<'a> {
             match is_torii.then(|| owner(&before[field])) {
                 Some(EntryOwner::Nobody) => {}
                 Some(EntryOwner::This) if parents.is_some() => {
-                    let index = wanted.iter().position(|(it, _)| *it == before[field]);
+                    let index = wanted.iter().position(|(name, _)| *name == before[field]);
                     entries.extend(index.map(|index| entry(wanted.remove(index), before)));
                 }
                 _ => entries.push(before.clone()),
@@ -166,7 +167,7 @@ impl<'a> StatusPatch<'a> {
             })
         });
         let foreign = items(&before["conditions"]).filter(|old| {
-            let domain = old["type"].as_str().and_then(|it| it.split_once('/'));
+            let domain = old["type"].as_str().and_then(|text| text.split_once('/'));
             domain.is_some_and(|(domain, _)| domain != "torii.io")
         });
         own.chain(foreign.cloned()).take(MAX_CONDITIONS).collect()

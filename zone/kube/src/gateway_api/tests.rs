@@ -297,7 +297,7 @@ fn listener_set_opens_only_accepted_ports() {
         let gateway = cache.take_changes().definitions.pop_first().unwrap();
         let ports = cache.definition(&gateway).unwrap().ports;
         assert_eq!(
-            ports.iter().map(|it| it.number).collect::<Vec<_>>(),
+            ports.iter().map(|port| port.number).collect::<Vec<_>>(),
             expected
         );
     }
@@ -354,7 +354,7 @@ fn gateway_is_not_programmed_after_its_class_is_deleted() {
         assert!(cache.take_changes().statuses.contains(&gateway));
         let status = patch(&reports, &cache, &gateway);
         assert_eq!(
-            status.map(|it| json!([0, 1].map(|index| &it["conditions"][index]["status"]))),
+            status.map(|status| json!([0, 1].map(|index| &status["conditions"][index]["status"]))),
             expected
         );
     }
@@ -367,7 +367,7 @@ fn probe_port_is_exposed_only_for_udp() {
     put_with(&mut cache, Kind::Gateway, "a/edge", spec, json!({}));
     let gateway = cache.take_changes().definitions.pop_first().unwrap();
     let ports = cache.definition(&gateway).unwrap().ports;
-    assert_eq!(Vec::from_iter(ports.iter().map(|it| it.is_udp)), [true]);
+    assert_eq!(Vec::from_iter(ports.iter().map(|port| port.is_udp)), [true]);
 }
 
 #[test]

@@ -67,7 +67,8 @@ impl SlimCrd {
     /// Returns the version to watch, or `None` if the API server serves none that Torii reads.
     fn served_version(&self, kind: WatchedKind) -> Option<&'static str> {
         let mut conditions = self.status.conditions.iter().flatten();
-        let is_established = conditions.any(|it| it.type_ == "Established" && it.status == "True");
+        let is_established = conditions
+            .any(|condition| condition.type_ == "Established" && condition.status == "True");
         // ReferenceGrant has been `v1` only since Gateway API 1.5.
         let older = (!kind.has_status()).then_some("v1beta1");
         [STATUS_VERSION].into_iter().chain(older).find(|name| {

@@ -128,7 +128,7 @@ pub(crate) fn start(context: InstanceContext) -> impl Future<Output = ()> + Send
 
     let (this, api) = (shared(), Api::all(context.client.clone()));
     let instance_changes = watch(api, watch_config(), &context.readiness).flat_map(move |event| {
-        let changes = cache.apply(event.modify(|it| trim_metadata(it.meta_mut())));
+        let changes = cache.apply(event.modify(|object| trim_metadata(object.meta_mut())));
         stream::iter(this.on_instance_changes(changes))
     });
     let this = shared();

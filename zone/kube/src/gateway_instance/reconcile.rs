@@ -188,7 +188,7 @@ async fn apply_objects(
     state: &mut ReconcileState,
 ) -> Result<(), ReconcileError> {
     let client = &context.client;
-    let cached = observed.service.as_ref().map(|it| &it.metadata);
+    let cached = observed.service.as_ref().map(|service| &service.metadata);
     apply_if_changed(
         client,
         workload,
@@ -208,7 +208,10 @@ async fn apply_objects(
         let stored = cluster::apply(client, &build_secret(workload, &token, &context.ca)).await;
         stored.map_err(|error| ReconcileError::from_write("Secret", error))?;
     }
-    let cached = observed.deployment.as_ref().map(|it| &it.metadata);
+    let cached = observed
+        .deployment
+        .as_ref()
+        .map(|deployment| &deployment.metadata);
     apply_if_changed(
         client,
         workload,

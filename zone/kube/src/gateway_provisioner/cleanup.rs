@@ -50,7 +50,7 @@ where
     let api = Api::<K>::namespaced(client.clone(), &owner.namespace().unwrap_or_default());
     let object = api.get_metadata_opt(name).await?;
     let mut owners = object.iter().flat_map(|object| object.owner_references());
-    if owners.any(|it| Some(&it.uid) == owner.metadata.uid.as_ref()) {
+    if owners.any(|reference| Some(&reference.uid) == owner.metadata.uid.as_ref()) {
         api.delete(name, &DeleteParams::background()).await?;
     }
     Ok(())

@@ -96,7 +96,9 @@ pub(crate) fn start(
     let controller =
         Controller::for_stream_with(gateway_changes.map(Ok), gateways, gateway_kind())
             .reconcile_on(service_changes.filter_map(|service| ready(owning_gateway(&service))))
-            .reconcile_on(deployment_changes.filter_map(|it| ready(owning_gateway(&it))))
+            .reconcile_on(
+                deployment_changes.filter_map(|deployment| ready(owning_gateway(&deployment))),
+            )
             .reconcile_on(stream::select(parameter_changes, key_changes))
             .with_config(controller::Config::default().concurrency(MAX_CONCURRENT_RECONCILES))
             .run(
@@ -138,7 +140,9 @@ fn gateway_ref((namespace, name): &NamespacedName) -> ObjectRef<DynamicObject> {
 
 fn owning_gateway(object: &impl Resource) -> Option<ObjectRef<DynamicObject>> {
     let (kind, mut owners) = (gateway_kind(), object.owner_references().iter());
-    let owner = owners.find(|it| it.kind == kind.kind && it.api_version == kind.api_version)?;
+    let owner = owners.find(|reference| {
+        reference.kind == kind.kind && reference.api_version == kind.api_version
+    })?;
     Some(gateway_ref(&(object.namespace()?, owner.name.clone())))
 }
 
@@ -229,7 +233,9 @@ impl Provisioner {
         };
         let (started, uid) = (Instant::now(), definition.metadata.uid.clone());
         let record = lock(&self.records).remove(&id);
-        let mut record = record.filter(|it| it.uid == uid).unwrap_or_default();
+        let mut record = record
+            .filter(|record| record.uid == uid)
+            .unwrap_or_default();
         let result = catch_panic(Box::pin(self.provision(
             &id,
             &definition,

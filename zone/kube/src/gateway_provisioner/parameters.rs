@@ -73,7 +73,9 @@ impl GatewayParameters {
 /// Returns a message if the reference is to another kind.
 pub(super) fn referenced_name(gateway: &Gateway) -> Result<Option<&str>, String> {
     let infrastructure = gateway.infrastructure.as_ref();
-    let Some(reference) = infrastructure.and_then(|it| it.parameters_ref.as_ref()) else {
+    let Some(reference) =
+        infrastructure.and_then(|infrastructure| infrastructure.parameters_ref.as_ref())
+    else {
         return Ok(None);
     };
     let (group, kind) = (GatewayParameters::group(&()), GatewayParameters::kind(&()));

@@ -11,7 +11,9 @@ use crate::gateway_instance::{
 /// Returns the addresses at which clients reach a Gateway.
 pub(super) fn addresses(observed: &ObservedInstance) -> Vec<String> {
     let service = observed.service.as_ref();
-    service.map_or_else(Vec::new, |it| service_addresses(it.spec.r#type, it))
+    service.map_or_else(Vec::new, |service| {
+        service_addresses(service.spec.r#type, service)
+    })
 }
 
 impl DesiredGateway<'_> {
@@ -22,7 +24,8 @@ impl DesiredGateway<'_> {
         error: Option<&InstanceError>,
     ) -> Option<InfrastructureProblem> {
         let addresses = addresses(observed);
-        let is_missing = |ip: &&IpAddr| !addresses.iter().any(|it| it.parse() == Ok(**ip));
+        let is_missing =
+            |ip: &&IpAddr| !addresses.iter().any(|address| address.parse() == Ok(**ip));
         let deployment = observed.deployment.as_ref();
         let ready = deployment.and_then(|deployment| deployment.status.ready_replicas);
         let name = &self.workload.name;

@@ -60,7 +60,10 @@ fn names_are_valid_for_services_and_distinct() {
             .into_iter()
             .flat_map(|n| [long(n, 'x'), long(n, 'y')]),
     );
-    let names: std::collections::BTreeSet<_> = gateways.iter().map(|it| object_name(it)).collect();
+    let names: std::collections::BTreeSet<_> = gateways
+        .iter()
+        .map(|gateway| object_name(gateway))
+        .collect();
     assert_eq!(names.len(), gateways.len());
     for name in names {
         assert!(name.len() <= 63 && !name.contains('.'), "{name}");
@@ -135,7 +138,7 @@ fn problem_follows_addresses_and_pods() {
         let definition = gateway("edge", json!({ "addresses": addresses }));
         desired(&definition)
             .problem(&observed, None)
-            .map(|it| it.reason)
+            .map(|problem| problem.reason)
     };
     let (a, b) = ("192.0.2.1", "2001:db8::1");
     assert_eq!(reason(&[], observed(&[], 1)), Some("AddressNotAssigned"));

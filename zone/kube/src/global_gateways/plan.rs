@@ -68,7 +68,7 @@ pub(super) fn refusal(name: &str, namespace: Option<Arc<Namespace>>) -> Option<S
             if it
                 .labels()
                 .get(OPT_IN_LABEL)
-                .is_some_and(|it| it == "enabled") =>
+                .is_some_and(|value| value == "enabled") =>
         {
             None
         }

@@ -249,7 +249,7 @@ impl Fixture {
                 events.len() == expected.len()
                     && expected
                         .iter()
-                        .all(|it| events.iter().any(|event| event == it))
+                        .all(|wanted| events.iter().any(|event| event == wanted))
             },
         );
     }

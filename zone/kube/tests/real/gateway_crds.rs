@@ -28,7 +28,7 @@ fn control_plane_stores_and_rejects_what_the_api_server_does() {
             cases
                 .into_iter()
                 .chain(changed)
-                .map(|it| (kind.clone(), it)),
+                .map(|case| (kind.clone(), case)),
         );
     }
     let objects: Vec<Value> = specs.iter().enumerate()

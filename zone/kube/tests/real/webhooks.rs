@@ -37,7 +37,10 @@ async fn concurrent_pods_are_injected_and_invalid_objects_are_denied() {
         pods.create(&params, &pod).await
     };
     let results = join_all((0..CONCURRENT_PODS).map(create_pod)).await;
-    let errors: Vec<_> = results.iter().filter_map(|it| it.as_ref().err()).collect();
+    let errors: Vec<_> = results
+        .iter()
+        .filter_map(|result| result.as_ref().err())
+        .collect();
     assert!(errors.is_empty(), "{} failed: {}", errors.len(), errors[0]);
     for pod in results.into_iter().flatten() {
         assert_eq!(pod.annotations()["kuma.io/mesh"], "east");
@@ -48,7 +51,10 @@ async fn concurrent_pods_are_injected_and_invalid_objects_are_denied() {
             "torii.io/proxy-token"
         );
         let containers = spec.init_containers.unwrap();
-        let names: Vec<_> = containers.iter().map(|it| it.name.as_str()).collect();
+        let names: Vec<_> = containers
+            .iter()
+            .map(|container| container.name.as_str())
+            .collect();
         assert_eq!(names, ["kuma-init", "kuma-sidecar"]);
     }
 

@@ -97,7 +97,7 @@ async fn cluster_objects_are_restored_without_the_rest() {
         .await
         .unwrap();
     let view = next.store.view();
-    assert!(view.iter().map(|it| &it.key).eq([&route.key]));
+    assert!(view.iter().map(|resource| &resource.key).eq([&route.key]));
     assert!(!replica::has_synced(&view) && replica::inherited_since(&view).is_none());
     next.shutdown().await;
 }

@@ -118,7 +118,7 @@ impl Fixture {
     fn last(&self, name: &str) -> &ApiCondition {
         let mut all = self.statuses.iter();
         let (_, status) = all.find(|(id, _)| &*id.name.name == name).unwrap();
-        let parents = status.parents.iter().flat_map(|it| &it.conditions);
+        let parents = status.parents.iter().flat_map(|parent| &parent.conditions);
         status.conditions.iter().chain(parents).last().unwrap()
     }
 }

@@ -52,7 +52,9 @@ impl Nemesis {
         });
         let disks = disks.collect();
         let mut options = with_envoy();
-        options.envoy = options.envoy.map(|it| clocks.envoy_with_real_clock(&it));
+        options.envoy = options
+            .envoy
+            .map(|envoy| clocks.envoy_with_real_clock(&envoy));
         options.dir = Some(dir.path().to_owned());
         if let Some(old) = std::env::var_os("TORII_UPGRADE_FROM") {
             options.binary = old.into();
@@ -66,7 +68,9 @@ impl Nemesis {
             site,
             clocks,
             disks,
-            processes: SiteProcess::all().map(|it| (it, Mutex::new(()))).collect(),
+            processes: SiteProcess::all()
+                .map(|process| (process, Mutex::new(())))
+                .collect(),
             upgrade: Mutex::new(()),
             timeline,
             dir,
@@ -76,11 +80,16 @@ impl Nemesis {
     /// Injects and heals the faults under writes, and waits until the deployment has converged.
     pub(super) async fn run(&self, episode: &[Scheduled]) -> Result<(), PlaygroundError> {
         let backup = self.workload.last_change();
-        if episode.iter().any(|it| it.fault == Fault::Restore) {
+        if episode
+            .iter()
+            .any(|scheduled| scheduled.fault == Fault::Restore)
+        {
             self.save_backup().await;
         }
         let inject_and_converge = async {
-            let faults = episode.iter().map(|it| self.inject(*it, backup));
+            let faults = episode
+                .iter()
+                .map(|scheduled| self.inject(*scheduled, backup));
             tokio::select! {
                 _ = join_all(faults) => {}
                 never = self.workload.write(WRITE_INTERVAL) => match never {},
@@ -174,7 +183,9 @@ impl Nemesis {
     }
 
     fn set_links(&self, connections: Connections, fault: ConnectionFault) {
-        self.site.links.set(fault, |it| connections.contains(it));
+        self.site
+            .links
+            .set(fault, |connection| connections.contains(connection));
     }
 
     async fn lag(&self, zone: usize, node: usize, duration: Duration) {
@@ -215,7 +226,7 @@ impl Nemesis {
                 self.timeline.record(format!("      {exit}"));
                 if !episode
                     .iter()
-                    .any(|it| it.fault == Fault::FullDisk(process))
+                    .any(|scheduled| scheduled.fault == Fault::FullDisk(process))
                 {
                     self.workload.report_exit(process, &exit.to_string());
                 }

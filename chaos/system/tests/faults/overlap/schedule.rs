@@ -233,7 +233,11 @@ mod tests {
         for episode in (0..100).flat_map(round_of) {
             assert_eq!(episode.len(), FAULTS_PER_EPISODE);
             let last_start = episode.last().unwrap().start;
-            assert!(episode.iter().all(|it| it.start + it.duration > last_start));
+            assert!(
+                episode
+                    .iter()
+                    .all(|scheduled| scheduled.start + scheduled.duration > last_start)
+            );
         }
     }
 

@@ -158,7 +158,11 @@ impl Round<'_> {
         let request = DataplaneTokenRequest {
             name: dataplane["name"].as_str().unwrap().to_owned(),
             mesh: self.mesh.clone(),
-            tags: Some(tags.into_iter().map(|(key, it)| (key, vec![it])).collect()),
+            tags: Some(
+                tags.into_iter()
+                    .map(|(key, value)| (key, vec![value]))
+                    .collect(),
+            ),
             r#type: kind.to_owned(),
             valid_for: TOKEN_LIFETIME.to_owned(),
             ..DataplaneTokenRequest::default()
@@ -183,7 +187,11 @@ impl Round<'_> {
         agent.start().await.unwrap();
         wait_until("the new Envoy is configured", DEADLINE, || async {
             tokio::time::sleep(std::time::Duration::from_millis(250)).await;
-            let status = self.zone_api.status().await.map_err(|it| it.to_string())?;
+            let status = self
+                .zone_api
+                .status()
+                .await
+                .map_err(|error| error.to_string())?;
             let mut proxies = status.zones.iter().flat_map(|zone| &zone.proxies);
             let is_done = proxies.any(|proxy| proxy.id.ends_with(&name) && proxy.acknowledged > 0);
             is_done.then_some(()).ok_or_else(|| format!("{status:?}"))

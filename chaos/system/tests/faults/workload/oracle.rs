@@ -63,7 +63,9 @@ impl ChangeHistory {
         if change > highest {
             (self.highest, self.is_undone) = (change, false);
         } else if change < highest {
-            if !restore.is_some_and(|it| change == it.backup && highest <= it.last_undone) {
+            if !restore
+                .is_some_and(|restore| change == restore.backup && highest <= restore.last_undone)
+            {
                 return Err(format!("change {change} after change {highest}"));
             }
             self.is_undone = true;

@@ -89,8 +89,12 @@ impl Register {
             Reply::Response(response) if response.status == 404 => None,
             other => return Err(format!("failed to read {name}: {other:?}")),
         };
-        observe(stored.as_ref().map_or(0, |it| stored_change(&it.body)));
-        let condition = stored.as_ref().map(|it| Condition::Etag(&it.etag));
+        observe(
+            stored
+                .as_ref()
+                .map_or(0, |stored| stored_change(&stored.body)),
+        );
+        let condition = stored.as_ref().map(|stored| Condition::Etag(&stored.etag));
         let condition = condition.unwrap_or(Condition::Absent);
         let change = {
             let mut state = self.state.lock().unwrap();

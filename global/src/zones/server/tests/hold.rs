@@ -39,7 +39,11 @@ async fn zone_with_proxies_receives_nothing_until_adopted() {
     let store = &fixture.zones.store;
     adopt(store, "east", "user:jo").await.unwrap();
     let first = downstream.next().await.unwrap();
-    let names: Vec<_> = first.resources.iter().map(|it| &it.name).collect();
+    let names: Vec<_> = first
+        .resources
+        .iter()
+        .map(|resource| &resource.name)
+        .collect();
     assert_eq!(names, ["imported."], "a response preceded the adoption");
     // The permissions are replaced now, and not by whichever is written first.
     downstream.reply(&first, None).await;

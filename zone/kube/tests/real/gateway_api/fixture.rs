@@ -77,7 +77,9 @@ impl Fixture {
         }
         let (ip, zone) = (self.ip(PROXY), self.ip(3));
         let mut arguments = pod.containers[0].args.iter().flatten();
-        let dataplane = arguments.find(|it| it.starts_with("--dataplane=")).unwrap();
+        let dataplane = arguments
+            .find(|argument| argument.starts_with("--dataplane="))
+            .unwrap();
         let dataplane = dataplane.replace("$(POD_NAME).$(POD_NAMESPACE)", "edge.default");
         let dataplane = dataplane.replace("$(INSTANCE_IP)", &ip);
         // The Dataplane of a pod that does not exist would be deleted.
