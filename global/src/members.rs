@@ -103,8 +103,11 @@ impl Members {
 
     /// Returns the names of all members.
     pub(crate) fn names(&self) -> Vec<String> {
-        let nodes = self.membership().nodes.into_iter();
-        nodes.map(|node| node.name).collect()
+        self.membership()
+            .nodes
+            .into_iter()
+            .map(|node| node.name)
+            .collect()
     }
 
     /// Returns the name of the CA that issued this node's certificate.

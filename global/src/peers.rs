@@ -14,8 +14,9 @@ use crate::node_dir::{self, NodeDir};
 
 /// Returns the members in the node directory as store peers.
 pub(crate) fn members(dir: &NodeDir) -> Vec<Member> {
-    let members = dir.cluster.members.iter();
-    members
+    dir.cluster
+        .members
+        .iter()
         .map(|member| Member::new(&member.name, &peer_address(member.address)))
         .collect()
 }
@@ -41,8 +42,8 @@ pub(crate) fn member_list(membership: &Membership) -> Vec<node_dir::ClusterMembe
             members.insert(node.name.clone(), address.ip());
         }
     }
-    let members = members.into_iter();
     members
+        .into_iter()
         .map(|(name, address)| node_dir::ClusterMember { name, address })
         .collect()
 }

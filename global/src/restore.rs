@@ -63,8 +63,10 @@ pub(crate) fn routes() -> Routes {
 /// mesh placements, the VIP leases and the token records.
 pub(crate) fn preserved_keys(view: &View) -> Vec<ResourceKey> {
     let zones = zones::zone_type_keys(view).chain(zones::placement_keys(view));
-    let keys = ca_rotation::ca_resource_keys().into_iter();
-    let keys = keys.chain(zones).chain(vips::lease_keys(view));
+    let keys = ca_rotation::ca_resource_keys()
+        .into_iter()
+        .chain(zones)
+        .chain(vips::lease_keys(view));
     keys.chain(token_records::record_keys(view)).collect()
 }
 

@@ -41,8 +41,10 @@ fn dependency_graph(set: &FileDescriptorSet) -> BTreeMap<String, Vec<String>> {
             graph.insert(format!("{package}.{}", item.name()), Vec::new());
         }
         for item in &file.service {
-            let methods = item.method.iter();
-            let types = methods.flat_map(|method| [method.input_type(), method.output_type()]);
+            let types = item
+                .method
+                .iter()
+                .flat_map(|method| [method.input_type(), method.output_type()]);
             graph.insert(
                 format!("{package}.{}", item.name()),
                 types.map(str::to_owned).collect(),

@@ -181,8 +181,11 @@ fn references(type_url: TypeUrl, resource: &Bytes) -> Option<References> {
             .map(|_| (TypeUrl::Endpoint, cluster.name));
         return Some(Vec::from_iter(endpoints));
     }
-    let chains = Listener::decode(&*body).ok()?.filter_chains.into_iter();
-    let filters = chains.flat_map(|chain| chain.filters);
+    let filters = Listener::decode(&*body)
+        .ok()?
+        .filter_chains
+        .into_iter()
+        .flat_map(|chain| chain.filters);
     let references = filters.filter_map(|filter| match filter.config_type? {
         ConfigType::ConfigDiscovery(_) => Some((TypeUrl::ExtensionConfig, filter.name)),
         ConfigType::TypedConfig(config) => {

@@ -369,8 +369,9 @@ impl SimCluster {
     /// corrupt or may be stale.
     pub fn observe(&self) -> Vec<NodeView> {
         let healthy_nodes = || {
-            let nodes = self.nodes.iter();
-            nodes.filter(|node| !node.disk_corrupted && !node.rollback_check_pending)
+            self.nodes
+                .iter()
+                .filter(|node| !node.disk_corrupted && !node.rollback_check_pending)
         };
         let index = |at: Option<LogPosition>| at.map(|at| at.index);
         let mut views: Vec<NodeView> = healthy_nodes().map(SimNode::observe).collect();

@@ -185,8 +185,9 @@ pub fn run_deployment(seed: u64, deployment: Deployment) -> Result<(u64, u64), S
         }
     }
     let writes = |cluster: &SimCluster| -> Vec<u64> {
-        let nodes = cluster.nodes.iter();
-        nodes
+        cluster
+            .nodes
+            .iter()
             .map(|node| node.handle.acknowledged_writes())
             .collect()
     };

@@ -53,8 +53,7 @@ impl Trace {
 
     /// Returns the retained lines.
     pub fn text(&self) -> String {
-        let lines = self.lines();
-        lines
+        self.lines()
             .retained
             .iter()
             .fold(String::new(), |text, line| text + line + "\n")

@@ -157,8 +157,9 @@ mod tests {
     use super::*;
 
     fn has_row(table: &str, row: &str) -> bool {
-        let mut lines = table.lines();
-        lines.any(|line| line.split_whitespace().eq(row.split(' ')))
+        table
+            .lines()
+            .any(|line| line.split_whitespace().eq(row.split(' ')))
     }
 
     #[test]

@@ -81,9 +81,10 @@ impl Apply {
         }
         let waited = match self.wait {
             Some(timeout) => {
-                let documents = manifests.documents().iter();
-                let scopes =
-                    documents.map(|document| ResourceScope::from_parsed(&document.resource));
+                let scopes = manifests
+                    .documents()
+                    .iter()
+                    .map(|document| ResourceScope::from_parsed(&document.resource));
                 let target = WaitTarget::new(baseline, scopes, &applied.outcomes);
                 Some(wait::wait(&client, applied.revision, &target, timeout, terminal).await)
             }

@@ -98,9 +98,9 @@ async fn zones_with_keys(
         zones.filter(|zone| scope.contains(&zone.name)).collect()
     } else if has_placement(kind) {
         let placements = client.secret_placements().await?;
-        let mut placements = placements.iter();
-        let placement =
-            placements.find(|candidate| candidate.mesh == key.mesh && candidate.name == key.name);
+        let placement = placements
+            .iter()
+            .find(|candidate| candidate.mesh == key.mesh && candidate.name == key.name);
         let has_secret = |zone: &&ReportedZone| {
             placement.is_some_and(|placement| placement.zones.contains(&zone.name))
         };

@@ -283,8 +283,8 @@ impl Get {
 /// information.
 async fn add_secret_zones(client: &RestClient, secrets: &mut [Value]) {
     let placements = client.secret_placements().await.unwrap_or_default();
-    let placements = placements.into_iter();
     let mut zones: BTreeMap<_, _> = placements
+        .into_iter()
         .map(|placement| ((placement.mesh, placement.name), placement.zones))
         .collect();
     let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();

@@ -153,8 +153,10 @@ impl Manifests {
     /// Returns warnings about accepted and skipped documents, with their locations.
     pub(super) fn warnings(&self) -> impl Iterator<Item = String> {
         let documents = self.documents.iter().flat_map(|document| {
-            let warnings = document.warnings.iter();
-            warnings.map(|warning| format!("{}: {warning}", document.location))
+            document
+                .warnings
+                .iter()
+                .map(|warning| format!("{}: {warning}", document.location))
         });
         self.skipped.iter().cloned().chain(documents)
     }

@@ -62,9 +62,9 @@ impl Undo {
         print(&apply::render(&applied, false))?;
         match self.wait {
             Some(timeout) => {
-                let documents = preview.iter();
-                let documents =
-                    documents.filter_map(|change| change.after.as_ref().or(change.before.as_ref()));
+                let documents = preview
+                    .iter()
+                    .filter_map(|change| change.after.as_ref().or(change.before.as_ref()));
                 let target = WaitTarget::new(
                     baseline,
                     documents.filter_map(wait::scope_of),

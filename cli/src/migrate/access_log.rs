@@ -27,8 +27,9 @@ pub(crate) fn from_lines(lines: impl Iterator<Item = String>) -> RequestList {
     }
     let mut requests: Vec<_> = counts.into_iter().collect();
     requests.sort_by_key(|(_, count)| Reverse(*count));
-    let ignored = ignored.into_iter();
-    let ignored = ignored.map(|(reason, lines)| format!("{lines} of the log's lines: {reason}"));
+    let ignored = ignored
+        .into_iter()
+        .map(|(reason, lines)| format!("{lines} of the log's lines: {reason}"));
     let requests = requests.into_iter().map(|(request, _)| request);
     RequestList::new(requests.collect(), ignored.collect())
 }

@@ -273,8 +273,9 @@ fn gateway_matches(spec: &Value) -> impl Iterator<Item = String> {
     let to = items(&spec["to"]).iter();
     let to = to.filter(|to| to["targetRef"]["kind"] == "Mesh");
     to.flat_map(move |to| {
-        let rules = items(&to["rules"]).iter();
-        let matches = rules.filter_map(|rule| rule.get("matches"));
+        let matches = items(&to["rules"])
+            .iter()
+            .filter_map(|rule| rule.get("matches"));
         matches.map(move |matches| format!("{gateway} {} {matches}", to["hostnames"]))
     })
 }

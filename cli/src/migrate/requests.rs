@@ -72,14 +72,18 @@ pub(crate) fn from_routes(documents: &[KumaDocument]) -> RequestList {
     let (mut requests, mut edges, mut not_covered) = (Vec::new(), Vec::new(), BTreeSet::new());
     for route in documents {
         for section in http_sections(route) {
-            let hostnames = items(&section["hostnames"]).iter();
-            let mut hosts: BTreeSet<_> = hostnames.map(|name| example_host(text(name))).collect();
+            let mut hosts: BTreeSet<_> = items(&section["hostnames"])
+                .iter()
+                .map(|name| example_host(text(name)))
+                .collect();
             if hosts.is_empty() {
                 let listeners = listener_hosts.get(&route.key.mesh).cloned();
                 hosts = listeners.unwrap_or_else(|| [String::new()].into());
             }
-            let rules = items(&section["rules"]).iter();
-            for condition in rules.flat_map(|rule| items(&rule["matches"])) {
+            for condition in items(&section["rules"])
+                .iter()
+                .flat_map(|rule| items(&rule["matches"]))
+            {
                 for host in &hosts {
                     match matching_request(condition, host) {
                         Ok(request) => {

@@ -80,8 +80,9 @@ fn import_with_current(
     let report = plan.into_report(&preview, current.as_deref());
     let table = report.render(false);
     let rows = report.rows().flat_map(|row| {
-        let names = row.names.iter();
-        names.map(move |name| format!("{:?} {} {name}: {}", row.status, row.kind, row.detail))
+        row.names
+            .iter()
+            .map(move |name| format!("{:?} {} {name}: {}", row.status, row.kind, row.detail))
     });
     let rows = rows.collect();
     Imported { batch, rows, table }

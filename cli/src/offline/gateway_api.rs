@@ -25,8 +25,10 @@ pub(super) fn complete(resources: &mut Vec<Arc<Resource>>, zone: Option<&str>) {
             && Gateway::decode(&resource.spec)
                 .is_ok_and(|gateway| gateway.gateway_class_name == GLOBAL_CLASS)
     });
-    let objects = resources.iter_mut();
-    for object in objects.filter(|object| gateway_api::is_kind(object.key.kind.as_str())) {
+    for object in resources
+        .iter_mut()
+        .filter(|object| gateway_api::is_kind(object.key.kind.as_str()))
+    {
         let is_service = object.key.kind.as_str() == BackendService::DESCRIPTOR.name;
         let labels = &mut Arc::make_mut(object).labels;
         // An object that has yet to be created is newer than those exported from a cluster.
@@ -38,9 +40,9 @@ pub(super) fn complete(resources: &mut Vec<Arc<Resource>>, zone: Option<&str>) {
         }
     }
     let served = proxies(resources);
-    let gateways = resources.iter();
-    let gateways =
-        gateways.filter(|resource| resource.key.kind.as_str() == Gateway::DESCRIPTOR.name);
+    let gateways = resources
+        .iter()
+        .filter(|resource| resource.key.kind.as_str() == Gateway::DESCRIPTOR.name);
     let generated = gateways.filter_map(|gateway| {
         let name = SourceMeta::of(gateway).name;
         let mesh = gateway.label(common::MESH).unwrap_or("default");
@@ -52,9 +54,9 @@ pub(super) fn complete(resources: &mut Vec<Arc<Resource>>, zone: Option<&str>) {
 
 /// Returns one proxy for each Gateway that a Dataplane names in its tags.
 pub(super) fn proxies(resources: &[Arc<Resource>]) -> BTreeMap<NamespacedName, ProxyId> {
-    let dataplanes = resources.iter();
-    let dataplanes =
-        dataplanes.filter(|resource| resource.key.kind.as_str() == Dataplane::DESCRIPTOR.name);
+    let dataplanes = resources
+        .iter()
+        .filter(|resource| resource.key.kind.as_str() == Dataplane::DESCRIPTOR.name);
     let tagged = dataplanes.filter_map(|resource| {
         let gateway = resource.decode::<Dataplane>().ok()?.networking?.gateway?;
         let id = ProxyId {

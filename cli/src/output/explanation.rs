@@ -186,8 +186,10 @@ impl ExplanationWriter {
 
     fn alternatives(&mut self, explanation: &Explanation) {
         let describe = |kind: &'static str, step: &'_ TraceStep| {
-            let others = step.others.iter();
-            let listed = others.map(|Choice { name, reason }| format!("{kind} {name}: {reason}"));
+            let listed = step
+                .others
+                .iter()
+                .map(|Choice { name, reason }| format!("{kind} {name}: {reason}"));
             listed.collect::<Vec<_>>()
         };
         let mut lines = describe("listener", &explanation.listener);

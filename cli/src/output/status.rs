@@ -77,8 +77,9 @@ fn render_nodes(nodes: &[ReportedNode], color: bool) -> String {
 /// Renders the measurements of a cluster with several nodes.
 fn render_raft(status: &Status) -> Option<String> {
     let raft = status.raft.as_ref().filter(|_| status.nodes.len() > 1)?;
-    let round_trips = raft.round_trip_ms.iter();
-    let round_trips: Vec<String> = round_trips
+    let round_trips: Vec<String> = raft
+        .round_trip_ms
+        .iter()
         .map(|(node, millis)| format!("{node} {millis} ms"))
         .collect();
     let commit = raft.commit_latency_ms.map(|millis| format!("{millis} ms"));
@@ -228,8 +229,10 @@ fn render_unless_empty(table: &TextTable) -> String {
 }
 
 fn render_issues(status: &Status, color: bool) -> String {
-    let problems = status.problems.iter();
-    let lines = problems.map(|problem| issue::line(problem, color) + "\n");
+    let lines = status
+        .problems
+        .iter()
+        .map(|problem| issue::line(problem, color) + "\n");
     lines.collect()
 }
 

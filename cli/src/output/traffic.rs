@@ -102,8 +102,8 @@ fn key_cells(key: &TrafficKey) -> Vec<TrafficCell> {
         ("BACKEND", key.backend.clone()),
         ("ZONE", key.zone.clone()),
     ];
-    let cells = cells.into_iter();
     cells
+        .into_iter()
         .filter_map(|(header, text)| Some((header, text?, None)))
         .collect()
 }

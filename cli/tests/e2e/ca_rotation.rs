@@ -79,8 +79,7 @@ async fn wait_until_synced(playground: &Playground, zone: &str) {
             .status()
             .await
             .map_err(|error| error.to_string())?;
-        let mut zones = status.zones.iter();
-        let is_synced = zones.any(|zone_status| {
+        let is_synced = status.zones.iter().any(|zone_status| {
             zone_status.name == zone
                 && zone_status.connected == Some(true)
                 && zone_status.revision >= latest

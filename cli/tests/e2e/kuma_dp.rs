@@ -41,8 +41,11 @@ async fn issue_token(recording: &[Value], playground: &Playground) -> String {
     let dataplane = recorded_dataplane(recording, playground);
     let dataplane: Value = serde_json::from_str(&dataplane).unwrap();
     let tags = &dataplane["networking"]["gateway"]["tags"];
-    let tags = tags.as_object().unwrap().iter();
-    let tags = tags.map(|(tag, value)| format!("{tag}={}", value.as_str().unwrap()));
+    let tags = tags
+        .as_object()
+        .unwrap()
+        .iter()
+        .map(|(tag, value)| format!("{tag}={}", value.as_str().unwrap()));
     let tags = tags.collect::<Vec<_>>().join(",");
     let generate = [
         "generate",

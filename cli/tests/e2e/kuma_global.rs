@@ -135,8 +135,12 @@ async fn check_sync(recording: &[Value]) {
 fn assert_kuma_compatible(state: &State, recording: &[Value]) {
     let stream = state.latest_stream().unwrap();
     let header = |name: &str| -> Vec<&str> {
-        let values = stream.headers.get_all(name).iter();
-        values.map(|value| value.to_str().unwrap()).collect()
+        stream
+            .headers
+            .get_all(name)
+            .iter()
+            .map(|value| value.to_str().unwrap())
+            .collect()
     };
     assert_eq!(header("client-id"), [ZONE]);
     assert_eq!(header("kds-version"), ["v3"]);

@@ -98,8 +98,7 @@ async fn cluster_grows_to_three_replaces_lost_node_and_removes_leader() {
             .status()
             .await
             .map_err(|error| error.to_string())?;
-        let problems = status.problems.iter();
-        let problem = problems.filter(|problem| {
+        let problem = status.problems.iter().filter(|problem| {
             problem.resource == "node global-2"
                 && problem.reason.contains("is not receiving log entries")
         });

@@ -87,8 +87,12 @@ async fn import_is_atomic_and_keeps_tokens_of_both_products() {
         .iter()
         .filter(|change| change.kind == "MeshGatewayRoute");
     assert_eq!(routes.count(), ROUTES);
-    let rows = output["report"].as_array().unwrap().iter();
-    let removed = rows.filter(|row| row["status"] == "removed").count();
+    let removed = output["report"]
+        .as_array()
+        .unwrap()
+        .iter()
+        .filter(|row| row["status"] == "removed")
+        .count();
     let deleted = changes
         .iter()
         .filter(|change| change.outcome == "deleted")

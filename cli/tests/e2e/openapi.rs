@@ -165,11 +165,17 @@ impl Target {
     fn operations_without_success(&self, document: &Value) -> Vec<String> {
         let successes = fs::read_to_string(&self.successes).unwrap_or_default();
         let successes: BTreeSet<&str> = successes.lines().collect();
-        let paths = document["paths"].as_object().unwrap().values();
-        let operations = paths.flat_map(|path| path.as_object().unwrap().values());
+        let operations = document["paths"]
+            .as_object()
+            .unwrap()
+            .values()
+            .flat_map(|path| path.as_object().unwrap().values());
         let can_succeed = |operation: &&Value| {
-            let mut statuses = operation["responses"].as_object().unwrap().keys();
-            statuses.any(|status| status.starts_with('2'))
+            operation["responses"]
+                .as_object()
+                .unwrap()
+                .keys()
+                .any(|status| status.starts_with('2'))
         };
         let ids = operations
             .filter(can_succeed)

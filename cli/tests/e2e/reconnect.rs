@@ -27,8 +27,7 @@ pub(crate) async fn wait_for_reconnect(playground: &Playground, zone: &str, name
 /// error lists all proxies.
 pub(crate) fn check_acknowledged(zone: &ReportedZone, names: &[&str]) -> Result<(), String> {
     let is_acknowledged = |name: &&str| {
-        let mut proxies = zone.proxies.iter();
-        let proxy = proxies.find(|proxy| proxy.id.ends_with(name));
+        let proxy = zone.proxies.iter().find(|proxy| proxy.id.ends_with(name));
         proxy.is_some_and(|proxy| proxy.state == ProxyState::Acknowledged)
     };
     let all_acknowledged = names.iter().all(is_acknowledged);

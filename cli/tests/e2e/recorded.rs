@@ -9,8 +9,7 @@ use serde_json::Value;
 pub(crate) fn load_recording(file: &str) -> Vec<Value> {
     let path = torii_testing::shared().join("recordings").join(file);
     let text = std::fs::read_to_string(&path).unwrap();
-    let lines = text.lines();
-    lines
+    text.lines()
         .map(|line| serde_json::from_str(line).unwrap())
         .collect()
 }

@@ -89,8 +89,10 @@ async fn status_reports_a_network_that_is_too_slow_for_the_settings() {
     let _relays = separate(&playground, Duration::from_millis(120), &flags).await;
     for text in ["set --heartbeat-interval", "reads are unavailable"] {
         wait_for_status(&playground, text, |status| {
-            let mut problems = status.problems.iter();
-            problems.any(|problem| problem.reason.contains(text))
+            status
+                .problems
+                .iter()
+                .any(|problem| problem.reason.contains(text))
         })
         .await;
     }

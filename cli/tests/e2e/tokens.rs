@@ -155,8 +155,10 @@ async fn status_reports_expiring_revoked_and_expired_credentials() {
         &playground,
         "status reports that the zone token was revoked",
         |status| {
-            let mut zones = status.zones.iter();
-            zones.any(|zone| zone.disconnect_reason.contains("revoked"))
+            status
+                .zones
+                .iter()
+                .any(|zone| zone.disconnect_reason.contains("revoked"))
         },
     )
     .await;
@@ -190,8 +192,7 @@ async fn status_reports_expiring_revoked_and_expired_credentials() {
         &playground,
         "status reports the expired certificate",
         |status| {
-            let mut problems = status.problems.iter();
-            problems.any(|problem| {
+            status.problems.iter().any(|problem| {
                 problem.resource == "Secret default/site"
                     && problem.reason.contains("expired 20 days ago")
             })

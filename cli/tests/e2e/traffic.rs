@@ -190,8 +190,10 @@ async fn responses_of_envoy_are_counted_apart_by_route_and_backend() {
     wait_for_report(&client, &level(TrafficLevel::Gateway), &condition, is_exact).await;
     let routes = client.traffic(&level(TrafficLevel::Route)).await.unwrap();
     let of_route = |id: &str| {
-        let mut rows = routes.rows.iter();
-        let row = rows.find(|row| row.key.route.as_deref() == Some(id));
+        let row = routes
+            .rows
+            .iter()
+            .find(|row| row.key.route.as_deref() == Some(id));
         row.unwrap_or_else(|| panic!("{id}: {routes:?}")).total
     };
     let kuma_route = of_route("MeshGatewayRoute/default/edge-gateway-route/rule/0/match/0");

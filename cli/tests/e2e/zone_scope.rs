@@ -122,9 +122,10 @@ async fn wait_for_secret(
             .status()
             .await
             .map_err(|error| error.to_string())?;
-        let mut zones = status.zones.iter();
-        let is_synced =
-            zones.any(|zone_status| zone_status.name == zone && zone_status.revision >= latest);
+        let is_synced = status
+            .zones
+            .iter()
+            .any(|zone_status| zone_status.name == zone && zone_status.revision >= latest);
         let get = ["get", "secrets", "--mesh", mesh];
         let secrets = playground.torii_in(zone, &get, "").await;
         let secrets = secrets.map_err(|error| error.to_string())?;

@@ -139,8 +139,10 @@ fn cases_are_accepted_by_envoy() {
 #[test]
 fn https_listener_has_same_routes_clusters_and_endpoints_as_http() {
     let hosts = |config: &Value| {
-        let tables = config["routes"].as_object().unwrap().values();
-        tables
+        config["routes"]
+            .as_object()
+            .unwrap()
+            .values()
             .flat_map(|table| table["virtualHosts"].as_array().unwrap())
             .map(|host| (host["name"].to_string(), host.clone()))
             .collect::<BTreeMap<String, Value>>()

@@ -7,8 +7,11 @@ use crate::{PROXY, RESOURCES, json, stderr, translate, translate_ok};
 
 /// Returns the values of `field` in all routes of all virtual hosts.
 fn route_fields<'a>(tables: &'a Value, hosts: &str, field: &str) -> Vec<&'a str> {
-    let tables = tables.as_object().unwrap().values();
-    let hosts = tables.flat_map(|table| table[hosts].as_array().unwrap());
+    let hosts = tables
+        .as_object()
+        .unwrap()
+        .values()
+        .flat_map(|table| table[hosts].as_array().unwrap());
     let routes = hosts.flat_map(|host| host["routes"].as_array().unwrap());
     routes.map(|route| route[field].as_str().unwrap()).collect()
 }

@@ -30,8 +30,10 @@ impl ExtraEndpointStats {
     /// Reads the extra statistics from an endpoint's load report.
     pub fn from_report(endpoint: &UpstreamEndpointStats) -> Self {
         let count = |name| {
-            let metrics = endpoint.load_metric_stats.iter();
-            let named = metrics.filter(|metric| metric.metric_name == name);
+            let named = endpoint
+                .load_metric_stats
+                .iter()
+                .filter(|metric| metric.metric_name == name);
             named
                 .map(|metric| metric.num_requests_finished_with_metric)
                 .fold(0, u64::saturating_add)

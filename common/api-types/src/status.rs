@@ -358,8 +358,9 @@ impl From<wire::ProxyReport> for ReportedProxy {
 
 impl From<wire::ServedGateway> for ReportedGateway {
     fn from(gateway: wire::ServedGateway) -> Self {
-        let listeners = gateway.listeners.into_iter();
-        let listeners = listeners
+        let listeners = gateway
+            .listeners
+            .into_iter()
             .map(|wire::ServedListener { tags, secrets }| ReportedListener { tags, secrets });
         Self {
             name: gateway.name,

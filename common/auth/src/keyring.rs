@@ -161,8 +161,9 @@ impl KeyRing {
         let keys = self.families.get(family).into_iter();
         let replaced = keys.flat_map(|keys| &keys.replaced_keys);
         let replaced = replaced.filter(move |key| key.serial == serial);
-        let current = self.public_key(family, serial).into_iter();
-        current.chain(replaced.map(|key| &key.public))
+        self.public_key(family, serial)
+            .into_iter()
+            .chain(replaced.map(|key| &key.public))
     }
 
     /// Returns the public key with the given serial.

@@ -283,8 +283,10 @@ impl fmt::Debug for SigningKey {
 /// unauthenticated client can trigger a verification.
 static RS256: LazyLock<Option<&dyn SignatureVerificationAlgorithm>> = LazyLock::new(|| {
     let provider = rustls::crypto::ring::default_provider();
-    let algorithms = provider.signature_verification_algorithms.all.iter();
-    algorithms
+    provider
+        .signature_verification_algorithms
+        .all
+        .iter()
         .copied()
         .find(|algorithm| algorithm.signature_alg_id() == alg_id::RSA_PKCS1_SHA256)
 });

@@ -332,8 +332,8 @@ pub(crate) fn mesh_and_serial(token: &str) -> Option<(String, u64)> {
 
 /// Lowercases claim names, because Go matches them case-insensitively (control-plane-api §10.2).
 fn lowercase_names(claims: Map<String, Value>) -> Map<String, Value> {
-    let claims = claims.into_iter();
     claims
+        .into_iter()
         .map(|(name, value)| (name.to_lowercase(), value))
         .collect()
 }

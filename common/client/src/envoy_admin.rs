@@ -24,8 +24,9 @@ impl RestClient {
             kind if kind == ZoneEgress::DESCRIPTOR.name => "/zoneegresses".to_owned(),
             mesh => format!("/meshes/{}/dataplanes", encode_segment(mesh)),
         };
-        let query = parameters.iter();
-        let query = query.map(|(key, value)| format!("{key}={}", encode_segment(value)));
+        let query = parameters
+            .iter()
+            .map(|(key, value)| format!("{key}={}", encode_segment(value)));
         let query = query.collect::<Vec<_>>().join("&");
         let path = format!("{collection}/{}/{page}?{query}", encode_segment(name));
         let response = self.request(&HttpRequest::get(path)).await?;

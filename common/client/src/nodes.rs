@@ -42,8 +42,10 @@ impl NodeSet {
         if target.addresses.is_empty() {
             return Err(ClientError::Request("no address is configured".to_owned()));
         }
-        let transports = target.addresses.iter();
-        let transports = transports.map(|url| HttpTransport::new(url, &target.ca, via));
+        let transports = target
+            .addresses
+            .iter()
+            .map(|url| HttpTransport::new(url, &target.ca, via));
         let transports: Vec<_> = transports.collect::<Result<_, _>>()?;
         let mut key = blake3::Hasher::new();
         key.update(target.ca.as_bytes());

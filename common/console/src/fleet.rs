@@ -38,8 +38,8 @@ pub(crate) fn gateways(zones: &[ReportedZone]) -> Vec<GatewayInstances<'_>> {
             }
         }
     }
-    let found = found.into_iter();
     found
+        .into_iter()
         .map(|((mesh, name), zones)| GatewayInstances { mesh, name, zones })
         .collect()
 }

@@ -61,8 +61,10 @@ impl InsightKind {
         let insight = Insight::decode(body.spec?.value.as_slice()).ok()?;
         let certificate = insight.certificate.filter(|_| self.has_certificate());
         let certificate = Certificate::decode(certificate.unwrap_or_default().as_slice()).ok()?;
-        let totals = insight.subscriptions.iter();
-        let totals = totals.filter_map(|subscription| subscription.status.as_ref()?.total);
+        let totals = insight
+            .subscriptions
+            .iter()
+            .filter_map(|subscription| subscription.status.as_ref()?.total);
         let sum = |count: fn(Totals) -> u64| totals.clone().map(count).fold(0, u64::saturating_add);
         let last = insight.subscriptions.last().cloned().unwrap_or_default();
         let versions = last.version.unwrap_or_default();

@@ -223,8 +223,8 @@ impl SyncScope {
                     .push(Arc::new(entry));
             }
         }
-        let types = snapshot.into_iter();
-        types
+        snapshot
+            .into_iter()
             .map(|(kind, entries)| (kind, entries.into_iter().collect()))
             .collect()
     }

@@ -76,8 +76,10 @@ impl ServiceInsights {
 
     /// Encodes one entry for each mesh that has services.
     pub fn entries(&self) -> Vec<Arc<SyncEntry>> {
-        let meshes = self.meshes.keys();
-        meshes.filter_map(|mesh| self.entry(mesh)).collect()
+        self.meshes
+            .keys()
+            .filter_map(|mesh| self.entry(mesh))
+            .collect()
     }
 
     /// Applies `(before, after)` resource changes and returns the resulting changes for a zone.
@@ -258,8 +260,9 @@ mod tests {
         let spec = body.spec.unwrap();
         assert_eq!(spec.type_url, TYPE_URL);
         let insight = Insight::decode(spec.value.as_slice()).unwrap();
-        let services = insight.services.into_iter();
-        services
+        insight
+            .services
+            .into_iter()
             .map(|(name, service)| {
                 assert!(service.dataplanes.is_some(), "{name}");
                 (name, service.service_type)

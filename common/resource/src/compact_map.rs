@@ -32,8 +32,8 @@ impl CompactMap {
 
     /// Returns the value of a key.
     pub fn get(&self, key: &str) -> Option<&str> {
-        let mut entries = self.iter();
-        entries.find_map(|(candidate, value)| (candidate == key).then_some(value))
+        self.iter()
+            .find_map(|(candidate, value)| (candidate == key).then_some(value))
     }
 
     /// Returns whether the map contains `key`.
@@ -133,8 +133,8 @@ impl From<&BTreeMap<String, String>> for CompactMap {
 
 impl From<&CompactMap> for BTreeMap<String, String> {
     fn from(entries: &CompactMap) -> Self {
-        let entries = entries.iter();
         entries
+            .iter()
             .map(|(key, value)| (key.to_owned(), value.to_owned()))
             .collect()
     }

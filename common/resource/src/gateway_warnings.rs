@@ -71,8 +71,9 @@ impl GatewayBinding<'_> {
         let is_gateway_relevant = is_relevant(self.key);
         let is_relevant = |key: &ResourceKey| is_gateway_relevant || is_relevant(key);
         let mut warnings = hostnames::check(self, &is_relevant);
-        let others = policies::check(self).into_iter();
-        let others = others.chain(self.ambiguous_cross_mesh_listeners());
+        let others = policies::check(self)
+            .into_iter()
+            .chain(self.ambiguous_cross_mesh_listeners());
         warnings.extend(others.filter(|warning| is_relevant(&warning.resource)));
         warnings
     }
@@ -108,10 +109,8 @@ pub fn depend_on_change(before: &Route, after: &Route) -> bool {
     before.hostnames != after.hostnames
         || before.rules.len() != after.rules.len()
         || rules.any(|(before, after)| {
-            let [old, new] = [before, after].map(|rule| {
-                let backends = rule.backends.iter();
-                backends.map(|backend| &backend.destination)
-            });
+            let [old, new] = [before, after]
+                .map(|rule| rule.backends.iter().map(|backend| &backend.destination));
             before.matches != after.matches || old.ne(new)
         })
 }
@@ -176,8 +175,8 @@ pub fn for_mesh(resources: &[Arc<Resource>], is_relevant: IsRelevant<'_>) -> Vec
 }
 
 fn decode_all<K: Kind>(resources: &[Arc<Resource>]) -> Vec<Policy<K>> {
-    let resources = resources.iter();
     resources
+        .iter()
         .filter(|resource| resource.key.kind.as_str() == K::DESCRIPTOR.name)
         .filter_map(|resource| Policy::decode(resource).ok())
         .collect()

@@ -88,8 +88,10 @@ impl<'a> MeshServiceObservation<'a> {
             _ => MeshServiceState::Available,
         };
         spec.insert(STATE.to_owned(), json!(state));
-        let identities = self.identities.iter();
-        let identities = identities.map(|value| json!({ "type": "ServiceTag", "value": value }));
+        let identities = self
+            .identities
+            .iter()
+            .map(|value| json!({ "type": "ServiceTag", "value": value }));
         spec.insert(IDENTITIES.to_owned(), identities.collect());
     }
 }

@@ -152,9 +152,10 @@ impl State {
     /// Returns the source IP with the most permits. Ties go to the one with the oldest permit.
     fn busiest(&self) -> Option<(IpAddr, &BTreeMap<u64, PermitEntry>)> {
         let oldest = |permits: &BTreeMap<u64, PermitEntry>| permits.keys().next().copied();
-        let addresses = self.by_address.iter();
-        let busiest =
-            addresses.max_by_key(|(_, permits)| (permits.len(), Reverse(oldest(permits))));
+        let busiest = self
+            .by_address
+            .iter()
+            .max_by_key(|(_, permits)| (permits.len(), Reverse(oldest(permits))));
         busiest.map(|(address, permits)| (*address, permits))
     }
 

@@ -94,8 +94,10 @@ impl ThrottleState {
             return Vec::new();
         }
         self.last_report = Some(now);
-        let callsites = self.callsites.values_mut();
-        let suppressed = callsites.filter(|state| state.suppressed > 0);
+        let suppressed = self
+            .callsites
+            .values_mut()
+            .filter(|state| state.suppressed > 0);
         let suppressed = suppressed.map(|state| SuppressionReport {
             lines: std::mem::take(&mut state.suppressed),
             sample: std::mem::take(&mut state.sample),

@@ -96,8 +96,9 @@ impl fmt::Display for Description {
 
 /// Formats labels as in the Prometheus text format, without the braces.
 pub fn format_labels(labels: &[(&str, &str)]) -> String {
-    let labels = labels.iter();
-    let labels = labels.map(|(name, value)| format!("{name}=\"{}\"", sanitize_label_value(value)));
+    let labels = labels
+        .iter()
+        .map(|(name, value)| format!("{name}=\"{}\"", sanitize_label_value(value)));
     Vec::from_iter(labels).join(",")
 }
 

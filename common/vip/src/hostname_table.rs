@@ -313,9 +313,10 @@ impl HostnameTable {
             }
             return false;
         }
-        let displaced = current_owner.ports.iter();
-        let displaced =
-            displaced.map(|(port, existing)| conflict(*port, &existing.provider, &target.provider));
+        let displaced = current_owner
+            .ports
+            .iter()
+            .map(|(port, existing)| conflict(*port, &existing.provider, &target.provider));
         self.conflicts.extend(displaced);
         self.names.remove(alias);
         true

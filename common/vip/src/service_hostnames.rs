@@ -169,8 +169,9 @@ impl ServiceHostnames {
 
     /// Returns the keys of the generators.
     pub fn generator_keys(&self) -> impl Iterator<Item = ResourceKey> {
-        let names = self.generators.keys();
-        names.map(|name| ResourceKey::new(GENERATOR_KIND, "", name))
+        self.generators
+            .keys()
+            .map(|name| ResourceKey::new(GENERATOR_KIND, "", name))
     }
 
     /// Returns why a generator cannot generate any hostname, if so.

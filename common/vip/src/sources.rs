@@ -81,14 +81,20 @@ impl HostnameSources {
         if kind == Dataplane::DESCRIPTOR.name {
             let spec = resource.decode::<Dataplane>().unwrap_or_default();
             let networking = spec.networking.unwrap_or_default();
-            let inbounds = networking.inbound.iter();
-            for inbound in inbounds.filter(|inbound| inbound.state() != State::Ignored) {
+            for inbound in networking
+                .inbound
+                .iter()
+                .filter(|inbound| inbound.state() != State::Ignored)
+            {
                 self.add_instance(mesh, &inbound.tags, inbound.port);
             }
         } else if kind == ZoneIngress::DESCRIPTOR.name {
             let spec = resource.decode::<ZoneIngress>().unwrap_or_default();
-            let available_services = spec.available_services.iter();
-            for available in available_services.filter(|available| !available.external_service) {
+            for available in spec
+                .available_services
+                .iter()
+                .filter(|available| !available.external_service)
+            {
                 self.add_remote_service(&available.mesh, &available.tags);
             }
         } else if kind == ExternalService::DESCRIPTOR.name {
@@ -195,8 +201,7 @@ impl HostnameSources {
         let removed = leases.used_names().filter(|name| !current.contains(*name));
         let removed = removed.map(|name| (name.clone(), leases.origin(name)));
         let removed = removed.filter(|(name, origin)| {
-            let mut meshes = self.meshes.values();
-            meshes.any(|mesh| {
+            self.meshes.values().any(|mesh| {
                 mesh.lingering_claims(name, origin)
                     .any(|claim| has_known_service(mesh, &claim))
             })
@@ -226,18 +231,17 @@ impl HostnameSources {
     pub fn hostname_table(&self, mesh: &str) -> HostnameTable {
         let local = self.meshes.get(mesh);
         let local = local.into_iter().flat_map(MeshSources::claims);
-        let removed = self.removed_services.iter();
-        let removed = removed.map(|service| {
+        let removed = self.removed_services.iter().map(|service| {
             service_claim(service, HostnameProvider::RemovedService(service.clone()))
         });
         let cross_mesh = self
             .cross_mesh_listeners
             .iter()
             .map(CrossMeshListener::claim);
-        let lingering = self.meshes.get(mesh).into_iter();
-        let lingering = lingering.flat_map(|local| {
-            let names = self.lingering.iter();
-            names.flat_map(|(name, origin)| local.lingering_claims(name, origin))
+        let lingering = self.meshes.get(mesh).into_iter().flat_map(|local| {
+            self.lingering
+                .iter()
+                .flat_map(|(name, origin)| local.lingering_claims(name, origin))
         });
         let conflicts = self.meshes.get(mesh).map(|mesh| {
             let addresses = external::address_conflicts(&mesh.external_services);
@@ -280,8 +284,9 @@ impl HostnameSources {
 
 impl MeshSources {
     fn claims(&self) -> Vec<HostnameClaim> {
-        let services = self.services.iter();
-        let services = services
+        let services = self
+            .services
+            .iter()
             .map(|service| service_claim(service, HostnameProvider::Service(service.clone())));
         let external_services = self
             .external_services
@@ -318,8 +323,10 @@ impl MeshSources {
         name: &str,
         origin: &HostnameOrigin,
     ) -> impl Iterator<Item = HostnameClaim> {
-        let policies = self.virtual_outbounds.iter();
-        let policies = policies.filter(|(policy, _)| origin.may_come_from(policy));
+        let policies = self
+            .virtual_outbounds
+            .iter()
+            .filter(|(policy, _)| origin.may_come_from(policy));
         policies.filter_map(|(_, (created, spec))| {
             let generated = VirtualOutbound::parse_hostname(spec, name)?;
             let service = generated.tags.get(SERVICE)?;
@@ -335,32 +342,34 @@ impl MeshSources {
     /// template that fails for only some services is normal and is not reported.
     fn template_conflicts(&self) -> Vec<HostnameConflict> {
         let external_tags = self.external_tags();
-        let policies = self.virtual_outbounds.iter();
-        let conflicts = policies.filter_map(|(name, (_, spec))| {
-            let mut selected = self.generate_hostnames(&external_tags, spec);
-            let (tags, _, first) = selected.next()?;
-            let reason = first.err()?;
-            if selected.any(|(.., generated)| generated.is_ok()) {
-                return None;
-            }
-            let conf = spec.conf.as_ref();
-            Some(HostnameConflict {
-                name: conf.map_or_else(String::new, |conf| conf.host.clone()),
-                port: 0,
-                provider: HostnameProvider::VirtualOutbound(name.clone()),
-                reason: ConflictReason::Template {
-                    service: Arc::from(tags.get(SERVICE).map_or("", String::as_str)),
-                    reason,
-                },
-            })
-        });
+        let conflicts = self
+            .virtual_outbounds
+            .iter()
+            .filter_map(|(name, (_, spec))| {
+                let mut selected = self.generate_hostnames(&external_tags, spec);
+                let (tags, _, first) = selected.next()?;
+                let reason = first.err()?;
+                if selected.any(|(.., generated)| generated.is_ok()) {
+                    return None;
+                }
+                let conf = spec.conf.as_ref();
+                Some(HostnameConflict {
+                    name: conf.map_or_else(String::new, |conf| conf.host.clone()),
+                    port: 0,
+                    provider: HostnameProvider::VirtualOutbound(name.clone()),
+                    reason: ConflictReason::Template {
+                        service: Arc::from(tags.get(SERVICE).map_or("", String::as_str)),
+                        reason,
+                    },
+                })
+            });
         conflicts.collect()
     }
 
     /// Returns the tags of the ExternalServices, which VirtualOutbounds select from.
     fn external_tags(&self) -> BTreeSet<Tags> {
-        let external_tags = self.external_services.iter();
-        external_tags
+        self.external_services
+            .iter()
             .map(|source| service_tags(&source.service))
             .collect()
     }

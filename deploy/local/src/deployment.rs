@@ -366,8 +366,7 @@ impl Playground {
 
     /// Returns all processes.
     pub fn servers(&self) -> impl Iterator<Item = &Server> {
-        let zones = self.zones.iter();
-        let zones = zones.flat_map(|zone| {
+        let zones = self.zones.iter().flat_map(|zone| {
             zone.gateway
                 .iter()
                 .chain(&zone.app)

@@ -70,8 +70,11 @@ pub(super) fn withdraw_out_of_scope(write: &PlannedWrite<'_>) -> Vec<Change> {
     let kinds = KINDS.iter().map(|kind| &kind.descriptor);
     let kinds = kinds.filter(|kind| kind.scope == Scope::Mesh && kind.sync.consumed_by_zone);
     let forwarded = kinds.flat_map(|kind| {
-        let keys = write.after.list_in(kind.name, mesh).into_keys();
-        keys.filter_map(outside)
+        write
+            .after
+            .list_in(kind.name, mesh)
+            .into_keys()
+            .filter_map(outside)
             .filter(|stored| kind.sync.is_forwarded() || is_producer_policy(stored))
     });
     pruned.chain(forwarded.map(remove)).collect()

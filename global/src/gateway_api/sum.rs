@@ -60,8 +60,9 @@ pub(super) fn conditions(
         }
     }
     let sum = |r#type| {
-        let in_zones = answers.iter();
-        let in_zones = in_zones.filter_map(|answer| Some((answer.zone, in_zone(answer, r#type)?)));
+        let in_zones = answers
+            .iter()
+            .filter_map(|answer| Some((answer.zone, in_zone(answer, r#type)?)));
         condition(r#type, &Vec::from_iter(in_zones), answers.len())
     };
     types.into_iter().filter_map(sum).collect()

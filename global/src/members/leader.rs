@@ -274,9 +274,10 @@ impl Members {
         let removal = plan::plan_removal(&membership, &reachable, name)?;
         if let Some(voters) = removal.voters {
             if !voters.contains(&membership.local_id) {
-                let mut nodes = membership.nodes.iter();
-                let target =
-                    nodes.find(|node| voters.contains(&node.id) && reachable.contains(&node.id));
+                let target = membership
+                    .nodes
+                    .iter()
+                    .find(|node| voters.contains(&node.id) && reachable.contains(&node.id));
                 let target = target.ok_or_else(|| {
                     MembershipError::Unavailable(
                         "no reachable voter can take over leadership".to_owned(),

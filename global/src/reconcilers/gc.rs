@@ -69,8 +69,12 @@ mod tests {
             empty::<Dataplane>("gone", "d"),
         ]);
         let plan = OrphanCollector.reconcile(&view, Timestamp::UNIX_EPOCH);
-        let deleted = plan.proposal.changes.iter();
-        let deleted: Vec<_> = deleted.filter(|change| change.op == Op::Delete).collect();
+        let deleted: Vec<_> = plan
+            .proposal
+            .changes
+            .iter()
+            .filter(|change| change.op == Op::Delete)
+            .collect();
         let names = deleted.iter().map(|change| change.key.to_string());
         assert_eq!(
             names.collect::<Vec<_>>(),

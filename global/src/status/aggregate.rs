@@ -328,8 +328,9 @@ impl StatusAggregate {
         let local = self.local.iter();
         let local = local.map(|(zone, local)| (local_node, zone, local.to_zone_state()));
         let remote = self.remote.iter().flat_map(|(node, reported)| {
-            let reported = reported.iter();
-            reported.map(|(zone, state)| (node.as_str(), zone, state.clone()))
+            reported
+                .iter()
+                .map(|(zone, state)| (node.as_str(), zone, state.clone()))
         });
         for (node, zone, state) in local.chain(remote) {
             let disconnect = (

@@ -413,8 +413,9 @@ mod tests {
         };
         let exported = || {
             let text = metrics.render();
-            let mut lines = text.lines();
-            let line = lines.find(|line| line.starts_with(METRIC) && line.contains("wanderer"));
+            let line = text
+                .lines()
+                .find(|line| line.starts_with(METRIC) && line.contains("wanderer"));
             line.and_then(|line| line.rsplit(' ').next()?.parse::<f64>().ok())
         };
         connect_with_expiry(1000);

@@ -155,8 +155,10 @@ impl ZoneQueryRouter {
 
     /// Returns the connected Torii zones that have proxies, and so may have gateways.
     fn zones_with_proxies(&self) -> Vec<ReportedZone> {
-        let zones = self.zones().into_iter();
-        let zones = zones.filter(|zone| zone.connected == Some(true) && zone.kind == "torii");
+        let zones = self
+            .zones()
+            .into_iter()
+            .filter(|zone| zone.connected == Some(true) && zone.kind == "torii");
         zones.filter(|zone| !zone.proxies.is_empty()).collect()
     }
 

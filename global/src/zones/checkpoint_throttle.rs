@@ -26,9 +26,10 @@ impl CheckpointThrottle {
     /// Returns `changed` if it should be sent now, or delays it. A checkpoint with changes is never
     /// delayed and replaces any delayed one.
     pub(super) fn submit(&mut self, changed: PeerChanges) -> Option<PeerChanges> {
-        let mut types = changed.types.values();
-        let is_empty =
-            types.all(|changes| changes.upserts.is_empty() && changes.removals.is_empty());
+        let is_empty = changed
+            .types
+            .values()
+            .all(|changes| changes.upserts.is_empty() && changes.removals.is_empty());
         if is_empty
             && self
                 .last_sent

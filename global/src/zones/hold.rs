@@ -54,8 +54,9 @@ impl HoldState {
 
     /// Reads a record. A state from a newer version counts as held.
     fn from_record(record: &Resource) -> Self {
-        let mut states = [Self::Unchecked, Self::Attached, Self::Adopted].into_iter();
-        let found = states.find(|state| record.label(STATE_LABEL) == Some(state.name()));
+        let found = [Self::Unchecked, Self::Attached, Self::Adopted]
+            .into_iter()
+            .find(|state| record.label(STATE_LABEL) == Some(state.name()));
         found.unwrap_or(Self::Held)
     }
 

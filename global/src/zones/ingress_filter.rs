@@ -30,8 +30,10 @@ impl RemoteZoneFilter {
 
     /// Returns whether a batch enables or disables a zone, which requires a new full snapshot.
     pub(super) fn is_invalidated_by(&self, batch: &Batch) -> bool {
-        let zones = batch.changes.iter();
-        let mut zones = zones.filter(|change| change.key.kind.as_str() == Zone::DESCRIPTOR.name);
+        let mut zones = batch
+            .changes
+            .iter()
+            .filter(|change| change.key.kind.as_str() == Zone::DESCRIPTOR.name);
         zones.any(|change| {
             let disabled = change.after.as_deref().is_some_and(is_disabled);
             disabled != self.disabled.contains(&change.key.name)

@@ -122,8 +122,8 @@ pub(super) fn place_for_dataplanes(
         let mesh = view.get(&ResourceKey::of::<Mesh>("", mesh));
         mesh.is_some_and(|mesh| mesh.label(label::ZONES).is_some()) // `place` checks that the label includes this zone.
     };
-    let meshes = meshes.into_iter();
     let eligible = meshes
+        .into_iter()
         .filter(|mesh| is_trusted || is_only || is_scoped(mesh) || is_placed(view, mesh, zone));
     eligible
         .filter_map(|mesh| place(view, &mesh, zone))

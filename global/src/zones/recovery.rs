@@ -64,7 +64,7 @@ pub(super) fn recovery_sets(view: &View, zone: &str) -> BTreeMap<KindName, Entry
             .or_default()
             .push(Arc::new(entry));
     }
-    let sets = sets.into_iter();
-    sets.map(|(kind, entries)| (kind, entries.into_iter().collect()))
+    sets.into_iter()
+        .map(|(kind, entries)| (kind, entries.into_iter().collect()))
         .collect()
 }

@@ -15,8 +15,11 @@ const MAX_NAMES: usize = 5;
 /// Returns the zone's message, preceded by the resources that can have caused it. The most recently
 /// changed come first, under the names that they have on this control plane.
 pub(super) fn describe(view: &View, rejected: &RejectedResponse) -> String {
-    let sent = rejected.keys.iter();
-    let sent: BTreeSet<(&str, &str)> = sent.map(|key| (&*key.mesh, &*key.name)).collect();
+    let sent: BTreeSet<(&str, &str)> = rejected
+        .keys
+        .iter()
+        .map(|key| (&*key.mesh, &*key.name))
+        .collect();
     let was_sent = |resource: &Resource| {
         let ResourceKey { mesh, name, .. } = &resource.key;
         let extra = [label::ZONE, label::NAMESPACE].map(|label| resource.label(label));

@@ -141,8 +141,7 @@ impl RequiredSecrets {
 
     fn may_change_with(&self, batch: &Batch) -> bool {
         let always_relevant = [MeshGateway::DESCRIPTOR.name, Mesh::DESCRIPTOR.name];
-        let mut changes = batch.changes.iter();
-        changes.any(|change| {
+        batch.changes.iter().any(|change| {
             let kind = change.key.kind.as_str();
             let is_relevant = always_relevant.contains(&kind)
                 || self.depends_on_other_kinds && may_reference_secrets(kind);

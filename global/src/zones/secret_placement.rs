@@ -93,9 +93,9 @@ pub(crate) fn withheld_secret_problems(view: &View) -> Vec<ReportedProblem> {
             });
         }
     }
-    let unplaced = mesh_placement::unplaced(view).into_iter();
-    let unattested =
-        unplaced.filter(|(mesh, zone)| exclusions.for_zone(view, zone).withholds_keys(view, mesh));
+    let unattested = mesh_placement::unplaced(view)
+        .into_iter()
+        .filter(|(mesh, zone)| exclusions.for_zone(view, zone).withholds_keys(view, mesh));
     problems.extend(unattested.map(|(mesh, zone)| mesh_placement::unattested_problem(mesh, zone)));
     problems
 }

@@ -78,8 +78,11 @@ impl EndpointFailures {
 /// Returns the clusters in a load report. It omits clusters created since the previous report.
 fn reported_clusters(report: &[u8]) -> BTreeSet<String> {
     let report = LoadStatsRequest::decode(report).unwrap_or_default();
-    let clusters = report.cluster_stats.into_iter();
-    clusters.map(|cluster| cluster.cluster_name).collect()
+    report
+        .cluster_stats
+        .into_iter()
+        .map(|cluster| cluster.cluster_name)
+        .collect()
 }
 
 /// Parses the failure count of each cluster, keyed by its name pattern.

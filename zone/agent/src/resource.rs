@@ -188,8 +188,9 @@ impl StartingProxy {
         let tags = Dataplane::tags(&spec)
             .into_iter()
             .flat_map(|(key, values)| {
-                let values = values.into_iter();
-                values.map(move |value| (key.to_owned(), value.to_owned()))
+                values
+                    .into_iter()
+                    .map(move |value| (key.to_owned(), value.to_owned()))
             });
         let tags = tags.collect();
         let networking = spec.networking.unwrap_or_default();

@@ -98,8 +98,9 @@ impl Headers {
 
     /// Returns all header lines except the pseudo-headers.
     pub(crate) fn lines(&self) -> impl Iterator<Item = (&str, &str)> {
-        let lines = self.fields.iter();
-        lines.map(|(name, value)| (name.as_str(), value.as_str()))
+        self.fields
+            .iter()
+            .map(|(name, value)| (name.as_str(), value.as_str()))
     }
 }
 

@@ -109,8 +109,10 @@ fn is_authority_char(b: u8) -> bool {
 /// ignores `TLS/…`.
 fn upgrade_protocol(request: &GatewayRequest) -> Option<&str> {
     let value = |header: &str| {
-        let mut headers = request.headers.iter();
-        headers.find_map(|(name, value)| name.eq_ignore_ascii_case(header).then_some(value.trim()))
+        request
+            .headers
+            .iter()
+            .find_map(|(name, value)| name.eq_ignore_ascii_case(header).then_some(value.trim()))
     };
     let mut tokens = value("connection")?.split(',');
     tokens

@@ -95,8 +95,10 @@ fn evaluate_request(
         item.port == u32::from(port) && item.address.parse::<IpAddr>().is_ok_and(|ip| ip == address)
     });
     let address_text = address.to_string();
-    let entries = view.outbound.iter();
-    let mut entries = entries.flat_map(|client| client.hostnames.values());
+    let mut entries = view
+        .outbound
+        .iter()
+        .flat_map(|client| client.hostnames.values());
     let v4 = match address {
         IpAddr::V4(v4) => Some(v4),
         IpAddr::V6(v6) => view.vip_cidrs.to_v4(v6),
@@ -176,8 +178,7 @@ fn unresolved_outcome(
 
 /// Returns a note for each outbound port that the application can use instead of a hostname.
 fn outbound_port_notes(view: &SidecarView) -> impl Iterator<Item = String> {
-    let outbounds = view.proxy.outbounds().iter();
-    outbounds.map(|outbound| {
+    view.proxy.outbounds().iter().map(|outbound| {
         let address = match outbound.address.as_str() {
             "" => "127.0.0.1",
             address => address,
@@ -197,8 +198,11 @@ fn no_listener_outcome(
 ) -> OutboundOutcome {
     let refused = |reason: String| OutboundOutcome::Refused { reason };
     if let Some(hostname) = hostname {
-        let ports = hostname.ports.iter();
-        let ports: Vec<_> = ports.map(|(port, _)| port.to_string()).collect();
+        let ports: Vec<_> = hostname
+            .ports
+            .iter()
+            .map(|(port, _)| port.to_string())
+            .collect();
         return refused(format!(
             "the hostname has no port {port}; use port {}",
             ports.join(" or ")

@@ -23,8 +23,10 @@ enum Entry<'a> {
 /// Returns the routes at the positions `page` among those whose host, resource name, path or backend
 /// contains `search`.
 pub fn list_routes(gateway: &ir::Gateway, search: &str, page: Range<usize>) -> GatewayRouteList {
-    let open = gateway.listeners.iter();
-    let open = open.filter(|listener| !listener.chains.is_empty());
+    let open = gateway
+        .listeners
+        .iter()
+        .filter(|listener| !listener.chains.is_empty());
     let entries = open.clone().flat_map(|listener| {
         let entries = listener
             .chains
@@ -46,8 +48,9 @@ pub fn list_routes(gateway: &ir::Gateway, search: &str, page: Range<usize>) -> G
                 Entry::Tcp(chain, backends) => describe_tcp(gateway, chain, backends),
                 Entry::Http(host, index) => {
                     if shadowed.0.is_none_or(|last| !std::ptr::eq(last, host)) {
-                        let found = ir::shadowed_routes(&host.domain, &host.routes).into_iter();
-                        let found = found.map(|(route, reason)| (&route.id, reason));
+                        let found = ir::shadowed_routes(&host.domain, &host.routes)
+                            .into_iter()
+                            .map(|(route, reason)| (&route.id, reason));
                         shadowed = (Some(host), found.collect());
                     }
                     ListedRoute {

@@ -95,8 +95,7 @@ pub(crate) fn no_listener(request: &GatewayRequest, step: &TraceStep) -> Request
 }
 
 fn uses_tls(listener: &Listener) -> bool {
-    let mut chains = listener.chains.iter();
-    chains.any(|chain| {
+    listener.chains.iter().any(|chain| {
         matches!(
             chain.tls,
             DownstreamTls::Passthrough | DownstreamTls::Terminate(_)

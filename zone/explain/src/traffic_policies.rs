@@ -139,9 +139,10 @@ fn algorithm(balancer: Option<&Balancer>) -> &'static str {
 }
 
 fn describe_localities(localities: &ir::Localities) -> String {
-    let affinities = localities.affinities.iter();
-    let affinities =
-        affinities.map(|tag| format!("weight {} for {}={}", tag.weight, tag.key, tag.value));
+    let affinities = localities
+        .affinities
+        .iter()
+        .map(|tag| format!("weight {} for {}={}", tag.weight, tag.key, tag.value));
     let mut zones: Vec<_> = localities.priorities.iter().collect();
     zones.sort_by_key(|(_, priority)| **priority);
     let zones: Vec<_> = zones.into_iter().map(|(zone, _)| zone.as_str()).collect();

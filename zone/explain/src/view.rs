@@ -135,8 +135,10 @@ fn telemetry_notes(
         .iter()
         .filter(|_| is_http)
         .filter_map(|tracing| {
-            let mut collectors = proxy.collectors.iter();
-            let collector = collectors.find(|collector| collector.cluster == tracing.cluster)?;
+            let collector = proxy
+                .collectors
+                .iter()
+                .find(|collector| collector.cluster == tracing.cluster)?;
             Some(describe_tracing(tracing, collector))
         });
     logs.map(|log| describe_log(log, ProxyHost::ASSUMED.log_pipe))

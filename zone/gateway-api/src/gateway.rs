@@ -195,13 +195,15 @@ impl GatewayListeners {
         }
         owner.conditions.push(resolved_refs(&unresolved));
 
-        let frontend = tls.and_then(|tls| tls.frontend.as_ref()).into_iter();
-        let configs = frontend.flat_map(|tls| {
-            tls.per_port
-                .iter()
-                .map(|port| &port.tls)
-                .chain([&tls.default])
-        });
+        let configs = tls
+            .and_then(|tls| tls.frontend.as_ref())
+            .into_iter()
+            .flat_map(|tls| {
+                tls.per_port
+                    .iter()
+                    .map(|port| &port.tls)
+                    .chain([&tls.default])
+            });
         let mut modes = configs.filter_map(|config| config.validation.as_ref()?.mode.as_deref());
         if modes.any(|mode| mode == "AllowInsecureFallback") {
             owner.conditions.push(ApiCondition::new(

@@ -309,8 +309,11 @@ impl ApiObjects {
         let versions = self.services.put(key, new);
         let [before, after] = versions.each_ref().map(|version| {
             let service = version.as_ref()?;
-            let ports = service.spec.ports.iter();
-            let ports = ports.map(|port| (&port.name, port.port, &port.protocol));
+            let ports = service
+                .spec
+                .ports
+                .iter()
+                .map(|port| (&port.name, port.port, &port.protocol));
             Some((
                 &service.meta.name,
                 service.spec.is_external_name,

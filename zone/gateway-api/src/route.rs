@@ -149,8 +149,10 @@ pub(crate) fn attach<'a>(
             .inputs
             .insert(ResolverInput::Parent(kind, name.clone()));
         // A global route never attaches to a zone's own Gateway.
-        let candidates = parents.get(&(kind, name.clone()))?.values();
-        let candidates = candidates.filter(|parent| parent.is_global || !route.meta.is_global);
+        let candidates = parents
+            .get(&(kind, name.clone()))?
+            .values()
+            .filter(|parent| parent.is_global || !route.meta.is_global);
         let parent = candidates.min_by_key(|parent| parent.is_global)?;
         Some(ParentAttachment {
             reference,

@@ -67,8 +67,9 @@ impl ClientCondition {
     /// A proxy with several inbounds can still match both. As in Kuma, neither rule then overrides
     /// the other, so the proxy is allowed if one of its services is.
     pub fn is_compatible_with(&self, other: &Self) -> bool {
-        let mut tags = self.tags.iter();
-        tags.all(|(key, value)| other.tags.get(key).is_none_or(|other| other == value))
+        self.tags
+            .iter()
+            .all(|(key, value)| other.tags.get(key).is_none_or(|other| other == value))
     }
 
     /// Returns whether the certificate of a proxy of `mesh` with these tag sets matches. Ignores

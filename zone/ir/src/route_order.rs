@@ -93,8 +93,9 @@ pub(crate) fn find_shadowed(routes: &[Arc<Route>]) -> Vec<(usize, usize)> {
     let runs = by_rank.chunk_by(|(left, _), (right, _)| left == right);
     let pairs = runs.filter(|run| run.len() > 1).flat_map(|run| {
         let (ranks, indexes): (Vec<_>, Vec<usize>) = run.iter().copied().unzip();
-        let pairs = http_match::find_shadowed(&ranks, |n| &routes[indexes[n]].matcher).into_iter();
-        pairs.map(move |(later, earlier)| (indexes[later], indexes[earlier]))
+        http_match::find_shadowed(&ranks, |n| &routes[indexes[n]].matcher)
+            .into_iter()
+            .map(move |(later, earlier)| (indexes[later], indexes[earlier]))
     });
     pairs.collect()
 }

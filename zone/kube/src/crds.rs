@@ -75,8 +75,11 @@ pub fn to_yaml() -> String {
 /// Completes the derived CRD of a kind that exists solely on Kubernetes.
 fn derived_definition(mut crd: CustomResourceDefinition) -> CustomResourceDefinition {
     crd.spec.names.list_kind = Some(format!("{}List", crd.spec.names.kind));
-    let versions = crd.spec.versions.iter_mut();
-    for root in versions.filter_map(|version| version.schema.as_mut()?.open_api_v3_schema.as_mut())
+    for root in crd
+        .spec
+        .versions
+        .iter_mut()
+        .filter_map(|version| version.schema.as_mut()?.open_api_v3_schema.as_mut())
     {
         // The derive macro requires `spec`, but existing objects may have none.
         root.required = None;

@@ -33,8 +33,12 @@ impl Exposure {
         if spec.type_.as_deref() == Some("NodePort") {
             return port.node_port.map(Self::NodePort);
         }
-        let mut addresses = service.status?.load_balancer?.ingress?.into_iter();
-        let address = addresses.find_map(|address| address.ip.or(address.hostname))?;
+        let address = service
+            .status?
+            .load_balancer?
+            .ingress?
+            .into_iter()
+            .find_map(|address| address.ip.or(address.hostname))?;
         Some(Self::LoadBalancer(address, port.port))
     }
 }

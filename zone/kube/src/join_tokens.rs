@@ -210,8 +210,9 @@ fn token_expirations(secret: &Secret) -> BTreeMap<String, Timestamp> {
     let entries = secret.annotations().get(EXPIRES_AT_ANNOTATION);
     let entries: Option<BTreeMap<String, String>> =
         entries.and_then(|entries| serde_json::from_str(entries).ok());
-    let entries = entries.unwrap_or_default().into_iter();
     entries
+        .unwrap_or_default()
+        .into_iter()
         .filter_map(|(node, expires_at)| Some((node, expires_at.parse().ok()?)))
         .collect()
 }

@@ -54,9 +54,10 @@ impl MeshAccess {
 
     /// Updates what depends on the policies of the mesh.
     pub(crate) fn set_policies(&mut self, all: &MatchedPolicies) {
-        let permissions = all.of_kind::<MeshTrafficPermission>().iter();
-        let (system, confined): (Vec<_>, Vec<_>) =
-            permissions.partition(|policy| policy.role == PolicyRole::System);
+        let (system, confined): (Vec<_>, Vec<_>) = all
+            .of_kind::<MeshTrafficPermission>()
+            .iter()
+            .partition(|policy| policy.role == PolicyRole::System);
         self.has_permissions = !system.is_empty();
         let namespaces = confined
             .iter()

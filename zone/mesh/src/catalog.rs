@@ -193,8 +193,10 @@ impl ServiceCatalog {
     ) -> Result<&CatalogPort, String> {
         let target = &backend.target;
         let (kind, name) = (target.kind, &target.name);
-        let matching = self.matching(target, route, zone).into_iter();
-        let oldest = matching.min_by_key(|port| port.age());
+        let oldest = self
+            .matching(target, route, zone)
+            .into_iter()
+            .min_by_key(|port| port.age());
         let Some(oldest) = oldest else {
             return Err(if target.labels.is_empty() {
                 format!(

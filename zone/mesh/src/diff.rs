@@ -213,8 +213,8 @@ mod tests {
     #[test]
     fn diff_reports_added_removed_and_changed_keys() {
         let map = |pairs: &[(&str, u8)]| -> OrdMap<Arc<str>, u8> {
-            let pairs = pairs.iter();
             pairs
+                .iter()
                 .map(|(name, value)| (Arc::from(*name), *value))
                 .collect()
         };

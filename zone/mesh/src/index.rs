@@ -373,8 +373,10 @@ impl Index {
     /// Returns the view of a zone egress, or `None` if `id` is not an egress of this zone.
     pub fn egress(&self, id: &ProxyId) -> Option<EgressView> {
         let proxy = self.local_egress(id)?.clone();
-        let meshes = self.meshes.values();
-        let meshes = meshes.filter_map(|mesh| mesh.egress_view(&proxy, &self.context));
+        let meshes = self
+            .meshes
+            .values()
+            .filter_map(|mesh| mesh.egress_view(&proxy, &self.context));
         Some(EgressView {
             meshes: meshes.collect(),
             proxy,
@@ -416,8 +418,9 @@ impl Index {
 
     /// Returns whether any proxy belongs to a Mesh that does not exist.
     pub fn has_missing_mesh(&self) -> bool {
-        let mut meshes = self.meshes.values();
-        meshes.any(|mesh| mesh.has_proxies() && !mesh.exists())
+        self.meshes
+            .values()
+            .any(|mesh| mesh.has_proxies() && !mesh.exists())
     }
 
     /// Returns whether the gateway group exists.

@@ -20,8 +20,9 @@ impl Protocol {
 
     /// Parses a protocol name, ignoring case (policies §1.7). Returns `None` if it is unknown.
     pub fn parse(name: &str) -> Option<Self> {
-        let mut all = Self::ALL.into_iter();
-        all.find(|protocol| protocol.as_str().eq_ignore_ascii_case(name))
+        Self::ALL
+            .into_iter()
+            .find(|protocol| protocol.as_str().eq_ignore_ascii_case(name))
     }
 
     /// Returns whether the protocol is HTTP-based, so that HTTP features can be applied.

@@ -412,8 +412,8 @@ impl VipOutbound {
 
     /// Returns the target of `port`, or `None` if the hostname does not have that port.
     pub fn target(&self, port: u16) -> Option<&VipTarget> {
-        let mut ports = self.ports.iter();
-        ports
+        self.ports
+            .iter()
             .find(|(number, _)| *number == port)
             .map(|(_, target)| target)
     }

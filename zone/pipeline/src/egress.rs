@@ -152,8 +152,12 @@ fn missing_certificate_reason(
         return Some(reason.to_owned());
     }
     // Other zones use this egress for ExternalServices that are tagged with this zone.
-    let mut externals = upstream.externals.get(service)?.services.iter();
-    let tagged = externals.find(|external| external.tags.get(ZONE).is_some())?;
+    let tagged = upstream
+        .externals
+        .get(service)?
+        .services
+        .iter()
+        .find(|external| external.tags.get(ZONE).is_some())?;
     Some(format!(
         "{} is tagged with this zone but is unreachable: the ZoneEgress has no certificate for the mesh, because the mesh's CA key is sent only to zones that run its proxies. Run a proxy of the mesh in this zone, or list this zone and all other zones of the mesh in its torii.io/zones label",
         tagged.key

@@ -31,8 +31,10 @@ pub fn without_logs(type_url: TypeUrl, resource: &XdsResource) -> Option<XdsReso
         }
         TypeUrl::Cluster => {
             let mut message = Cluster::decode(resource.body.clone()).ok()?;
-            let checks = message.health_checks.iter_mut();
-            let logs = checks.map(|check| std::mem::take(&mut check.event_logger).len());
+            let logs = message
+                .health_checks
+                .iter_mut()
+                .map(|check| std::mem::take(&mut check.event_logger).len());
             (logs.sum::<usize>() > 0).then(|| message.encode_to_vec())?
         }
         _ => return None,
@@ -48,8 +50,10 @@ pub fn without_logs(type_url: TypeUrl, resource: &XdsResource) -> Option<XdsReso
 fn strip_listener(body: &Bytes) -> Option<Vec<u8>> {
     let mut message = Listener::decode(body.clone()).ok()?;
     let mut stripped = !std::mem::take(&mut message.access_log).is_empty();
-    let chains = message.filter_chains.iter_mut();
-    let chains = chains.chain(&mut message.default_filter_chain);
+    let chains = message
+        .filter_chains
+        .iter_mut()
+        .chain(&mut message.default_filter_chain);
     for network_filter in chains.flat_map(|chain| &mut chain.filters) {
         if let Some(ConfigType::TypedConfig(config)) = &mut network_filter.config_type {
             stripped |= strip_filter(config);

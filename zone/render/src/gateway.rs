@@ -144,8 +144,11 @@ fn changes_only_clusters(patches: &ir::Patches) -> bool {
 /// layer with their connection limits, and the clusters of its telemetry.
 pub fn render_listeners(gateway: &ir::Gateway, proxy: &ir::Proxy) -> XdsSnapshot {
     let mut snapshot = XdsSnapshot::new();
-    let listeners = gateway.listeners.iter();
-    for resource in listeners.filter_map(|node| listener::render(gateway, proxy, node)) {
+    for resource in gateway
+        .listeners
+        .iter()
+        .filter_map(|node| listener::render(gateway, proxy, node))
+    {
         snapshot.insert(TypeUrl::Listener, resource);
     }
     for node in &proxy.collectors {

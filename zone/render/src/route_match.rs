@@ -67,8 +67,8 @@ fn header_matchers(matcher: &HttpMatch) -> Vec<HeaderMatcher> {
         .map(|header| (&*header.name, &header.value));
     let mut headers: Vec<_> = method.chain(headers).collect();
     headers.sort_by_key(|(_, value)| rank(value));
-    let headers = headers.into_iter();
     headers
+        .into_iter()
         .map(|(name, value)| header_matcher(name, value))
         .collect()
 }

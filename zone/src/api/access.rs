@@ -62,8 +62,9 @@ impl ProxyQueryHandler {
         let proxies = self
             .snapshots
             .find_authorized(|proxy| proxy.principal().is_signed_by(&family, serial));
-        let proxies = proxies.iter();
-        let proxies = proxies.map(|proxy| format!("{proxy} in zone {}", self.zone));
+        let proxies = proxies
+            .iter()
+            .map(|proxy| format!("{proxy} in zone {}", self.zone));
         zone.into_iter().chain(proxies).collect()
     }
 }

@@ -159,8 +159,9 @@ fn find_overlap(
     ];
     let mut proxies = proxies.into_iter().flat_map(|kind| view.list(kind));
     proxies.find_map(|proxy| {
-        let mut addresses = proxy_addresses(proxy).into_iter();
-        let address = addresses.find(|address| network.contains(address))?;
+        let address = proxy_addresses(proxy)
+            .into_iter()
+            .find(|address| network.contains(address))?;
         Some(format!("{} has the address {address}", proxy.key))
     })
 }
@@ -171,8 +172,10 @@ fn proxy_addresses(proxy: &Resource) -> Vec<IpAddr> {
     let candidates = if kind == Dataplane::DESCRIPTOR.name {
         let Spec { networking, .. } = proxy.decode::<Dataplane>().unwrap_or_default();
         let networking = networking.unwrap_or_default();
-        let inbounds = networking.inbound.into_iter();
-        let inbounds = inbounds.map(|inbound| inbound.address);
+        let inbounds = networking
+            .inbound
+            .into_iter()
+            .map(|inbound| inbound.address);
         let addresses = [networking.address, networking.advertised_address];
         addresses.into_iter().chain(inbounds).collect()
     } else if kind == ZoneIngress::DESCRIPTOR.name {

@@ -65,8 +65,10 @@ pub(crate) fn all_versions(view: &View) -> impl Iterator<Item = (ResourceKey, By
 pub(crate) fn changed_versions(
     batch: &Batch,
 ) -> impl Iterator<Item = (ResourceKey, Option<Bytes>)> {
-    let entries = batch.metadata.iter();
-    entries.filter_map(|(name, spec)| Some((parse_metadata_key(name)?, spec.clone())))
+    batch
+        .metadata
+        .iter()
+        .filter_map(|(name, spec)| Some((parse_metadata_key(name)?, spec.clone())))
 }
 
 /// Returns the metadata updates to commit together with `changes`.

@@ -186,8 +186,9 @@ async fn wait_for_work(watch: &mut Watch, names: &mut LookupSet) -> bool {
             }
             Some(StoreEvent::Snapshot(view)) => {
                 *names = LookupSet::default();
-                let all = view.iter();
-                let new = all.filter(|resource| names.update(&resource.key, Some(resource)));
+                let new = view
+                    .iter()
+                    .filter(|resource| names.update(&resource.key, Some(resource)));
                 new.count() > 0
             }
         };

@@ -267,8 +267,9 @@ impl SnapshotCache {
         matches: impl Fn(&AuthenticatedProxy) -> bool,
     ) -> Vec<ProxyId> {
         let state = self.lock();
-        let proxies = state.authorized.iter();
-        proxies
+        state
+            .authorized
+            .iter()
             .filter(|(_, streams)| streams.values().any(|stream| matches(&stream.proxy)))
             .map(|(id, _)| id.clone())
             .collect()

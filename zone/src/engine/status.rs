@@ -115,8 +115,9 @@ impl Engine {
             return Vec::new();
         }
         let status = self.status.borrow();
-        let connected = status.gateways.keys();
-        let gateways = connected
+        let gateways = status
+            .gateways
+            .keys()
             .filter(|id| self.snapshots.is_connected(id))
             .filter_map(|id| Some((id, self.groups.gateway(&self.index.view(id)?.group)?)));
         failing_backends(degraded, gateways)

@@ -295,9 +295,10 @@ impl StatusTracker {
 /// Returns whether an object uses an xDS resource of `gateway`. If `name` is set, only the listeners
 /// with that name count.
 fn uses(gateway: &ResolvedGateway, (key, name): (&ResourceKey, Option<&str>), xds: &str) -> bool {
-    let listeners = gateway.listeners.iter();
-    let mut listeners =
-        listeners.filter(|listener| name.is_none_or(|name| *name == *listener.name));
+    let mut listeners = gateway
+        .listeners
+        .iter()
+        .filter(|listener| name.is_none_or(|name| *name == *listener.name));
     let Some(kind) = RouteKind::of(key) else {
         return listeners.any(|listener| {
             listener.source.resource.key() == *key && listener_uses(gateway, listener, xds)
@@ -354,8 +355,10 @@ fn parents(id: &ApiObjectId, resource: &Resource, status: &ObjectStatus) -> Vec<
 
 /// The resolver sets `Programmed` only on listeners that cannot be served.
 fn invalid_listeners(status: &ObjectStatus) -> Option<InvalidListeners> {
-    let listeners = status.listeners.iter();
-    let invalid = listeners.filter(|listener| find(&listener.conditions, PROGRAMMED).is_some());
+    let invalid = status
+        .listeners
+        .iter()
+        .filter(|listener| find(&listener.conditions, PROGRAMMED).is_some());
     let names: Vec<String> = invalid.map(|listener| listener.name.clone()).collect();
     let is_all = names.len() == status.listeners.len();
     (!names.is_empty()).then_some(InvalidListeners { names, is_all })

@@ -83,12 +83,12 @@ mod tests {
     #[test]
     fn mesh_is_attested_once_and_again_after_last_proxy_leaves() {
         let tokens = |all: &[(&str, &[&str])]| -> TokensByMesh {
-            let all = all.iter();
-            all.map(|(mesh, tokens)| {
-                let tokens = tokens.iter().map(|token| Arc::from(*token));
-                ((*mesh).to_owned(), tokens.collect())
-            })
-            .collect()
+            all.iter()
+                .map(|(mesh, tokens)| {
+                    let tokens = tokens.iter().map(|token| Arc::from(*token));
+                    ((*mesh).to_owned(), tokens.collect())
+                })
+                .collect()
         };
         let both = tokens(&[("m", &["a", "b"]), ("n", &["c"])]);
         let mut progress = AttestationState::default();

@@ -486,8 +486,9 @@ fn check_membership(id: &ProxyId, view: &View) -> Result<(), Status> {
 
 /// Converts a failed Dataplane write to a status for the proxy's log.
 fn registration_error_status(id: &ProxyId, problem: &Problem) -> Status {
-    let fields = problem.parameters.iter();
-    let mut reason: Vec<_> = fields
+    let mut reason: Vec<_> = problem
+        .parameters
+        .iter()
         .map(|violation| format!("{}: {}", violation.field, violation.reason))
         .collect();
     if reason.is_empty() {

@@ -51,8 +51,11 @@ fn disable_inbounds(submitted: &mut SubmittedDataplane, networking: &mut Network
     if recorded == 0 && gateway.is_some_and(|gateway| gateway.r#type() == GatewayType::Builtin) {
         submitted.unready_ports.push(GATEWAY_PLACEHOLDER_PORT);
     }
-    let inbounds = networking.inbound.iter_mut();
-    for inbound in inbounds.filter(|inbound| is_ready(inbound)) {
+    for inbound in networking
+        .inbound
+        .iter_mut()
+        .filter(|inbound| is_ready(inbound))
+    {
         submitted.unready_ports.push(inbound.port);
         inbound.state = State::NotReady.into();
         // The field that older Kuma versions read.

@@ -178,9 +178,10 @@ pub(crate) async fn run(store: Store, dir: PathBuf) {
             match changes.next().await {
                 Some(StoreEvent::Batch(batch)) => {
                     let vip_allocator = allocator(&store.view());
-                    let changes = batch.changes.iter();
-                    let mut versions =
-                        changes.flat_map(|item| item.before.iter().chain(&item.after));
+                    let mut versions = batch
+                        .changes
+                        .iter()
+                        .flat_map(|item| item.before.iter().chain(&item.after));
                     if versions.any(|item| should_save(vip_allocator, item)) {
                         break;
                     }

@@ -140,8 +140,10 @@ impl TrafficTable {
             .map(|gateway| gateway.series.len())
             .sum();
         let gateways = self.gateways.iter().map(|(id, gateway)| {
-            let series = gateway.series.iter();
-            let series = series.filter(|(_, counter)| counter.idle_steps <= HISTORY_STEPS);
+            let series = gateway
+                .series
+                .iter()
+                .filter(|(_, counter)| counter.idle_steps <= HISTORY_STEPS);
             GatewayTraffic {
                 kind: id.kind.to_owned(),
                 mesh: id.mesh.clone(),
@@ -159,8 +161,10 @@ impl TrafficTable {
     /// Returns the total of each series, including the current step.
     pub(super) fn totals(&self) -> impl Iterator<Item = (&CountedGateway, &SeriesKey, &Counts)> {
         self.gateways.iter().flat_map(|(id, gateway)| {
-            let series = gateway.series.iter();
-            series.map(move |(key, counter)| (id, key, &counter.total))
+            gateway
+                .series
+                .iter()
+                .map(move |(key, counter)| (id, key, &counter.total))
         })
     }
 }

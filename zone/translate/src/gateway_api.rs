@@ -82,11 +82,14 @@ impl GatewayApiTranslator {
         self.ports.report(report);
         clusters::update(&mut routing.clusters, previous, input);
         let listeners = &input.gateway.listeners;
-        let chains = self.ports.http_chains.iter();
-        let chains = chains.map(|(table, indexes)| HttpChain {
-            table: table.clone(),
-            listeners: indexes.iter().map(|index| &listeners[*index]).collect(),
-        });
+        let chains = self
+            .ports
+            .http_chains
+            .iter()
+            .map(|(table, indexes)| HttpChain {
+                table: table.clone(),
+                listeners: indexes.iter().map(|index| &listeners[*index]).collect(),
+            });
         let chains: Vec<_> = chains.collect();
         self.http.update(routing, input.view, &chains, report);
 

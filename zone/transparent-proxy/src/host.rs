@@ -355,8 +355,9 @@ fn published_ports(rules: &str, addresses: &[IpAddr]) -> Vec<u16> {
         }
     }
     let is_reachable = |network: IpNet| {
-        let mut addresses = addresses.iter();
-        addresses.any(|address| !address.is_loopback() && network.contains(address))
+        addresses
+            .iter()
+            .any(|address| !address.is_loopback() && network.contains(address))
     };
     let mut ports = Vec::new();
     let mut pending = vec!["PREROUTING"];

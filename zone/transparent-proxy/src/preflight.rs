@@ -83,8 +83,7 @@ pub fn check(config: &RedirectConfig, host: &HostInfo) -> Vec<PreflightWarning> 
             "a firewall on this host restricts inbound ports and will see all redirected connections on port {port}; allow that port (`ufw allow {port}/tcp`)"
         ));
     }
-    let mut addresses = host.addresses.iter();
-    let unredirected = addresses.find(|address| match address {
+    let unredirected = host.addresses.iter().find(|address| match address {
         IpAddr::V4(_) => false,
         IpAddr::V6(address) => {
             !config.ipv6 && !address.is_loopback() && !address.is_unicast_link_local()
@@ -123,8 +122,10 @@ pub fn check(config: &RedirectConfig, host: &HostInfo) -> Vec<PreflightWarning> 
 /// redirected, because they include the forwarder's own queries, and not every application tries
 /// the first nameserver first.
 fn dns_bypass_warning(config: &RedirectConfig, host: &HostInfo) -> Option<String> {
-    let servers = host.nameservers.iter();
-    let bypassed = servers.filter(|server| !config.nameservers.contains(server));
+    let bypassed = host
+        .nameservers
+        .iter()
+        .filter(|server| !config.nameservers.contains(server));
     let bypassed: Vec<String> = bypassed.map(ToString::to_string).collect();
     (config.dns_redirect == DnsRedirect::ResolvConf && !bypassed.is_empty()).then(|| {
         format!(
@@ -137,8 +138,10 @@ fn dns_bypass_warning(config: &RedirectConfig, host: &HostInfo) -> Option<String
 /// Returns the redirected ports on which other processes of the sidecar's user listen, such as
 /// gateways. The sidecar does not bind its own inbound service ports.
 fn other_listener_ports(config: &RedirectConfig, host: &HostInfo) -> Vec<PortRange> {
-    let listeners = host.listeners.iter();
-    let same_user = listeners.filter(|(user, _)| *user == config.proxy_uid);
+    let same_user = host
+        .listeners
+        .iter()
+        .filter(|(user, _)| *user == config.proxy_uid);
     redirected_ports(config, same_user.map(|(_, port)| *port))
 }
 
@@ -171,9 +174,11 @@ fn vip_cidr_conflict(vip_cidr: IpNet, config: &RedirectConfig, host: &HostInfo) 
         };
         return Some(format!("VIP CIDR {vip_cidr} overlaps {conflict}; {fix}"));
     }
-    let mut excluded = config.exclusions.outbound_destinations.iter();
-    let network =
-        excluded.find(|network| network.contains(&vip_cidr) || vip_cidr.contains(*network))?;
+    let network = config
+        .exclusions
+        .outbound_destinations
+        .iter()
+        .find(|network| network.contains(&vip_cidr) || vip_cidr.contains(*network))?;
     Some(format!(
         "--exclude-outbound-ips {network} overlaps the VIP CIDR {vip_cidr} and would make mesh hostnames unreachable"
     ))

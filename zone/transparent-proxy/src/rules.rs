@@ -191,8 +191,9 @@ impl RedirectConfig {
             write_set(text, &format!("servers{suffix}"), &kind, "");
             // With fail-open, DNS queries reach the nameservers directly until a sidecar is running.
             if !self.fail_open {
-                let servers = self.nameservers.iter();
-                let servers: Vec<_> = servers
+                let servers: Vec<_> = self
+                    .nameservers
+                    .iter()
                     .filter(|server| server.is_ipv4() == is_ipv4)
                     .collect();
                 let kind = format!("{family}; size 1024");

@@ -56,8 +56,11 @@ impl Fleet {
         options.apps = false;
         options.zones = (0..real).map(|index| format!("real-{index}")).collect();
         let playground = Playground::start(options).await?;
-        let zones = playground.layout().zones.iter();
-        let zones = zones.map(|zone| playground.zone_client(zone));
+        let zones = playground
+            .layout()
+            .zones
+            .iter()
+            .map(|zone| playground.zone_client(zone));
         let mut fleet = Self {
             global: playground.client()?,
             real: zones.collect::<Result<_, _>>()?,
@@ -163,8 +166,10 @@ impl Fleet {
     /// stored the change.
     pub(crate) async fn wait_for_status(&self, change: &RouteChange, zones: usize) -> Fallible<()> {
         let is_confirmed = |status: &PropagationStatus| {
-            let all = status.zones.iter();
-            let confirmed = all.filter(|zone| zone.has_revision(status.epoch, change.revision));
+            let confirmed = status
+                .zones
+                .iter()
+                .filter(|zone| zone.has_revision(status.epoch, change.revision));
             confirmed.count() >= zones
         };
         let watching = self
@@ -185,8 +190,8 @@ impl Fleet {
 
 /// Connects simulated zones, all at once.
 pub(crate) fn connect(zones: &[Arc<SimulatedConfig>], runtime: &Handle) -> Vec<SimulatedZone> {
-    let zones = zones.iter();
     zones
+        .iter()
         .map(|zone| SimulatedZone::start(zone, runtime))
         .collect()
 }

@@ -195,8 +195,10 @@ async fn download(
         };
         grpc_message(&kuma::encode_request(request, &node))
     };
-    let types = kuma::zone_types().into_iter();
-    let subscriptions: Vec<_> = types.map(|name| request(name, String::new())).collect();
+    let subscriptions: Vec<_> = kuma::zone_types()
+        .into_iter()
+        .map(|name| request(name, String::new()))
+        .collect();
     stream.outgoing.send(subscriptions.concat().into())?;
     let (mut received, mut acks, mut sequence) = (Confirmed::default(), Vec::new(), 0);
     loop {

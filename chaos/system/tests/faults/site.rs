@@ -219,8 +219,10 @@ pub(crate) fn output_dir(name: &str) -> PathBuf {
 
 /// Returns resources as a YAML stream.
 pub(crate) fn yaml(resources: &[Value]) -> String {
-    let documents = resources.iter();
-    documents.map(|value| format!("---\n{value}\n")).collect()
+    resources
+        .iter()
+        .map(|value| format!("---\n{value}\n"))
+        .collect()
 }
 
 /// Returns a Mesh with mTLS, whose workload certificates last for `lifetime`.

@@ -62,9 +62,9 @@ fn table_lists_every_route_and_service() {
         listed,
         "left: routes in the product; right: routes in chaos/system/tests/security/access/endpoints.rs"
     );
-    let routes = ROUTES.iter();
-    let routes =
-        routes.map(|(_, method, route, action)| (method.clone(), (*route).to_owned(), *action));
+    let routes = ROUTES
+        .iter()
+        .map(|(_, method, route, action)| (method.clone(), (*route).to_owned(), *action));
     let listed: Vec<_> = routes.chain(kind_routes()).collect();
     for route in torii_api::routes(Routes::new()).list() {
         assert!(
@@ -126,8 +126,8 @@ async fn send_as(
     let connection = match port.connect().await {
         Ok(connection) => connection,
         Err(error) => {
-            let failed = callers.iter();
-            return failed
+            return callers
+                .iter()
                 .map(|(caller, _)| (*caller, Err(error.clone())))
                 .collect();
         }

@@ -99,8 +99,10 @@ impl Names {
             Some(json!({"type": "Secret", "name": gateway_name(index), "data": data}))
         });
         let gateways = (0..state.gateways.len()).map(|index| gateway(state, index));
-        let routes = state.routes.iter();
-        let routes = routes.map(|(id, spec)| route(&state.gateways[id.gateway], *id, spec));
+        let routes = state
+            .routes
+            .iter()
+            .map(|(id, spec)| route(&state.gateways[id.gateway], *id, spec));
         let permissions = state.permissions.iter().map(|(service, allowed)| {
             json!({"type": "TrafficPermission", "name": service.name(),
                 "sources": selector(if *allowed { "edge" } else { "nobody" }),
@@ -175,8 +177,9 @@ fn gateway(state: &Deployment, index: usize) -> Value {
 }
 
 fn route(gateway: &Gateway, id: RouteId, spec: &Route) -> Value {
-    let backends = spec.backends.iter();
-    let backends: Value = backends
+    let backends: Value = spec
+        .backends
+        .iter()
         .map(|service| json!({"weight": 1, "destination": {"kuma.io/service": service.name()}}))
         .collect();
     let conf = match id.protocol {

@@ -98,8 +98,10 @@ impl Generator {
     /// Picks an instance of a service that a route uses.
     fn pick_app(&mut self, accept: impl Fn(Service) -> bool) -> Option<App> {
         let is_used = |app: &App| {
-            let mut routes = self.state.routes.values();
-            routes.any(|route| route.backends.contains(&app.service))
+            self.state
+                .routes
+                .values()
+                .any(|route| route.backends.contains(&app.service))
         };
         let apps = App::ALL.into_iter().filter(is_used);
         apps.filter(|app| accept(app.service)).choose(&mut self.rng)

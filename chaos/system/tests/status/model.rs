@@ -243,8 +243,7 @@ impl Deployment {
                 // A gateway that is cut off from its control plane still answers. Clients notice
                 // it only when they miss a change.
                 if *state == ProxyState::StaleCa {
-                    let routes = next.routes.iter_mut();
-                    let routes = routes.filter(|(id, _)| {
+                    let routes = next.routes.iter_mut().filter(|(id, _)| {
                         id.protocol == Protocol::Http
                             && self.gateways[id.gateway].proxies.contains(proxy)
                     });

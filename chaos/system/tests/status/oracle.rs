@@ -96,8 +96,10 @@ impl Change<'_> {
 
     /// Returns whether `probe` shows a defect that the command had to report.
     fn must_report(&self, probe: &Probe) -> bool {
-        let mut before = self.before.iter();
-        let before = before.find(|old| (old.route, old.proxy) == (probe.route, probe.proxy));
+        let before = self
+            .before
+            .iter()
+            .find(|old| (old.route, old.proxy) == (probe.route, probe.proxy));
         let is_new = before.is_none_or(|old| !is_defect(old));
         let is_changed_route = matches!(self.action,
             Action::UpdateRoute(id) | Action::SetBackends(id, _) if *id == probe.route);

@@ -29,8 +29,10 @@ pub(crate) struct Tally {
 impl Tally {
     /// Returns whether each of the three commands had to succeed and had to fail at some point.
     pub(crate) fn has_both_verdicts(&self) -> bool {
-        let strict = self.verdicts.keys();
-        let strict = strict.filter(|(_, expected)| *expected != Expected::Either);
+        let strict = self
+            .verdicts
+            .keys()
+            .filter(|(_, expected)| *expected != Expected::Either);
         strict.count() == 6
     }
 }

@@ -79,8 +79,8 @@ impl Site {
 
 /// Returns resources as a YAML stream.
 pub(crate) fn yaml(resources: &[Value]) -> String {
-    let documents = resources.iter();
-    documents
+    resources
+        .iter()
         .map(|resource| format!("---\n{resource}\n"))
         .collect()
 }

@@ -156,8 +156,9 @@ pub(super) fn render_table(
     now: Timestamp,
 ) -> String {
     let kind_columns = || {
-        let columns = columns(kind.name).iter();
-        columns.filter(move |column| is_wide || !column.wide)
+        columns(kind.name)
+            .iter()
+            .filter(move |column| is_wide || !column.wide)
     };
     let mut headers = match kind.scope {
         Scope::Mesh => vec!["MESH", "NAME"],

@@ -130,8 +130,10 @@ fn render(review: &ZoneAdoption) -> String {
         }
     };
     let changes = |effect| {
-        let changes = review.changes.iter();
-        let changes = changes.filter(|change| change.effect == effect);
+        let changes = review
+            .changes
+            .iter()
+            .filter(|change| change.effect == effect);
         let line = |change: &AdoptionChange| format!("{}: {}", change.resource, change.reason);
         changes.map(line).collect()
     };
@@ -146,8 +148,11 @@ fn render(review: &ZoneAdoption) -> String {
 }
 
 fn describe_mesh(mesh: &AdoptedMesh) -> String {
-    let counts = mesh.resources.iter();
-    let counts: Vec<_> = counts.map(|(kind, n)| format!("{n} {kind}")).collect();
+    let counts: Vec<_> = mesh
+        .resources
+        .iter()
+        .map(|(kind, n)| format!("{n} {kind}"))
+        .collect();
     let counts = if counts.is_empty() {
         "no gateways, routes or policies".to_owned()
     } else {

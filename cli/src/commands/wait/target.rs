@@ -114,8 +114,8 @@ impl WaitTarget {
     }
 
     fn was_gateway_of_deleted(&self, zone: &str, proxy: &ReportedProxy) -> bool {
-        let resources = self.resources.iter();
-        resources
+        self.resources
+            .iter()
             .filter(|(scope, write)| *write == WriteKind::Deleted && scope.needs_gateway())
             .flat_map(|(scope, _)| scope.proxies(&self.before.zones))
             .any(|(before_zone, before)| before_zone == zone && before.id == proxy.id)
@@ -211,8 +211,9 @@ impl WaitTarget {
     }
 
     fn written(&self) -> impl Iterator<Item = &ResourceScope> {
-        let resources = self.resources.iter();
-        resources.filter_map(|(scope, write)| (*write != WriteKind::Deleted).then_some(scope))
+        self.resources
+            .iter()
+            .filter_map(|(scope, write)| (*write != WriteKind::Deleted).then_some(scope))
     }
 
     /// Returns the problems that concern a written resource, even if they are older than the change,

@@ -97,8 +97,10 @@ impl<'a> ZoneNames<'a> {
     fn in_text(&self, text: &str, mesh: &str) -> Vec<&'a str> {
         let words = text.split(|c: char| !c.is_ascii_alphanumeric());
         let hashed = words.filter_map(|word| self.hashes.get(word));
-        let named = self.names.iter();
-        let named = named.filter(|zone| position(text, zone, mesh).is_some());
+        let named = self
+            .names
+            .iter()
+            .filter(|zone| position(text, zone, mesh).is_some());
         hashed.chain(named).copied().collect()
     }
 }

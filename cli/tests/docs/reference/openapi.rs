@@ -30,8 +30,10 @@ fn operations(document: &Value) -> impl Iterator<Item = (&String, &String, &Valu
         .unwrap()
         .iter()
         .flat_map(|(path, item)| {
-            let methods = item.as_object().unwrap().iter();
-            methods.map(move |(method, operation)| (path, method, operation))
+            item.as_object()
+                .unwrap()
+                .iter()
+                .map(move |(method, operation)| (path, method, operation))
         })
 }
 

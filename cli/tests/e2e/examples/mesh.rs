@@ -133,8 +133,9 @@ async fn check_requests_succeed_while_zone_is_down(playground: &Playground) {
             .map_err(|error| error.to_string())?;
         let proxies: Vec<_> = status.zones.iter().flat_map(|zone| &zone.proxies).collect();
         let is_acknowledged = |proxy: &str| {
-            let mut proxies = proxies.iter();
-            proxies.any(|status| status.id == proxy && status.state == ProxyState::Acknowledged)
+            proxies
+                .iter()
+                .any(|status| status.id == proxy && status.state == ProxyState::Acknowledged)
         };
         let all_acknowledged =
             is_acknowledged("secure/vault-1") && is_acknowledged("secure/secure-gateway-1");

@@ -68,8 +68,9 @@ impl KeyPair {
 
 /// Returns the revision in the output of `torii apply`.
 fn revision(output: &str) -> &str {
-    let mut lines = output.lines();
-    let found = lines.find_map(|line| line.strip_prefix("revision "));
+    let found = output
+        .lines()
+        .find_map(|line| line.strip_prefix("revision "));
     found.unwrap().split(' ').next().unwrap()
 }
 

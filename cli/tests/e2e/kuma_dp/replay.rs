@@ -172,8 +172,9 @@ fn collect_names(
     response: &DiscoveryResponse,
     extract: impl Fn(&[u8]) -> Vec<String>,
 ) -> Vec<String> {
-    let bodies = response.resources.iter();
-    bodies
+    response
+        .resources
+        .iter()
         .flat_map(|resource| extract(&resource.value))
         .collect()
 }
@@ -191,8 +192,10 @@ fn eds_names(response: &DiscoveryResponse) -> Vec<String> {
 fn connection_managers(
     response: &DiscoveryResponse,
 ) -> impl Iterator<Item = HttpConnectionManager> {
-    let listeners = response.resources.iter();
-    let listeners = listeners.map(|resource| Listener::decode(&*resource.value).unwrap());
+    let listeners = response
+        .resources
+        .iter()
+        .map(|resource| Listener::decode(&*resource.value).unwrap());
     let chains = listeners.flat_map(|listener| listener.filter_chains);
     let filters = chains.flat_map(|chain| chain.filters);
     filters.filter_map(|filter| match filter.config_type {

@@ -72,8 +72,9 @@ fn kumactl(host: &SidecarHost, arguments: &str) -> Result<String, String> {
 async fn wait_for_line(host: &SidecarHost, arguments: &str, expected: &[&str]) -> String {
     let found = wait_until(arguments, DEADLINE, || async {
         let output = kumactl(host, arguments)?;
-        let mut lines = output.lines();
-        let line = lines.find(|line| expected.iter().all(|text| line.contains(text)));
+        let line = output
+            .lines()
+            .find(|line| expected.iter().all(|text| line.contains(text)));
         line.map(str::to_owned).ok_or_else(|| output.clone())
     });
     found.await.unwrap()

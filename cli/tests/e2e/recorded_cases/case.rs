@@ -90,8 +90,9 @@ impl fmt::Display for CaseRequest {
             "{} {}{} via {}",
             self.method, self.host, self.path, self.via
         )?;
-        let mut headers = self.headers.iter();
-        headers.try_for_each(|(name, value)| write!(f, ", {name}: {value}"))
+        self.headers
+            .iter()
+            .try_for_each(|(name, value)| write!(f, ", {name}: {value}"))
     }
 }
 

@@ -263,8 +263,8 @@ fn documents(yaml: &str) -> Vec<Value> {
 /// Returns the kind and name of each document.
 fn keys(yaml: &str) -> BTreeSet<(String, String)> {
     let text = |value: &Value| value.as_str().unwrap().to_owned();
-    let documents = documents(yaml).into_iter();
-    documents
+    documents(yaml)
+        .into_iter()
         .map(|one| (text(&one["type"]), text(&one["name"])))
         .collect()
 }

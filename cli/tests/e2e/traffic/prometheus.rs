@@ -69,8 +69,12 @@ async fn check(playground: &Playground) {
         assert_eq!(firing, Ok(Vec::new()), "{alert} fires without a cause");
     }
     playground.apply(REJECTED_TEMPLATE).await.unwrap();
-    let panels = dashboard["panels"].as_array().unwrap().iter();
-    for target in panels.flat_map(|panel| panel["targets"].as_array().unwrap()) {
+    for target in dashboard["panels"]
+        .as_array()
+        .unwrap()
+        .iter()
+        .flat_map(|panel| panel["targets"].as_array().unwrap())
+    {
         let expression = target["expr"].as_str().unwrap();
         let expression = expression.replace("$__rate_interval", "10m");
         wait_for_data(playground, &expression.replace("$gateway", ".*")).await;
@@ -151,8 +155,11 @@ async fn get(playground: &Playground, path: &str) -> Result<Value, String> {
 async fn query(playground: &Playground, expression: &str) -> Result<Vec<f64>, String> {
     let parameters = serde_urlencoded::to_string([("query", expression)]).unwrap();
     let data = get(playground, &format!("query?{parameters}")).await?;
-    let samples = data["result"].as_array().unwrap().iter();
-    let values = samples.map(|sample| sample["value"][1].as_str().unwrap().parse().unwrap());
+    let values = data["result"]
+        .as_array()
+        .unwrap()
+        .iter()
+        .map(|sample| sample["value"][1].as_str().unwrap().parse().unwrap());
     Ok(values.filter(|value: &f64| !value.is_nan()).collect())
 }
 

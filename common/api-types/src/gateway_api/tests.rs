@@ -31,8 +31,9 @@ fn event_has_everything_at_first_and_then_only_changes() {
     let mut after = before.update(id("HTTPRoute", "r7", true), status(2));
     after.remove(&id("HTTPRoute", "r8", true));
     let next = StatusEvent::between(Some(&before), &after);
-    let changes = next.changes.iter();
-    let changes: Vec<_> = changes
+    let changes: Vec<_> = next
+        .changes
+        .iter()
         .map(|change| (&*change.name, change.status.is_some()))
         .collect();
     assert_eq!(

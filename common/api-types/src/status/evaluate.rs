@@ -121,8 +121,10 @@ fn available_services(zones: &[ReportedZone]) -> BTreeSet<(&str, &str)> {
     let working =
         proxies.filter(|proxy| proxy.state != ProxyState::Disconnected && !proxy.is_unresponsive());
     let services = working.flat_map(|proxy| {
-        let services = proxy.services.iter();
-        services.map(|service| (proxy.mesh(), service.as_str()))
+        proxy
+            .services
+            .iter()
+            .map(|service| (proxy.mesh(), service.as_str()))
     });
     services.collect()
 }
@@ -131,8 +133,10 @@ fn available_services(zones: &[ReportedZone]) -> BTreeSet<(&str, &str)> {
 /// but one are dropped if no route problem needs their number.
 fn distinct_gateways(zones: &[ReportedZone]) -> Vec<ReportedZone> {
     let reduce = |zone: &ReportedZone| {
-        let problems = zone.problems.iter();
-        let problems = problems.filter(|problem| problem.category == ProblemCategory::NoEffect);
+        let problems = zone
+            .problems
+            .iter()
+            .filter(|problem| problem.category == ProblemCategory::NoEffect);
         let problems: Vec<_> = problems.cloned().collect();
         let mut seen = BTreeSet::new();
         let proxies = zone.proxies.iter().filter(|proxy| {

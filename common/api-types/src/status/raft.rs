@@ -29,8 +29,10 @@ impl RaftTiming {
     pub(super) fn problems(&self, local: &str) -> Vec<ReportedProblem> {
         let slowest = self.round_trip_ms.values().copied().max().unwrap_or(0);
         let heartbeat = slowest.div_ceil(50) * 100;
-        let round_trips = self.round_trip_ms.iter();
-        let slow = round_trips.filter(|(_, millis)| **millis * 5 > self.heartbeat_interval_ms * 4);
+        let slow = self
+            .round_trip_ms
+            .iter()
+            .filter(|(_, millis)| **millis * 5 > self.heartbeat_interval_ms * 4);
         let problems = slow.map(|(node, millis)| ReportedProblem {
             severity: Severity::Warning,
             category: ProblemCategory::ControlPlane,

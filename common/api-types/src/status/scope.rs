@@ -248,10 +248,9 @@ impl ResourceScope {
         &self,
         zones: &'a [ReportedZone],
     ) -> impl Iterator<Item = (&'a str, &'a ReportedProxy)> {
-        let all = zones.iter().flat_map(|zone| {
-            let proxies = zone.proxies.iter();
-            proxies.map(|proxy| (zone.name.as_str(), proxy))
-        });
+        let all = zones
+            .iter()
+            .flat_map(|zone| zone.proxies.iter().map(|proxy| (zone.name.as_str(), proxy)));
         all.filter(|(zone, proxy)| proxy.state != ProxyState::Unknown && self.selects(zone, proxy))
     }
 
@@ -369,8 +368,9 @@ impl ResourceScope {
 }
 
 fn matches(selectors: &[Selector], tags: &Tags) -> bool {
-    let mut selectors = selectors.iter();
-    selectors.any(|selector| match_rank(&selector.r#match, tags).is_some())
+    selectors
+        .iter()
+        .any(|selector| match_rank(&selector.r#match, tags).is_some())
 }
 
 /// Returns N if the field is in `conf.listeners[N]`.

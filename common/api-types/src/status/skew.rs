@@ -34,8 +34,10 @@ impl Status {
 
     /// Lists unsupported skew, and an upgrade that can be finalized.
     pub(super) fn version_problems(&self) -> Vec<ReportedProblem> {
-        let nodes = self.nodes.iter();
-        let nodes = nodes.filter(|node| parse(&node.version).is_some());
+        let nodes = self
+            .nodes
+            .iter()
+            .filter(|node| parse(&node.version).is_some());
         let oldest = nodes.clone().min_by_key(|node| parse(&node.version));
         let newest = nodes.clone().max_by_key(|node| parse(&node.version));
         let mut problems = Vec::new();
@@ -71,8 +73,10 @@ impl Status {
 /// Returns one problem for all unsupported agents of a zone, because there can be thousands.
 fn agent_problem(zone: &ReportedZone) -> Option<ReportedProblem> {
     let version = product_version(&zone.version);
-    let proxies = zone.proxies.iter();
-    let connected = proxies.filter(|proxy| proxy.state != ProxyState::Disconnected);
+    let connected = zone
+        .proxies
+        .iter()
+        .filter(|proxy| proxy.state != ProxyState::Disconnected);
     let mut unsupported = connected.filter_map(|proxy| {
         let reason = unsupported(&proxy.agent_version, "its zone", version, AGENT_SKEW)?;
         Some((proxy, reason))

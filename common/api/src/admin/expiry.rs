@@ -52,9 +52,9 @@ impl Gauges {
     /// be unregistered.
     fn update(&mut self, credentials: &[ExpiringCredential]) -> &BTreeMap<CredentialKind, f64> {
         self.0.values_mut().for_each(|value| *value = f64::NAN);
-        let earliest = earliest_by_kind(credentials).into_iter();
-        let present =
-            earliest.map(|(kind, credential)| (kind, credential.validity.until.as_second() as f64));
+        let present = earliest_by_kind(credentials)
+            .into_iter()
+            .map(|(kind, credential)| (kind, credential.validity.until.as_second() as f64));
         self.0.extend(present);
         &self.0
     }

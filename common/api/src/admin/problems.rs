@@ -46,8 +46,9 @@ pub fn template_warnings(view: &View) -> Vec<ReportedProblem> {
 pub fn record_metrics(status: &Status) {
     for severity in Severity::ALL {
         for category in ProblemCategory::ALL {
-            let problems = status.problems.iter();
-            let count = problems
+            let count = status
+                .problems
+                .iter()
                 .filter(|problem| (problem.severity, problem.category) == (severity, category))
                 .count();
             metrics::gauge!(METRIC, "severity" => severity.as_str(), "category" => category.as_str())

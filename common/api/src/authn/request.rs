@@ -75,8 +75,11 @@ impl AuthenticatedRequest {
         written: impl Iterator<Item = (&'a ResourceKey, &'a CommittedWrite)>,
     ) -> Option<String> {
         let barrier = self.api.replication_barrier.as_ref()?;
-        let preferences = self.headers.get_all("prefer").iter();
-        let mut preferences = preferences.filter_map(|value| value.to_str().ok());
+        let mut preferences = self
+            .headers
+            .get_all("prefer")
+            .iter()
+            .filter_map(|value| value.to_str().ok());
         if preferences.any(|value| {
             value
                 .split([',', ';'])

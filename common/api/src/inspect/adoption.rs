@@ -142,8 +142,9 @@ fn review_mtls(
 /// Describes a mesh with mTLS for which this control plane has no MeshTrafficPermission.
 fn review_permissions(view: &View, mesh: &ResourceKey) -> AdoptionChange {
     let has_wildcard = |selectors: &[Selector]| {
-        let mut selectors = selectors.iter();
-        selectors.any(|selector| selector.r#match.values().all(|value| value == ANY))
+        selectors
+            .iter()
+            .any(|selector| selector.r#match.values().all(|value| value == ANY))
     };
     let mut legacy = view.list_in(TrafficPermission::DESCRIPTOR.name, &mesh.name);
     let allow_all = legacy.find(|permission| {

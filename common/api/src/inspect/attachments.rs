@@ -72,8 +72,9 @@ pub(super) fn attachments(
             continue;
         };
         let matching = |kinds: &[&dyn PolicyTable]| {
-            let policies = kinds.iter();
-            let policies = policies.filter_map(|kind| kind.for_service(&proxy, service));
+            let policies = kinds
+                .iter()
+                .filter_map(|kind| kind.for_service(&proxy, service));
             policies.cloned().collect()
         };
         let address = address_or(&outbound.address, LOOPBACK);

@@ -56,7 +56,9 @@ fn rank(gateway: &Spec, proxy: &Tags) -> Option<TagRank> {
     if gateway.selectors.is_empty() {
         return Some(TagRank::default());
     }
-    let selectors = gateway.selectors.iter();
-    let ranks = selectors.filter_map(|selector| match_rank(&selector.r#match, proxy));
+    let ranks = gateway
+        .selectors
+        .iter()
+        .filter_map(|selector| match_rank(&selector.r#match, proxy));
     ranks.max()
 }

@@ -94,8 +94,11 @@ pub(crate) fn invalid_hostname_warnings(resource: &ParsedResource) -> Vec<String
 /// Returns the inbound services in an encoded Dataplane spec.
 fn inbound_services(spec: &[u8]) -> impl Iterator<Item = String> + use<> {
     let spec = <Dataplane as Kind>::Spec::decode(spec).unwrap_or_default();
-    let inbounds = spec.networking.unwrap_or_default().inbound.into_iter();
-    inbounds.filter_map(|mut inbound| inbound.tags.remove(SERVICE))
+    spec.networking
+        .unwrap_or_default()
+        .inbound
+        .into_iter()
+        .filter_map(|mut inbound| inbound.tags.remove(SERVICE))
 }
 
 /// Returns the services of the stored resource if it is a Dataplane.
@@ -322,14 +325,16 @@ mod tests {
 
     /// Returns the warnings for writing the named resource of `manifests`.
     fn warnings_for(manifests: &str, kind: &str, name: &str) -> String {
-        let documents = universal::parse(manifests, "test").unwrap().into_iter();
-        let resources = documents.map(|document| Resource {
-            key: document.resource.key,
-            labels: document.resource.labels,
-            spec: document.resource.spec,
-            created: Stamp::default(),
-            modified: Stamp::default(),
-        });
+        let resources = universal::parse(manifests, "test")
+            .unwrap()
+            .into_iter()
+            .map(|document| Resource {
+                key: document.resource.key,
+                labels: document.resource.labels,
+                spec: document.resource.spec,
+                created: Stamp::default(),
+                modified: Stamp::default(),
+            });
         let view: View = resources.collect();
         let key = ResourceKey::new(kind, "default", name);
         find_conflicts(&BTreeSet::from([key]), &view).concat()

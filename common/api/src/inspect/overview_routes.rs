@@ -110,8 +110,10 @@ async fn list_dataplanes(
         query.page(context.view.list_in(kind.name, &mesh).map(Arc::as_ref))
     };
     let proxies = proxy::Proxies::new(&context.zones);
-    let items = page.items.into_iter();
-    let items = items.map(|resource| proxies.overview(resource, &context.local_zone));
+    let items = page
+        .items
+        .into_iter()
+        .map(|resource| proxies.overview(resource, &context.local_zone));
     let list = ResourceList {
         total: page.total,
         items: items.collect(),
@@ -158,8 +160,10 @@ async fn list_zones(
     request: AuthenticatedRequest,
 ) -> Result<Response, Problem> {
     let context = InspectContext::load(&request, &source).await?;
-    let items = context.zones.iter();
-    let items = items.map(|zone| zone::overview(&context.view, zone));
+    let items = context
+        .zones
+        .iter()
+        .map(|zone| zone::overview(&context.view, zone));
     Ok(unpaged_list(&context, items.collect()))
 }
 
@@ -336,8 +340,9 @@ async fn get_service(
     let context = InspectContext::load(&request, &source).await?;
     let mesh = find_resource(&context, &ResourceKey::of::<Mesh>("", &mesh))?;
     let proxies = proxy::Proxies::new(&context.zones);
-    let mut insights = service::insights(&context, &proxies, &mesh).into_iter();
-    let insight = insights.find(|insight| insight.metadata.name == name);
+    let insight = service::insights(&context, &proxies, &mesh)
+        .into_iter()
+        .find(|insight| insight.metadata.name == name);
     let insight = insight.ok_or_else(|| Problem::not_found(title::RETRIEVE))?;
     Ok(json::response(StatusCode::OK, &insight))
 }

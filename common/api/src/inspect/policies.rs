@@ -69,14 +69,15 @@ impl<'a> Policies<'a> {
         networking: &Networking,
     ) -> Option<(&ResourceKey, Vec<ProxyListener<'_>>)> {
         let (gateway, spec) = self.gateways.select_for_proxy(dataplane, networking)?;
-        let listeners = tagged_listeners(spec, networking).into_iter();
-        let listeners = listeners.map(|(spec, tags)| ProxyListener {
-            matched: self
-                .target_refs
-                .for_listener(dataplane, gateway.display_name(), &tags),
-            spec,
-            tags,
-        });
+        let listeners = tagged_listeners(spec, networking)
+            .into_iter()
+            .map(|(spec, tags)| ProxyListener {
+                matched: self
+                    .target_refs
+                    .for_listener(dataplane, gateway.display_name(), &tags),
+                spec,
+                tags,
+            });
         Some((&gateway.key, listeners.collect()))
     }
 
@@ -263,8 +264,8 @@ impl<'a> Policies<'a> {
                 hosts.entry(host).or_default().push(route);
             }
         }
-        let hosts = hosts.into_iter();
         hosts
+            .into_iter()
             .map(|(host_name, routes)| InspectedHost { host_name, routes })
             .collect()
     }
@@ -297,8 +298,10 @@ impl<'a> Policies<'a> {
         tags: &'b Tags,
     ) -> impl Iterator<Item = AttachedRoute<'b>> {
         self.routes.iter().filter_map(|(name, route)| {
-            let mut selectors = route.selectors.iter();
-            selectors.find(|selector| match_rank(&selector.r#match, tags).is_some())?;
+            route
+                .selectors
+                .iter()
+                .find(|selector| match_rank(&selector.r#match, tags).is_some())?;
             let (hostnames, backends) =
                 match (route.conf.as_ref()?.route.as_ref()?, listener.protocol()) {
                     (Route::Http(http), Protocol::Http | Protocol::Https) => {
@@ -325,8 +328,9 @@ impl<'a> Policies<'a> {
 
     fn backend_policies(&self, listener: &Tags, backend: &Tags) -> Vec<ResourceKey> {
         let kinds = self.tables.backend_kinds();
-        let policies = kinds.iter();
-        let policies = policies.filter_map(|kind| kind.for_backend(listener, backend));
+        let policies = kinds
+            .iter()
+            .filter_map(|kind| kind.for_backend(listener, backend));
         policies.cloned().collect()
     }
 
@@ -346,9 +350,9 @@ impl<'a> Policies<'a> {
         } else {
             self.target_refs.for_sidecar(dataplane, networking)
         };
-        let all = attachments(&self.tables, networking, &matched).into_iter();
-        let selected =
-            all.filter(|attachment| only.is_none_or(|only| attachment.policies.contains(only)));
+        let selected = attachments(&self.tables, networking, &matched)
+            .into_iter()
+            .filter(|attachment| only.is_none_or(|only| attachment.policies.contains(only)));
         let points = selected.map(|attachment| {
             let matched_policies = only
                 .is_none()

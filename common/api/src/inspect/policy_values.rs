@@ -68,9 +68,10 @@ impl<'a> PolicyValueCollector<'a> {
         let zone = self.zone;
         let tagged = |service| Destination::Tagged { service, zone };
         for kind in kinds(policies) {
-            let defaults = policies.named(kind).iter();
-            let defaults =
-                defaults.flat_map(|policy| Layer::all(policy, policy.default.as_slice()));
+            let defaults = policies
+                .named(kind)
+                .iter()
+                .flat_map(|policy| Layer::all(policy, policy.default.as_slice()));
             add(&mut self.values, part, "", defaults.collect());
 
             let general = policies.to_layers(kind, Destination::Any, &[]);
@@ -117,8 +118,10 @@ impl<'a> PolicyValueCollector<'a> {
                 !layer.item.matches.is_empty()
                     || kind == "MeshTrafficPermission" && !layer.policy.rules.is_empty()
             };
-            let layers = policies.inbound_layers(kind).into_iter();
-            let (separate, merging): (Vec<_>, Vec<_>) = layers.partition(is_separate);
+            let (separate, merging): (Vec<_>, Vec<_>) = policies
+                .inbound_layers(kind)
+                .into_iter()
+                .partition(is_separate);
             let clients = |layer: &Layer<'_>| client_tags(&layer.item.target_ref);
             for tags in merging.iter().map(clients).collect::<BTreeSet<_>>() {
                 let applying = merging.iter().filter(|layer| {

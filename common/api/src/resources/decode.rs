@@ -76,8 +76,7 @@ fn violations_to_problem(url_key: &ResourceKey, violations: Violations) -> Probl
 /// service hostnames and inline secrets.
 pub(crate) fn collect_warnings(document: &Document) -> Vec<String> {
     let resource = &document.resource;
-    let parse_warnings = document.warnings.iter();
-    let mut warnings: Vec<String> = parse_warnings.map(ToString::to_string).collect();
+    let mut warnings: Vec<String> = document.warnings.iter().map(ToString::to_string).collect();
     let spec_warnings = resource.kind.warnings(&resource.spec).unwrap_or_default();
     warnings.extend(spec_warnings.iter().map(ToString::to_string));
     warnings.extend(hostnames::invalid_hostname_warnings(resource));

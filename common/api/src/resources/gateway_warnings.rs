@@ -13,14 +13,15 @@ use crate::resources::plan::{WriteIntent, WriteOp};
 /// Returns the warnings that involve the resources that `intents` write. `view` may be from before
 /// or after the write.
 pub(crate) async fn for_intents(view: View, intents: &[WriteIntent]) -> Vec<String> {
-    let intents = intents.iter();
     let changes: BTreeMap<ResourceKey, Option<Arc<Resource>>> = intents
+        .iter()
         .filter(|intent| KINDS.contains(&intent.key().kind.as_str()))
         .map(|intent| (intent.key().clone(), project(&view, intent).map(Arc::new)))
         .collect();
     let meshes: BTreeSet<&str> = changes.keys().map(|key| &*key.mesh).collect();
-    let stored = meshes.into_iter();
-    let stored = stored.flat_map(|mesh| KINDS.map(|kind| view.list_in(kind, mesh)));
+    let stored = meshes
+        .into_iter()
+        .flat_map(|mesh| KINDS.map(|kind| view.list_in(kind, mesh)));
     let mut resources: Vec<Arc<Resource>> = stored
         .flatten()
         .filter(|stored| !changes.contains_key(&stored.key))

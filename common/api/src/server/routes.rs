@@ -147,8 +147,8 @@ impl Routes {
     }
 
     pub(super) fn descriptions(&self) -> Vec<(RestRoute, Describe)> {
-        let entries = self.0.iter();
-        entries
+        self.0
+            .iter()
             .map(|entry| (entry.route.clone(), Arc::clone(&entry.describe)))
             .collect()
     }

@@ -42,8 +42,7 @@ pub(crate) async fn dataplane_token(
     if matches!(*request.api.mode, Mode::Zone(_)) {
         ensure_zone_key(request, &claims.family()).await?;
     }
-    let tags = claims.tags.iter();
-    let tags = tags.map(|(tag, values)| {
+    let tags = claims.tags.iter().map(|(tag, values)| {
         let values: Vec<&str> = values.iter().map(String::as_str).collect();
         format!("{tag}={}", values.join("|"))
     });

@@ -93,8 +93,8 @@ async fn try_revoke(
     )
     .await
     .map_err(write::first_problem)?;
-    let tokens = selected.into_iter();
-    let tokens = tokens
+    let tokens = selected
+        .into_iter()
         .map(|token| TokenRecord {
             revoked: true,
             ..token

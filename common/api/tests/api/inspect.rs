@@ -373,8 +373,10 @@ async fn sidecar_policies_use_kuma_attachment_points() {
         .await
         .json();
     let items = body["items"].as_array().unwrap().iter().map(|item| {
-        let matched = item["matchedPolicies"].as_object().unwrap().iter();
-        let matched = matched
+        let matched = item["matchedPolicies"]
+            .as_object()
+            .unwrap()
+            .iter()
             .map(|(kind, policies)| format!("{kind} {}", policies.as_array().unwrap().len()));
         let point = ["type", "name", "service"].map(|field| item[field].as_str().unwrap_or("-"));
         (point.join(" "), matched.collect::<Vec<_>>().join(", "))

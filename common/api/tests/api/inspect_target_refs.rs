@@ -32,8 +32,9 @@ async fn get(fixture: &Fixture, path: &str) -> Value {
 
 /// Returns the string at `pointer` in each element of `list`.
 fn each<'a>(list: &'a Value, pointer: &str) -> Vec<&'a str> {
-    let items = list.as_array().unwrap().iter();
-    items
+    list.as_array()
+        .unwrap()
+        .iter()
         .filter_map(|item| item.pointer(pointer)?.as_str())
         .collect()
 }

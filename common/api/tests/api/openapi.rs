@@ -17,8 +17,10 @@ async fn served_document_has_exactly_the_served_routes() {
         let methods = item.as_object().unwrap().keys();
         described.extend(methods.map(|method| format!("{} {path}", method.to_uppercase())));
     }
-    let served = torii_api::routes(extra).list().into_iter();
-    let served = served.map(|route| format!("{} {}", route.method, route.path));
+    let served = torii_api::routes(extra)
+        .list()
+        .into_iter()
+        .map(|route| format!("{} {}", route.method, route.path));
     assert_eq!(described, served.collect());
 
     let fixture = fixture.with_routes(Routes::new());

@@ -39,15 +39,13 @@ impl RouteTraffic {
     }
 
     fn route(&self, route: &ListedRoute) -> Option<&TrafficRow> {
-        let mut rows = self.routes.iter();
-        rows.find(|row| {
+        self.routes.iter().find(|row| {
             row.key.listener == Some(route.port) && row.key.route.as_ref() == Some(&route.id)
         })
     }
 
     fn backend(&self, backend: &BackendTrace) -> Option<&TrafficRow> {
-        let mut rows = self.backends.iter();
-        rows.find(|row| {
+        self.backends.iter().find(|row| {
             !backend.service.is_empty() && row.key.backend.as_ref() == Some(&backend.service)
         })
     }

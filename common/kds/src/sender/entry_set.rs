@@ -89,8 +89,9 @@ impl EntrySet {
             return Changes::default();
         }
         let version = |key: &WireKey| self.get(key).map(|entry| entry.version);
-        let upserts = other.iter();
-        let upserts = upserts.filter(|entry| version(&entry.key) != Some(entry.version));
+        let upserts = other
+            .iter()
+            .filter(|entry| version(&entry.key) != Some(entry.version));
         let removals = self.iter().filter(|entry| other.get(&entry.key).is_none());
         Changes {
             upserts: upserts.cloned().collect(),

@@ -288,8 +288,10 @@ impl TypeState {
                 }
             }
         }
-        let removed = self.sent_versions.keys();
-        let removed = removed.filter(|key| self.is_removal_unsent(key));
+        let removed = self
+            .sent_versions
+            .keys()
+            .filter(|key| self.is_removal_unsent(key));
         let removed = removed.cloned().collect();
         Ok(ResponseDraft {
             entries,

@@ -211,8 +211,8 @@ fn list_items(mut parsed: Parsed) -> Vec<Parsed> {
             entries.iter_mut().find(|(key, _)| **key == *"items")
     {
         let mut duplicates = Some(parsed.duplicates);
-        let items = mem::take(items).into_iter();
-        return items
+        return mem::take(items)
+            .into_iter()
             .map(|node| Parsed {
                 line: node.first_line().into(),
                 node,

@@ -137,8 +137,9 @@ fn is_safe_to_quote(text: &str) -> bool {
     // The first letters of secret, inline, token and password are omitted so that both
     // capitalizations match.
     let secret_markers = ["ecret", "PRIVATE KEY", "nline", "oken", "assword"];
-    let mut secret_markers = secret_markers.into_iter();
-    !secret_markers.any(|marker| memmem::find(text.as_bytes(), marker.as_bytes()).is_some())
+    !secret_markers
+        .into_iter()
+        .any(|marker| memmem::find(text.as_bytes(), marker.as_bytes()).is_some())
 }
 
 fn syntax_error(error: &serde_saphyr::Error, text: &str, file: &str) -> FormatError {

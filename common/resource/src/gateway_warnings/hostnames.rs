@@ -65,8 +65,9 @@ pub(super) fn check(
             warnings.extend(widened.take(MAX_LISTED));
             // The hosts that the listener would serve if no route named them.
             let taken = hosts.iter().filter(|host| {
-                let mut candidates = listeners.iter();
-                let owner = candidates.find(|other| covers(&other.hostname, host.hostname));
+                let owner = listeners
+                    .iter()
+                    .find(|other| covers(&other.hostname, host.hostname));
                 owner.is_some_and(|owner| owner.hostname == listener.hostname)
             });
             // With HTTPS, the server name selects the listener before any route is considered.
@@ -85,8 +86,10 @@ fn widened_routes(
     place: &str,
 ) -> impl Iterator<Item = GatewayWarning> {
     let wildcard = &listener.hostname;
-    let routes = listener.routes.iter();
-    let routes = routes.filter(move |route| wildcard != ANY && !route.covers(wildcard));
+    let routes = listener
+        .routes
+        .iter()
+        .filter(move |route| wildcard != ANY && !route.covers(wildcard));
     routes.filter_map(move |route| {
         let mut hostnames = route.hostnames.iter();
         let (index, name) = hostnames.find(|(_, name)| covers(wildcard, name))?;
@@ -139,8 +142,10 @@ fn skipped_routes(
         .filter(|host| host.routes.iter().any(|route| is_relevant(route.key)))
         .copied()
         .collect();
-    let routes = listener.routes.iter();
-    let routes = routes.filter(|route| route.covers(&listener.hostname));
+    let routes = listener
+        .routes
+        .iter()
+        .filter(|route| route.covers(&listener.hostname));
     let warnings = routes.filter_map(|route| {
         let hosts = if is_relevant(route.key) {
             hosts
@@ -210,8 +215,10 @@ impl HostRoute<'_> {
 impl NamedHost<'_> {
     fn has_matches_of(&self, route: &HostRoute<'_>) -> bool {
         let own = self.matches.get_or_init(|| {
-            let routes = self.routes.iter();
-            routes.flat_map(|route| route.encoded_matches()).collect()
+            self.routes
+                .iter()
+                .flat_map(|route| route.encoded_matches())
+                .collect()
         });
         route.encoded_matches().all(|other| own.contains(&other))
     }

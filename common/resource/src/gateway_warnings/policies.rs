@@ -19,8 +19,10 @@ pub(super) fn check(gateway: &GatewayBinding<'_>) -> Vec<GatewayWarning> {
 
 /// A gateway has one access log, which is selected by the tags of its proxies.
 fn check_log(gateway: &GatewayBinding<'_>, log: &Policy<TrafficLog>) -> Option<GatewayWarning> {
-    let listeners = gateway.listeners.iter();
-    let mut selected = listeners.filter(|listener| policy::has_source(log, &[listener.tags]));
+    let mut selected = gateway
+        .listeners
+        .iter()
+        .filter(|listener| policy::has_source(log, &[listener.tags]));
     let any_service = Tags::from([(SERVICE.to_owned(), PASS_THROUGH.to_owned())]);
     let (field, fix) = if policy::has_destination(log, &any_service) {
         selected

@@ -43,8 +43,8 @@ fn shadowed(matches: &[Match]) -> Vec<(usize, usize)> {
     order.sort_by(|left, right| ranks[*left].cmp(&ranks[*right]));
     let sorted: Vec<MatchRank<'_>> = order.iter().map(|index| ranks[*index]).collect();
     let found = find_shadowed(&sorted, |index| &matches[order[index]]);
-    let found = found.into_iter();
     found
+        .into_iter()
         .map(|(later, earlier)| (order[later], order[earlier]))
         .collect()
 }

@@ -16,8 +16,9 @@ pub(super) fn remove_nulls(value: &mut Value) {
         Value::Object(fields) => {
             let is_patch = fields.contains_key("op");
             fields.retain(|name, value| !value.is_null() || is_patch && name == "value");
-            let typed = fields.iter_mut();
-            let typed = typed.filter(|(name, _)| !FREE_FORM.contains(&name.as_str()));
+            let typed = fields
+                .iter_mut()
+                .filter(|(name, _)| !FREE_FORM.contains(&name.as_str()));
             typed.for_each(|(_, value)| remove_nulls(value));
         }
         Value::Array(items) => items.iter_mut().for_each(remove_nulls),

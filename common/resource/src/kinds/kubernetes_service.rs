@@ -125,8 +125,9 @@ impl PodInboundRole {
         let Some(value) = tags.tag(Self::TAG) else {
             return tags.tag(Self::SERVICE_NAME_TAG).map(|_| Self::Endpoint);
         };
-        let mut tagged = [Self::SecondAddress, Self::ContainerPort, Self::Excluded].into_iter();
-        tagged.find(|role| role.tag_value() == Some(value))
+        [Self::SecondAddress, Self::ContainerPort, Self::Excluded]
+            .into_iter()
+            .find(|role| role.tag_value() == Some(value))
     }
 
     /// Returns the value of [`Self::TAG`].

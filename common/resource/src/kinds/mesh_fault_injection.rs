@@ -79,9 +79,9 @@ pub struct BandwidthFault {
 impl BandwidthFault {
     /// Returns the limit in kbps, or `None` if it is malformed or zero.
     pub fn kbps(&self) -> Option<u32> {
-        let mut units = [("kbps", 1), ("Mbps", 1_000), ("Gbps", 1_000_000)].into_iter();
-        let (number, factor) =
-            units.find_map(|(unit, factor)| Some((self.limit.strip_suffix(unit)?, factor)))?;
+        let (number, factor) = [("kbps", 1), ("Mbps", 1_000), ("Gbps", 1_000_000)]
+            .into_iter()
+            .find_map(|(unit, factor)| Some((self.limit.strip_suffix(unit)?, factor)))?;
         let number: u32 = number.strip_suffix(' ').unwrap_or(number).parse().ok()?;
         (number > 0).then(|| number.saturating_mul(factor))
     }

@@ -157,8 +157,9 @@ pub(super) fn is_in_namespace(labels: &impl TagSet, namespace: Option<&str>) -> 
 
 /// Compares values exactly. Unlike in policy selectors, `*` is not a wildcard.
 fn contains(all: &impl TagSet, required: &Tags) -> bool {
-    let mut required = required.iter();
-    required.all(|(key, value)| all.tag(key) == Some(value.as_str()))
+    required
+        .iter()
+        .all(|(key, value)| all.tag(key) == Some(value.as_str()))
 }
 
 /// A port of a MeshService.

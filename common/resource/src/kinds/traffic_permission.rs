@@ -37,8 +37,9 @@ impl TrafficPermission {
     /// In Kuma, none does (mesh-traffic §5.2). A permission therefore opts in by naming a mesh in a
     /// source, and existing ones keep their meaning.
     pub fn restricts_cross_mesh(spec: &Spec) -> bool {
-        let mut sources = spec.sources.iter();
-        sources.any(|source| source.r#match.contains_key(MESH))
+        spec.sources
+            .iter()
+            .any(|source| source.r#match.contains_key(MESH))
     }
 
     /// Selects the permission of a cross-mesh listener with these merged tags. Without one, the
@@ -47,8 +48,9 @@ impl TrafficPermission {
         permissions: impl IntoIterator<Item = &'a Policy<Self>>,
         listener: &Tags,
     ) -> Option<&'a Policy<Self>> {
-        let permissions = permissions.into_iter();
-        let restricting = permissions.filter(|policy| Self::restricts_cross_mesh(&policy.spec));
+        let restricting = permissions
+            .into_iter()
+            .filter(|policy| Self::restricts_cross_mesh(&policy.spec));
         policy::for_inbound(restricting, listener)
     }
 }

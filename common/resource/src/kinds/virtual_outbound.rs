@@ -89,8 +89,7 @@ impl VirtualOutbound {
         let template = conf.host.to_ascii_lowercase();
         // Parameter names were lowercased along with the template.
         let values = template::extract_values(&template, host)?;
-        let parameters = conf.parameters.iter();
-        let tags = parameters.filter_map(|parameter| {
+        let tags = conf.parameters.iter().filter_map(|parameter| {
             let value = values.get(parameter.name.to_ascii_lowercase().as_str())?;
             Some((tag_key(parameter).clone(), (*value).to_owned()))
         });
@@ -104,8 +103,10 @@ impl VirtualOutbound {
 fn render_hostname(conf: &Conf, tags: &Tags) -> Result<GeneratedHostname, HostnameError> {
     let missing = Cell::new(None);
     let value = |name: &str| {
-        let mut parameters = conf.parameters.iter();
-        let parameter = parameters.find(|parameter| parameter.name == name)?;
+        let parameter = conf
+            .parameters
+            .iter()
+            .find(|parameter| parameter.name == name)?;
         let value = tags.get(tag_key(parameter));
         if value.is_none() {
             missing.set(Some(tag_key(parameter)));

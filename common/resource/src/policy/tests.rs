@@ -284,8 +284,10 @@ fn inbound_policies_sort_by_first_source_then_newest_then_name() {
         limit("none", 9, &[], ANY),
     ];
     let inbound = tags(&[(SERVICE, "backend")]);
-    let found = all_for_inbound(&policies, &inbound).into_iter();
-    let names: Vec<_> = found.map(|policy| policy.key.name.as_str()).collect();
+    let names: Vec<_> = all_for_inbound(&policies, &inbound)
+        .into_iter()
+        .map(|policy| policy.key.name.as_str())
+        .collect();
     let exact = ["two-tags", "exact"];
     let others = ["first-counts", "a-same", "b-same", "any", "none"];
     assert_eq!(names, [&exact[..], &others].concat());

@@ -132,23 +132,26 @@ impl MatchedPolicies {
     /// Merges the inbound items of kind `K` that apply to all clients. See
     /// [`Self::inbound_layers`].
     pub fn inbound<K: TargetRefKind>(&self) -> Option<Merged<'_, K::Conf>> {
-        let layers = self.inbound_layers(K::DESCRIPTOR.name).into_iter();
-        let unconditional = layers.filter(|layer| layer.item.matches.is_empty());
+        let unconditional = self
+            .inbound_layers(K::DESCRIPTOR.name)
+            .into_iter()
+            .filter(|layer| layer.item.matches.is_empty());
         Merged::new(unconditional.collect())
     }
 
     /// Merges the policies of a kind `K` that has a single `default`.
     pub fn proxy<K: TargetRefKind>(&self) -> Option<Merged<'_, K::Conf>> {
-        let policies = self.of_kind::<K>().iter();
-        let layers = policies.flat_map(|policy| Layer::all(policy, policy.default.as_slice()));
+        let layers = self
+            .of_kind::<K>()
+            .iter()
+            .flat_map(|policy| Layer::all(policy, policy.default.as_slice()));
         Merged::new(layers.collect())
     }
 
     /// Returns the entries of `rules` and of `from`, weakest first. Kuma treats `from` like this
     /// for the kinds that allow only Mesh there.
     pub fn inbound_layers(&self, kind: &str) -> Vec<Layer<'_>> {
-        let policies = self.named(kind).iter();
-        let layers = policies.flat_map(|policy| {
+        let layers = self.named(kind).iter().flat_map(|policy| {
             if policy.rules.is_empty() {
                 Layer::all(policy, &policy.from)
             } else {

@@ -313,10 +313,12 @@ fn backends(spec: &Value) -> Vec<BackendRef> {
     let rules = elements(&spec["to"]).iter();
     let rules = rules.flat_map(|item| elements(&item["rules"]));
     let references = rules.flat_map(|rule| {
-        let filters = elements(&rule["default"]["filters"]).iter();
-        let mirrors = filters.filter_map(|filter| filter["requestMirror"].get("backendRef"));
-        let backends = elements(&rule["default"]["backendRefs"]).iter();
-        backends.chain(mirrors)
+        let mirrors = elements(&rule["default"]["filters"])
+            .iter()
+            .filter_map(|filter| filter["requestMirror"].get("backendRef"));
+        elements(&rule["default"]["backendRefs"])
+            .iter()
+            .chain(mirrors)
     });
     let decoded = references.filter_map(|backend| BackendRef::deserialize(backend).ok());
     decoded.collect()

@@ -93,8 +93,9 @@ impl PolicyTable {
             return MatchedPolicies::default();
         };
         let matched = self.effective.filter(|policy| {
-            let mut attachments = attachments.iter();
-            attachments.any(|attachment| self.selects(policy, attachment))
+            attachments
+                .iter()
+                .any(|attachment| self.selects(policy, attachment))
         });
         matched.for_proxy(&first.proxy)
     }

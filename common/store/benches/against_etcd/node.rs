@@ -199,8 +199,7 @@ async fn next_events(store_watch: &mut Watch, key: &ResourceKey) -> Option<Event
     loop {
         let changed = match store_watch.next().await? {
             StoreEvent::Batch(batch) => {
-                let mut changes = batch.changes.iter();
-                let change = changes.find(|change| change.key == *key);
+                let change = batch.changes.iter().find(|change| change.key == *key);
                 change.and_then(|change| change.after.clone())
             }
             StoreEvent::Snapshot(view) => view.get(key).cloned(),

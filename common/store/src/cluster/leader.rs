@@ -58,8 +58,10 @@ async fn propose(
     for_all(match result {
         Ok(response) if response.data.0.len() == count => {
             let index = response.log_id.index;
-            let results = response.data.0.into_iter();
-            return results
+            return response
+                .data
+                .0
+                .into_iter()
                 .map(|result| ProposeResult::Done { index, result })
                 .collect();
         }

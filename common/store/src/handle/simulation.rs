@@ -167,8 +167,10 @@ fn position(id: &LogId) -> LogPosition {
 }
 
 fn voters(membership: &RaftMembership) -> Vec<Vec<u64>> {
-    let sets = membership.get_joint_config().iter();
-    sets.map(|voters| voters.iter().copied().collect())
+    membership
+        .get_joint_config()
+        .iter()
+        .map(|voters| voters.iter().copied().collect())
         .collect()
 }
 

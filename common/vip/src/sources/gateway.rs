@@ -30,8 +30,10 @@ pub(super) struct CrossMeshListener {
 pub fn generated_gateway_names(gateway: &Resource) -> [String; 2] {
     let (mesh, stored) = (&gateway.key.mesh, &gateway.key.name);
     let other = if gateway.display_name() == stored {
-        let extra = [label::ZONE, label::NAMESPACE].into_iter();
-        let extra: Vec<_> = extra.filter_map(|key| gateway.label(key)).collect();
+        let extra: Vec<_> = [label::ZONE, label::NAMESPACE]
+            .into_iter()
+            .filter_map(|key| gateway.label(key))
+            .collect();
         name::hashed(mesh, stored, &extra)
     } else {
         gateway.display_name().to_owned()

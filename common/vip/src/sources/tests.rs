@@ -6,8 +6,7 @@ use crate::hostname_table::ConflictReason;
 /// Returns one line per target in the hostname table of `mesh`.
 fn table_lines(sources: &HostnameSources, mesh: &str) -> Vec<String> {
     let table = sources.hostname_table(mesh);
-    let names = table.names().iter();
-    let lines = names.flat_map(|(name, hostname)| {
+    let lines = table.names().iter().flat_map(|(name, hostname)| {
         hostname.ports.iter().map(move |(port, target)| {
             let aliases = hostname.aliases.iter().map(|alias| format!(" = {alias}"));
             format!(
@@ -168,8 +167,9 @@ fn exact_service_name_wins_and_collisions_are_reported() {
         ]
     );
     let table = sources.hostname_table("default");
-    let losers = table.conflicts().iter();
-    let losers: Vec<_> = losers
+    let losers: Vec<_> = table
+        .conflicts()
+        .iter()
         .map(|conflict| conflict.provider.to_string())
         .collect();
     assert_eq!(losers, ["service Backend", "service a_b"]);
@@ -213,8 +213,9 @@ fn sources_are_independent_of_resource_order() {
 fn virtual_outbound_without_hostnames_is_reported() {
     let conflict_messages = |document: &str| -> Vec<String> {
         let table = parse_sources(document).hostname_table("default");
-        let conflicts = table.conflicts().iter();
-        conflicts
+        table
+            .conflicts()
+            .iter()
             .map(|conflict| format!("{}: {}", conflict.provider, conflict.reason))
             .collect()
     };
@@ -287,8 +288,9 @@ fn localhost_is_never_mesh_hostname() {
     assert!(names.contains("payments.mesh"));
     // For an ExternalService, localhost is only its address, so no conflict is reported.
     let table = sources.hostname_table("default");
-    let losers = table.conflicts().iter();
-    let losers: Vec<_> = losers
+    let losers: Vec<_> = table
+        .conflicts()
+        .iter()
         .map(|conflict| conflict.provider.to_string())
         .collect();
     assert_eq!(

@@ -47,24 +47,26 @@ struct Fixture {
 }
 
 fn resources(yaml: &str) -> impl Iterator<Item = Resource> {
-    let documents = universal::parse(yaml, "test").unwrap().into_iter();
-    documents.map(|document| {
-        let parsed = document.resource;
-        let mode = match parsed.key.name.as_str() {
-            "edge-1" => Mode::Zone("east".to_owned()),
-            "web-1" => Mode::Zone("west".to_owned()),
-            "early" => Mode::Zone("north".to_owned()),
-            _ => Mode::Global,
-        };
-        let admitted = admit(&parsed, None, &mode).unwrap();
-        Resource {
-            key: parsed.key,
-            labels: admitted.labels,
-            spec: admitted.spec,
-            created: Stamp::default(),
-            modified: Stamp::default(),
-        }
-    })
+    universal::parse(yaml, "test")
+        .unwrap()
+        .into_iter()
+        .map(|document| {
+            let parsed = document.resource;
+            let mode = match parsed.key.name.as_str() {
+                "edge-1" => Mode::Zone("east".to_owned()),
+                "web-1" => Mode::Zone("west".to_owned()),
+                "early" => Mode::Zone("north".to_owned()),
+                _ => Mode::Global,
+            };
+            let admitted = admit(&parsed, None, &mode).unwrap();
+            Resource {
+                key: parsed.key,
+                labels: admitted.labels,
+                spec: admitted.spec,
+                created: Stamp::default(),
+                modified: Stamp::default(),
+            }
+        })
 }
 
 impl Fixture {
@@ -100,9 +102,9 @@ impl Fixture {
     /// Returns the dependent changes of restricting a Mesh or Secret to `zones`.
     fn restrict(&self, kind: &str, name: &str, zones: &str) -> Result<Vec<Change>, Problem> {
         let view = self.store.view();
-        let mut all = view.iter();
-        let stored =
-            all.find(|resource| resource.key.kind.as_str() == kind && resource.key.name == name);
+        let stored = view
+            .iter()
+            .find(|resource| resource.key.kind.as_str() == kind && resource.key.name == name);
         let stored: &Resource = stored.unwrap();
         let mut resource = stored.clone();
         let zones = (label::ZONES.to_owned(), zones.to_owned());
@@ -121,8 +123,11 @@ impl Fixture {
     fn rejection_reasons(&self, kind: &str, name: &str, zones: &str) -> Vec<String> {
         let result = self.restrict(kind, name, zones);
         let problem = result.err().unwrap_or_else(|| Problem::conflict(""));
-        let reasons = problem.parameters.into_iter();
-        reasons.map(|parameter| parameter.reason).collect()
+        problem
+            .parameters
+            .into_iter()
+            .map(|parameter| parameter.reason)
+            .collect()
     }
 }
 

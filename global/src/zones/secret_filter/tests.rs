@@ -59,8 +59,9 @@ impl Fixture {
 
 fn resource(yaml: &str, labels: &[(&str, &str)]) -> Resource {
     let parsed = universal::parse(yaml, "test").unwrap().remove(0).resource;
-    let labels = labels.iter();
-    let labels = labels.map(|(key, value)| ((*key).to_owned(), (*value).to_owned()));
+    let labels = labels
+        .iter()
+        .map(|(key, value)| ((*key).to_owned(), (*value).to_owned()));
     Resource {
         key: parsed.key,
         labels: labels.collect(),

@@ -212,8 +212,11 @@ async fn scoped_mesh_and_secrets_are_sent_once_zone_is_in_scope() {
     fixture.commit(first.map(create).into()).await;
     let mut downstream = Downstream::open_as(&fixture, "Secret", None).await.unwrap();
     let names = |response: DeltaDiscoveryResponse| -> Vec<String> {
-        let resources = response.resources.into_iter();
-        resources.map(|resource| resource.name).collect()
+        response
+            .resources
+            .into_iter()
+            .map(|resource| resource.name)
+            .collect()
     };
     assert_eq!(names(downstream.next().await.unwrap()), ["key.open"]);
 

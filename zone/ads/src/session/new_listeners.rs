@@ -91,8 +91,10 @@ impl Session {
             names.iter().any(|name| !subscription.is_subscribed(name))
         };
         // Envoy subscribes to a listener's dependencies before it ACKs the listener.
-        let responses = self.types[TypeUrl::Listener as usize].in_flight.iter();
-        let mut unacked = responses.flat_map(|response| &response.upserts);
+        let mut unacked = self.types[TypeUrl::Listener as usize]
+            .in_flight
+            .iter()
+            .flat_map(|response| &response.upserts);
         unacked.any(|resource| {
             any_unsubscribed(TypeUrl::Route, &resource.routes)
                 || any_unsubscribed(TypeUrl::ExtensionConfig, &resource.extensions)

@@ -75,8 +75,11 @@ impl TypeState {
     pub(super) fn acked_that_may_differ(&self, type_url: TypeUrl) -> Vec<(&str, &AckedVersion)> {
         let is_tracked = type_url == TypeUrl::Listener && self.subscription.is_wildcard();
         let Some(pending) = self.pending.as_ref().filter(|_| is_tracked) else {
-            let all = self.acked.iter();
-            return all.map(|(name, entry)| (&**name, entry)).collect();
+            return self
+                .acked
+                .iter()
+                .map(|(name, entry)| (&**name, entry))
+                .collect();
         };
         let unsent = pending.upserts.iter().chain(&pending.removals);
         let unsent = unsent.chain(self.quarantine.keys()).map(AsRef::as_ref);

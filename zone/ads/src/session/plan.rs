@@ -306,8 +306,10 @@ impl Session {
     /// Returns whether Envoy has a listener that uses scoped routes. Envoy keeps scopes only while
     /// it has one.
     pub(super) fn has_scopes(&self) -> bool {
-        let listeners = self.types[TypeUrl::Listener as usize].acked.values();
-        let mut listeners = listeners.filter_map(|entry| entry.resource.as_ref());
+        let mut listeners = self.types[TypeUrl::Listener as usize]
+            .acked
+            .values()
+            .filter_map(|entry| entry.resource.as_ref());
         self.may_have_scopes && listeners.any(|listener| listener.scoped)
     }
 

@@ -70,9 +70,10 @@ impl Session {
             self.changed_scopes.clear();
         }
         if complete && let Some(desired) = &self.desired {
-            let mut states = self.types.iter();
-            let no_rejections =
-                states.all(|state| state.quarantine.is_empty() && state.retrying.is_empty());
+            let no_rejections = self
+                .types
+                .iter()
+                .all(|state| state.quarantine.is_empty() && state.retrying.is_empty());
             self.tracker
                 .on_sent(desired.revision, self.last_nonce, no_rejections);
         }
@@ -161,8 +162,9 @@ impl Session {
         let state = &self.types[TypeUrl::Listener as usize];
         let mut scoped = false;
         // A missing dependency almost always belongs to a changed listener, so check those first.
-        let changed = self.changed_listeners.iter();
-        let direct_sent = changed
+        let direct_sent = self
+            .changed_listeners
+            .iter()
             .filter_map(|name| snapshot.get(TypeUrl::Listener, name))
             .chain(snapshot.of_type(TypeUrl::Listener))
             .filter(|listener| !state.is_quarantined(&listener.name, Some(listener)))
@@ -172,8 +174,9 @@ impl Session {
                     && self.were_sent(TypeUrl::ExtensionConfig, &listener.extensions, snapshot)
                     && self.were_sent(TypeUrl::Secret, &listener.secrets, snapshot)
             });
-        let changed = self.changed_scopes.iter();
-        let mut scopes = changed
+        let mut scopes = self
+            .changed_scopes
+            .iter()
             .filter_map(|name| snapshot.get(TypeUrl::ScopedRoute, name))
             .chain(snapshot.of_type(TypeUrl::ScopedRoute));
         direct_sent

@@ -182,8 +182,10 @@ impl Session {
     /// rest.
     fn users_known(&self) -> bool {
         let acked = |type_url: TypeUrl| {
-            let versions = self.types[type_url as usize].acked.values();
-            versions.filter_map(|entry| entry.resource.as_ref())
+            self.types[type_url as usize]
+                .acked
+                .values()
+                .filter_map(|entry| entry.resource.as_ref())
         };
         let subscription = |type_url: TypeUrl| &self.types[type_url as usize].subscription;
         let scoped = self.has_scopes();

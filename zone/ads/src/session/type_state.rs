@@ -121,8 +121,10 @@ impl TypeState {
     pub(super) fn exceeds_limit(&mut self, request: &SessionRequest) -> bool {
         let size = |name: &str| name.len() + NAME_OVERHEAD_BYTES;
         let names = request.subscribe.iter().chain(&request.unsubscribe);
-        let initial = request.initial_versions.iter();
-        let initial = initial.map(|(name, version)| size(name) + version.len());
+        let initial = request
+            .initial_versions
+            .iter()
+            .map(|(name, version)| size(name) + version.len());
         self.uncounted_bytes += names.map(|name| size(name)).chain(initial).sum::<usize>();
         if self.uncounted_bytes < MAX_NAME_BYTES / 4 {
             return false;
@@ -130,8 +132,10 @@ impl TypeState {
         // Count the stored names, because most of those received may be duplicates or already
         // unsubscribed.
         self.uncounted_bytes = 0;
-        let acked = self.acked.iter();
-        let acked = acked.map(|(name, entry)| size(name) + entry.version.len());
+        let acked = self
+            .acked
+            .iter()
+            .map(|(name, entry)| size(name) + entry.version.len());
         let removed = self
             .in_flight
             .iter()
@@ -277,8 +281,8 @@ impl TypeState {
         if variant == XdsVariant::Sotw && !self.in_flight.is_empty() {
             return Vec::new();
         }
-        let fallback = self.quarantine.values();
-        fallback
+        self.quarantine
+            .values()
             .filter_map(|rejected| rejected.fallback.as_ref())
             .filter(|resource| {
                 let current = self.subscription.version(&resource.name);

@@ -107,8 +107,10 @@ impl LogForwarders {
 
     /// Evicts the least recently used destination. Its queued lines are still sent.
     fn evict_least_recently_used(&mut self) {
-        let all = self.by_address.iter();
-        let oldest = all.min_by_key(|(_, forwarder)| forwarder.last_used);
+        let oldest = self
+            .by_address
+            .iter()
+            .min_by_key(|(_, forwarder)| forwarder.last_used);
         if let Some(address) = oldest.map(|(address, _)| address.clone()) {
             self.by_address.remove(&address);
         }

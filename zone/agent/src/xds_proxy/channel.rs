@@ -46,8 +46,10 @@ impl ProxyRequest {
     /// reduced to what names the proxy and its process.
     pub(crate) fn node(&self) -> Node {
         let field = |name: &str, kind| (name.to_owned(), Value { kind: Some(kind) });
-        let dynamic = self.dynamic_metadata.iter();
-        let dynamic = dynamic.map(|(name, value)| field(name, Kind::StringValue(value.clone())));
+        let dynamic = self
+            .dynamic_metadata
+            .iter()
+            .map(|(name, value)| field(name, Kind::StringValue(value.clone())));
         let fields = dynamic.collect();
         let fields = [
             field("dynamicMetadata", Kind::StructValue(Struct { fields })),

@@ -102,9 +102,10 @@ impl OutboundContext {
     /// Returns why the listener for `host` on the port of `target` denies the sidecar, if it does.
     /// The tags of the gateway's proxies are taken from its selector.
     pub(super) fn cross_mesh_denial(&self, target: &CrossMeshTrace, host: &str) -> Option<String> {
-        let mut gateways = self.gateways.iter();
-        let gateway =
-            gateways.find(|item| item.key.mesh == target.mesh && item.key.name == target.name)?;
+        let gateway = self
+            .gateways
+            .iter()
+            .find(|item| item.key.mesh == target.mesh && item.key.name == target.name)?;
         let host = normalize(host).unwrap_or_default();
         let (_, listener) = gateway
             .listeners

@@ -20,8 +20,10 @@ pub(super) fn matches(rule: &OutboundRule, request: &GatewayRequest, target: &st
             .is_none_or(|matcher| string_matches(matcher, text))
     };
     let header_matches = |HeaderMatch { name, value }: &HeaderMatch| {
-        let lines = request.headers.iter();
-        let lines = lines.filter(|(header, _)| header.eq_ignore_ascii_case(name));
+        let lines = request
+            .headers
+            .iter()
+            .filter(|(header, _)| header.eq_ignore_ascii_case(name));
         let host = header::is_host(name).then_some(&*request.authority);
         let values: Vec<&str> = lines.map(|(_, line)| &**line).chain(host).collect();
         check_value("header", name, value, &values).is_ok()

@@ -81,8 +81,10 @@ impl GatewayResolver {
         kind: RouteKind,
         hostnames: &[Arc<str>],
     ) -> impl Iterator<Item = (&ResourceKey, &AttachedRoute)> {
-        let keys = self.rivals.find(kind, hostnames).into_iter();
-        keys.filter_map(|key| self.routes.get_key_value(key))
+        self.rivals
+            .find(kind, hostnames)
+            .into_iter()
+            .filter_map(|key| self.routes.get_key_value(key))
     }
 
     fn resolve_route(

@@ -130,8 +130,10 @@ impl ZoneIdentityFiles {
         namespace: &str,
         leader: &str,
     ) -> Result<(), ApiError> {
-        let data = self.0.iter();
-        let data = data.map(|(name, content)| (name.clone(), ByteString(content.clone())));
+        let data = self
+            .0
+            .iter()
+            .map(|(name, content)| (name.clone(), ByteString(content.clone())));
         let secret = Secret {
             metadata: ObjectMeta {
                 name: Some(SECRET_NAME.to_owned()),

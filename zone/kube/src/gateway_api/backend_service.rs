@@ -77,8 +77,9 @@ impl SliceEndpoints {
     fn endpoints(&self, name: &str) -> impl Iterator<Item = (SocketAddr, bool)> {
         let ports = self.ports.iter().filter(move |port| port.0 == name);
         ports.flat_map(|&(_, port)| {
-            let addresses = self.addresses.iter();
-            addresses.map(move |&(ip, is_terminating)| (SocketAddr::new(ip, port), is_terminating))
+            self.addresses
+                .iter()
+                .map(move |&(ip, is_terminating)| (SocketAddr::new(ip, port), is_terminating))
         })
     }
 }

@@ -106,8 +106,9 @@ impl StatusReports {
         match key.kind {
             WatchedKind::GatewayClass if cache.selection().contains(key) => {
                 patch.set_conditions(&[class_condition(&object.spec())]);
-                let features = SUPPORTED_FEATURES.iter();
-                let features = features.map(|name| json!({ "name": name }));
+                let features = SUPPORTED_FEATURES
+                    .iter()
+                    .map(|name| json!({ "name": name }));
                 patch.set("supportedFeatures", features.collect());
             }
             WatchedKind::GatewayClass => {}

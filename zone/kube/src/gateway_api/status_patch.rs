@@ -73,8 +73,10 @@ impl<'a> StatusPatch<'a> {
         let listeners = status.listeners.iter().map(|listener| {
             let before =
                 items(&self.before["listeners"]).find(|entry| entry["name"] == listener.name);
-            let kinds = listener.supported_kinds.iter();
-            let kinds = kinds.map(|kind| json!({ "group": GROUP, "kind": kind }));
+            let kinds = listener
+                .supported_kinds
+                .iter()
+                .map(|kind| json!({ "group": GROUP, "kind": kind }));
             json!({
                 "name": listener.name,
                 "supportedKinds": kinds.collect::<Value>(),

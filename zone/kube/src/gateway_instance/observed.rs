@@ -53,8 +53,9 @@ pub(crate) struct ObservedScale {
 impl ObservedDeployment {
     /// Returns the field managers that own `spec.replicas`.
     pub(super) fn replica_managers(&self) -> impl Iterator<Item = &str> {
-        let entries = self.managed_fields().iter();
-        entries.filter_map(|entry| entry.manager.as_deref())
+        self.managed_fields()
+            .iter()
+            .filter_map(|entry| entry.manager.as_deref())
     }
 }
 

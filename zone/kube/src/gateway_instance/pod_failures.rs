@@ -85,9 +85,10 @@ pub(super) async fn diagnose(client: &Client, workload: &GatewayWorkload) -> Opt
 /// start.
 fn first_failure(pods: &[PodWithStatus]) -> Option<String> {
     let unschedulable = |pod: &PodWithStatus| {
-        let mut conditions = pod.status.conditions.iter();
-        let scheduled = conditions
-            .find(|condition| condition.r#type == "PodScheduled" && condition.status == "False")?;
+        let scheduled =
+            pod.status.conditions.iter().find(|condition| {
+                condition.r#type == "PodScheduled" && condition.status == "False"
+            })?;
         Some(scheduled.message.clone()).filter(|message| !message.is_empty())
     };
     let waiting = |pod: &PodWithStatus| {

@@ -104,8 +104,10 @@ fn objects_have_ports_and_infrastructure_metadata() {
         pod["metadata"]["labels"]["torii.io/deployment"],
         "edge-torii"
     );
-    let ports = service["spec"]["ports"].as_array().unwrap().iter();
-    let ports: Vec<_> = ports
+    let ports: Vec<_> = service["spec"]["ports"]
+        .as_array()
+        .unwrap()
+        .iter()
         .map(|port| json!([port["name"], port["protocol"]]))
         .collect();
     assert_eq!(

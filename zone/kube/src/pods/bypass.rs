@@ -50,8 +50,11 @@ Use the name of a Service in this namespace or a gateway, or list the port in tr
 
 /// Returns `true` if the Service targets a port that is redirected to the pod's sidecar.
 fn targets_sidecar(service: &SlimService, pod: &SlimPod) -> bool {
-    let ports = service.spec.ports.iter();
-    let ports = ports.filter(|port| is_tcp(&port.protocol));
+    let ports = service
+        .spec
+        .ports
+        .iter()
+        .filter(|port| is_tcp(&port.protocol));
     let mut targets = ports.filter_map(|port| target_port(pod, port));
     targets.any(|(port, _)| !is_excluded(pod, port))
 }

@@ -268,8 +268,10 @@ impl PodCache {
 
     /// Returns a warning if the pod has addresses that bypass the mesh.
     pub(super) fn bypass_warning(&self, pod: &SlimPod) -> Option<String> {
-        let foreign = self.services_listing(pod).into_iter();
-        let foreign = foreign.filter(|(namespace, _)| namespace != pod.namespace_name());
+        let foreign = self
+            .services_listing(pod)
+            .into_iter()
+            .filter(|(namespace, _)| namespace != pod.namespace_name());
         bypass_warning(pod, self.services_for(pod).iter().map(Cow::as_ref), foreign)
     }
 

@@ -88,8 +88,10 @@ mod tests {
             namespace: "system".to_owned(),
         };
         let names = |kind, resources: &[Value]| -> Vec<String> {
-            let keys = find_orphans(kind, resources, &pods, &origin).into_iter();
-            keys.map(|key| key.name).collect()
+            find_orphans(kind, resources, &pods, &origin)
+                .into_iter()
+                .map(|key| key.name)
+                .collect()
         };
         let dataplane = |name: &str, origin: &str| json!({ "mesh": "default", "name": name, "labels": { CLUSTER_LABEL: origin } });
         let dataplanes = [

@@ -70,8 +70,11 @@ pub(super) fn build_inbounds<'a>(
         if service.is_external_name() || !(service.lists_pod || service.selects(pod.labels())) {
             continue;
         }
-        let ports = service.spec.ports.iter();
-        let ports = ports.filter(|port| is_tcp(&port.protocol));
+        let ports = service
+            .spec
+            .ports
+            .iter()
+            .filter(|port| is_tcp(&port.protocol));
         let ports = ports.filter_map(|port| Some((port, target_port(pod, port)?)));
         targeted.extend(ports.clone().map(|(_, (number, _))| number));
         let is_ignored = service.is_ignored();
@@ -243,8 +246,9 @@ fn readiness(pod: &SlimPod, container: Option<&SlimContainer>) -> Option<bool> {
 /// Returns the tags from the pod's labels and namespace. Labels cannot set the reserved `kuma.io/`
 /// tags.
 fn pod_tags(pod: &SlimPod) -> Tags {
-    let labels = pod.labels().iter();
-    let mut tags: Tags = labels
+    let mut tags: Tags = pod
+        .labels()
+        .iter()
         .filter(|(key, value)| !value.is_empty() && !key.contains("kuma.io/"))
         .filter(|(key, _)| *key != PodInboundRole::TAG)
         .map(|(key, value)| (key.clone(), value.clone()))

@@ -86,8 +86,7 @@ pub(super) fn mesh_services(
 }
 
 fn ports(service: &SlimService) -> Vec<Value> {
-    let ports = service.spec.ports.iter();
-    let ports = ports.filter(|port| is_tcp(&port.protocol)).map(|port| {
+    let ports = service.spec.ports.iter().filter(|port| is_tcp(&port.protocol)).map(|port| {
         let name = Some(port.name.clone()).filter(|name| !name.is_empty());
         json!({
             "name": name.unwrap_or_else(|| port.port.to_string()),

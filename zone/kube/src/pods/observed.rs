@@ -213,8 +213,11 @@ impl SlimPod {
 
     /// Returns the regular containers and the native sidecars.
     pub(super) fn long_running_containers(&self) -> impl Iterator<Item = &SlimContainer> {
-        let sidecars = self.spec.init_containers.iter();
-        let sidecars = sidecars.filter(|container| container.restart_policy == "Always");
+        let sidecars = self
+            .spec
+            .init_containers
+            .iter()
+            .filter(|container| container.restart_policy == "Always");
         self.spec.containers.iter().chain(sidecars)
     }
 
@@ -239,8 +242,10 @@ impl SlimPod {
     /// readiness gate is not met.
     pub(super) fn is_marked_unready(&self) -> bool {
         let has_condition = |kind: &str, status: &str| {
-            let mut conditions = self.status.conditions.iter();
-            conditions.any(|entry| entry.r#type == kind && entry.status == status)
+            self.status
+                .conditions
+                .iter()
+                .any(|entry| entry.r#type == kind && entry.status == status)
         };
         has_condition("ContainersReady", "True") && has_condition("Ready", "False")
     }

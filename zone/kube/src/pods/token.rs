@@ -35,8 +35,10 @@ impl SlimPod {
 
     /// Returns `true` if the pod cannot be scheduled until it has a token.
     pub(super) fn is_gated(&self) -> bool {
-        let mut gates = self.spec.scheduling_gates.iter();
-        gates.any(|gate| gate.name == TOKEN_GATE)
+        self.spec
+            .scheduling_gates
+            .iter()
+            .any(|gate| gate.name == TOKEN_GATE)
     }
 
     /// Returns `true` if the pod needs a new token. `issued` is its last token. A token signed with

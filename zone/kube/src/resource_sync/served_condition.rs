@@ -26,8 +26,10 @@ pub(super) fn blocking_problems<'a>(
     key: &ResourceKey,
 ) -> impl Iterator<Item = &'a ReportedProblem> {
     let name = key.to_string();
-    let problems = cp_status.problems.iter();
-    problems.filter(move |problem| problem.resource == name && problem.is_error())
+    cp_status
+        .problems
+        .iter()
+        .filter(move |problem| problem.resource == name && problem.is_error())
 }
 
 /// Returns how many of the proxies that a resource selects have ACKed `revision`, e.g. `2/3`, and a

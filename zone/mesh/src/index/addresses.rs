@@ -169,8 +169,10 @@ impl AddressTable {
             (true, false) => self.of_tags.clone(),
             (false, false) => AddressOutbounds::new(),
         };
-        let claims = reachable.listed.iter();
-        let claims = claims.filter_map(|service| self.by_service.get(service));
+        let claims = reachable
+            .listed
+            .iter()
+            .filter_map(|service| self.by_service.get(service));
         let claims: BTreeSet<_> = claims.flatten().collect();
         // The last entry for an address is kept.
         let entries = claims.into_iter().rev();
@@ -237,8 +239,11 @@ fn service_claims(
     let mut claims: Vec<_> = externals.collect();
     let specs = context.kubernetes_services.for_service(service);
     for (name, spec) in specs.filter(|(_, spec)| is_in_mesh(service, spec, tables, context)) {
-        let ports = spec.ports.iter();
-        for port in ports.filter(|port| port.service == **service && port.port > 0) {
+        for port in spec
+            .ports
+            .iter()
+            .filter(|port| port.service == **service && port.port > 0)
+        {
             if let Some(generated) = mesh_service_port(name, port.port, tables) {
                 claims.extend(spec.cluster_ips.iter().map(|ip| AddressClaim {
                     address: SocketAddr::new(*ip, port.port),

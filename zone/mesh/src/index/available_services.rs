@@ -77,8 +77,10 @@ impl AvailableServices {
     }
 
     pub(super) fn to_advertised(&self) -> Vec<AvailableService> {
-        let meshes = self.by_mesh.values();
-        meshes.flat_map(|mesh| mesh.available_services()).collect()
+        self.by_mesh
+            .values()
+            .flat_map(|mesh| mesh.available_services())
+            .collect()
     }
 }
 
@@ -181,8 +183,7 @@ impl MeshIndex {
             .flat_map(|hostname| hostname.ports.values());
         let by_name = by_name.map(|target| &*target.tags);
         let by_route = tables.routes.iter().flat_map(|route| route.destinations());
-        let policies = tables.target_refs.effective().iter();
-        let by_policy = policies.flat_map(|route| {
+        let by_policy = tables.target_refs.effective().iter().flat_map(|route| {
             let subsets = route
                 .backends
                 .iter()

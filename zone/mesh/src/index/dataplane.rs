@@ -31,8 +31,9 @@ impl Dataplanes {
 
     /// Returns all proxies except builtin gateways, sorted by name.
     pub(super) fn sidecars(&self) -> impl Iterator<Item = (&Arc<str>, &PackedSidecar)> {
-        let all = self.by_name.iter();
-        all.filter_map(|(name, dataplane)| Some((name, dataplane.sidecar.as_ref()?)))
+        self.by_name
+            .iter()
+            .filter_map(|(name, dataplane)| Some((name, dataplane.sidecar.as_ref()?)))
     }
 
     pub(super) fn inbounds(&self, name: &str) -> &[IndexedInbound] {

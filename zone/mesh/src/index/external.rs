@@ -67,8 +67,10 @@ impl ExternalServices {
         &self,
         service: &str,
     ) -> impl Iterator<Item = &Arc<IndexedExternalService>> {
-        let externals = self.by_service.get(service).into_iter();
-        externals.flat_map(BTreeMap::values)
+        self.by_service
+            .get(service)
+            .into_iter()
+            .flat_map(BTreeMap::values)
     }
 
     /// Returns the host and port of each ExternalService of `service`.
@@ -84,8 +86,9 @@ impl ExternalServices {
 
     /// Returns the secrets that the ExternalServices of `service` reference.
     pub(super) fn secrets(&self, service: &str) -> impl Iterator<Item = &Arc<str>> {
-        let externals = self.by_service.get(service).into_iter();
-        externals
+        self.by_service
+            .get(service)
+            .into_iter()
             .flat_map(BTreeMap::values)
             .flat_map(|external| &external.secrets)
     }
@@ -102,8 +105,9 @@ impl ExternalServices {
 
     /// Returns whether any ExternalService references the secret.
     pub(super) fn uses_secret(&self, name: &str) -> bool {
-        let mut externals = self.by_name.values();
-        externals.any(|external| external.secrets.contains(name))
+        self.by_name
+            .values()
+            .any(|external| external.secrets.contains(name))
     }
 
     /// Returns all ExternalServices, sorted by name.

@@ -117,8 +117,10 @@ impl GatewayGroup {
         self.listeners = gateway
             .iter()
             .flat_map(|gateway| {
-                let specs = gateway.listeners.iter();
-                specs.map(|spec| (gateway.as_ref(), spec))
+                gateway
+                    .listeners
+                    .iter()
+                    .map(|spec| (gateway.as_ref(), spec))
             })
             .map(|(gateway, listener)| {
                 let tags = Arc::new(select::listener_tags(
@@ -207,8 +209,10 @@ impl GatewayGroup {
                 change.affected = true;
             }
         }
-        let listeners = self.listeners.iter();
-        let routes = listeners.flat_map(|listener| listener.target_ref_routes.iter());
+        let routes = self
+            .listeners
+            .iter()
+            .flat_map(|listener| listener.target_ref_routes.iter());
         let mut now = tables.backend_services(routes);
         let api_gateway = self
             .api_name
@@ -237,8 +241,9 @@ impl GatewayGroup {
 
     /// Returns whether a MeshHTTPRoute or MeshTCPRoute selects a listener.
     pub(super) fn has_target_ref_routes(&self) -> bool {
-        let mut listeners = self.listeners.iter();
-        listeners.any(|listener| !listener.target_ref_routes.is_empty())
+        self.listeners
+            .iter()
+            .any(|listener| !listener.target_ref_routes.is_empty())
     }
 
     pub(super) fn tags(&self) -> &Arc<Tags> {
@@ -316,8 +321,11 @@ impl GatewayGroup {
                 tables.externals.addresses(service).chain(remotes)
             })
             .flat_map(|(host, port)| {
-                let addresses = context.hosts.resolve(host).into_iter();
-                addresses.filter_map(move |address| Some((parse_ip(&address)?, port)))
+                context
+                    .hosts
+                    .resolve(host)
+                    .into_iter()
+                    .filter_map(move |address| Some((parse_ip(&address)?, port)))
             })
             .collect();
         let is_upstream = |ip: IpAddr, port: u32| {

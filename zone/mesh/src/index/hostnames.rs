@@ -124,8 +124,8 @@ impl MeshHostnames {
 
     /// Returns the keys of all leases, of the VIP CIDRs and of the HostnameGenerators.
     pub(super) fn keys(&self) -> impl Iterator<Item = ResourceKey> {
-        let leases = self.leases.iter();
-        leases
+        self.leases
+            .iter()
             .map(|(address, _)| VipLeases::key(address))
             .chain([ActiveVipCidrs::key()])
             .chain(self.generated.table.generator_keys())
@@ -224,8 +224,12 @@ impl MeshHostnames {
             names.for_each(|name| self.variants.add(name));
             for (mesh, index) in meshes {
                 let tables = index.tables();
-                let remote_services = context.ingress_routes.remotes.get(mesh).into_iter();
-                let remote_services = remote_services.flat_map(|services| services.keys());
+                let remote_services = context
+                    .ingress_routes
+                    .remotes
+                    .get(mesh)
+                    .into_iter()
+                    .flat_map(|services| services.keys());
                 let services = tables.services.names().chain(remote_services);
                 for service in services.chain(tables.last_protocols.all().keys()) {
                     self.variants.add(&validation::service_hostname(service));
@@ -288,8 +292,10 @@ impl MeshHostnames {
                 UnresolvedReason::NoVip(provider)
             });
         }
-        let mut conflicts = table.conflicts().iter();
-        let matching = conflicts.find(|conflict| conflict.name.eq_ignore_ascii_case(name));
+        let matching = table
+            .conflicts()
+            .iter()
+            .find(|conflict| conflict.name.eq_ignore_ascii_case(name));
         matching.cloned().map(UnresolvedReason::Conflict)
     }
 }
@@ -349,8 +355,10 @@ fn sources_and_leases<'a>(
         };
         match scope {
             Some(scope) => {
-                let services = scope.services.iter();
-                let removed = services.filter(|service| removed.contains_key(*service));
+                let removed = scope
+                    .services
+                    .iter()
+                    .filter(|service| removed.contains_key(*service));
                 removed.for_each(&mut add_removed);
             }
             None => removed.keys().for_each(&mut add_removed),
@@ -373,8 +381,10 @@ fn collect_sources(
             |(tags, port): (&CompactMap, u32)| sources.add_instance(mesh, &tags.into(), port);
         match scope {
             Some(scope) => {
-                let services = scope.services.iter();
-                let instances = services.flat_map(|service| tables.services.instances_of(service));
+                let instances = scope
+                    .services
+                    .iter()
+                    .flat_map(|service| tables.services.instances_of(service));
                 instances.for_each(&mut add_instance);
             }
             None => tables.services.instances().for_each(&mut add_instance),
@@ -403,8 +413,10 @@ fn collect_sources(
     }
     for (mesh, services) in &context.ingress_routes.remotes {
         let mut remote_service = |service: &Arc<RemoteService>| {
-            let remotes = service.remotes.iter();
-            remotes.for_each(|remote| sources.add_remote_service(mesh, &(&remote.tags).into()));
+            service
+                .remotes
+                .iter()
+                .for_each(|remote| sources.add_remote_service(mesh, &(&remote.tags).into()));
         };
         match scope {
             Some(scope) => {

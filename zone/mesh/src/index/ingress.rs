@@ -202,8 +202,10 @@ pub(super) fn tag_sets_differ(before: Option<&RemoteService>, now: Option<&Remot
 
 /// Returns whether any endpoint is a cross-mesh gateway.
 pub(super) fn has_cross_mesh_gateways(remote_service: &RemoteService) -> bool {
-    let mut remotes = remote_service.remotes.iter();
-    remotes.any(|remote| remote.tags.contains_key(MESH))
+    remote_service
+        .remotes
+        .iter()
+        .any(|remote| remote.tags.contains_key(MESH))
 }
 
 /// Returns the mesh and name of each service that differs between the two maps.

@@ -42,8 +42,8 @@ impl Index {
             Some(ResourceKey::of::<kinds::Dataplane>(mesh, dataplane))
         };
         let remote = || {
-            let mut remotes = remotes.iter();
             let endpoint = remotes
+                .iter()
                 .find(|endpoint| self.matches_address(&endpoint.address, endpoint.port, address))?;
             Some(ResourceKey::of::<kinds::ZoneIngress>("", &endpoint.ingress))
         };
@@ -85,8 +85,10 @@ impl Index {
         let services = &view.group.api.as_ref()?.gateway.services;
         let (_, resolved) = services.range(first..=last).next()?;
         let port = address.port().into();
-        let mut endpoints = resolved.endpoints.iter();
-        let exists = endpoints.any(|own| (own.address, own.port) == (address.ip(), port));
+        let exists = resolved
+            .endpoints
+            .iter()
+            .any(|own| (own.address, own.port) == (address.ip(), port));
         exists.then(|| Instance {
             service: Arc::from(service),
             resource: resolved.source.resource.key(),

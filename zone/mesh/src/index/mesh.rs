@@ -267,8 +267,9 @@ impl MeshIndex {
             .dependents
             .unrestricted()
             .filter(|_| !services.is_empty());
-        let explicit = services.iter();
-        let explicit = explicit.flat_map(|service| self.dependents.explicit(service));
+        let explicit = services
+            .iter()
+            .flat_map(|service| self.dependents.explicit(service));
         let vip_users = unrestricted.chain(explicit).filter(|name| {
             let sidecar = self.tables.dataplanes.sidecar(name);
             sidecar.is_some_and(|sidecar| sidecar.uses_vips)

@@ -88,8 +88,10 @@ impl MeshServices {
     fn select_services(&mut self, key: &ResourceKey, new: Option<&IndexedMeshService>) {
         self.selections.remove(key);
         if let Some(new) = new {
-            let all = self.by_key.iter();
-            let selected = all.filter(|(_, service)| new.selects(service));
+            let selected = self
+                .by_key
+                .iter()
+                .filter(|(_, service)| new.selects(service));
             let selected = selected.map(|(key, _)| key.clone()).collect();
             self.selections.insert(key.clone(), selected);
         }

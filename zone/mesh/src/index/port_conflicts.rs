@@ -88,8 +88,9 @@ impl Index {
             });
             let gateways: Vec<(&ProxyId, &Arc<Gateway>)> = gateways.collect();
             for (index, (proxy, gateway)) in gateways.iter().enumerate() {
-                let before = gateways[..index].iter();
-                let others = before.filter(|(_, other)| other.key != gateway.key);
+                let others = gateways[..index]
+                    .iter()
+                    .filter(|(_, other)| other.key != gateway.key);
                 conflicts.extend(others.filter_map(|(other, others)| {
                     Some(PortConflict {
                         address: *address,

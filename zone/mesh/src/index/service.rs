@@ -164,8 +164,11 @@ impl Services {
 
     /// Returns whether any inbound of `service`, ready or not, matches `tags`.
     pub(super) fn has_matching(&self, service: &str, tags: &Tags) -> bool {
-        let entry = self.by_name.get_key_value(service).into_iter();
-        let mut inbounds = entry.flat_map(|(service, _)| self.inbounds.for_service(service));
+        let mut inbounds = self
+            .by_name
+            .get_key_value(service)
+            .into_iter()
+            .flat_map(|(service, _)| self.inbounds.for_service(service));
         inbounds.any(|inbound| match_rank(tags, &inbound.endpoint.tags).is_some())
     }
 
@@ -176,8 +179,11 @@ impl Services {
 
     /// Like [`Self::instances`], for one service.
     pub(super) fn instances_of(&self, service: &str) -> impl Iterator<Item = (&CompactMap, u32)> {
-        let entry = self.by_name.get_key_value(service).into_iter();
-        let inbounds = entry.flat_map(|(service, _)| self.inbounds.for_service(service));
+        let inbounds = self
+            .by_name
+            .get_key_value(service)
+            .into_iter()
+            .flat_map(|(service, _)| self.inbounds.for_service(service));
         inbounds.map(tags_and_port)
     }
 

@@ -52,8 +52,7 @@ impl ExportedMesh {
     /// Returns the `availableServices` entries, which count instances by tag set. Cross-mesh
     /// gateways are marked with the mesh tag.
     pub(crate) fn available_services(&self) -> impl Iterator<Item = AvailableService> {
-        let services = self.services.iter();
-        services.flat_map(|service| {
+        self.services.iter().flat_map(|service| {
             let mut counts: BTreeMap<Tags, u32> = BTreeMap::new();
             let internal = service
                 .internal

@@ -130,8 +130,8 @@ impl PolicySet {
     fn applying_to(&self, point: AttachmentPoint) -> impl Iterator<Item = (&'static str, &ByName)> {
         let tables = self.by_kind.iter().map(|(kind, table)| (*kind, &**table));
         tables.filter(move |(_, table)| {
-            let mut policies = table.values();
-            policies
+            table
+                .values()
                 .next()
                 .is_some_and(|policy| policy.attachment_points().contains(&point))
         })

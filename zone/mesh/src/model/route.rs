@@ -142,8 +142,9 @@ fn destinations(conf: &RouteConf) -> Vec<&Tags> {
 }
 
 fn referenced_services(conf: &RouteConf) -> BTreeSet<Arc<str>> {
-    let destinations = destinations(conf).into_iter();
-    let services = destinations.filter_map(|destination| destination.get(SERVICE));
+    let services = destinations(conf)
+        .into_iter()
+        .filter_map(|destination| destination.get(SERVICE));
     services
         .map(|service| Arc::from(service.as_str()))
         .collect()

@@ -89,8 +89,8 @@ impl<'a> ServerNames<'a> {
 
     /// Registers generated server names for a cluster and returns those that were available.
     pub(crate) fn register_all(&mut self, names: Vec<String>, cluster: &str) -> Vec<String> {
-        let names = names.into_iter();
         names
+            .into_iter()
             .filter_map(|name| self.claim(&name, cluster).ok())
             .collect()
     }
@@ -173,8 +173,10 @@ fn usable_addresses<'a>(
         cluster,
     };
     let hosts = endpoints.flat_map(|endpoint| {
-        let hosts = view.hosts.resolve(&endpoint.address).into_iter();
-        hosts.map(move |host| (endpoint, host))
+        view.hosts
+            .resolve(&endpoint.address)
+            .into_iter()
+            .map(move |host| (endpoint, host))
     });
     let addresses = hosts.filter_map(|(endpoint, host)| {
         let dataplane =

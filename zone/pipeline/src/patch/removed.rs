@@ -126,8 +126,8 @@ fn serves_listener(before: &XdsResource, patched: &XdsSnapshot) -> bool {
                 && (before.address == after.address || is_any)
         });
     let terminal_filters = |listener| {
-        let names = strings(TypeUrl::Listener, listener, &FILTER_FIELDS).into_iter();
-        names
+        strings(TypeUrl::Listener, listener, &FILTER_FIELDS)
+            .into_iter()
             .filter(|name| TERMINAL_FILTERS.contains(&name.as_str()))
             .count()
     };
@@ -148,15 +148,18 @@ fn removed_routes<'a>(
     }
     let [before, after] = [before, after].map(|resource| {
         let mut counts: BTreeMap<String, usize> = BTreeMap::new();
-        let resources = resource.into_iter();
-        for name in resources.flat_map(|table| strings(TypeUrl::Route, table, &[ROUTE_NAME_FIELD]))
+        for name in resource
+            .into_iter()
+            .flat_map(|table| strings(TypeUrl::Route, table, &[ROUTE_NAME_FIELD]))
         {
             *counts.entry(name).or_default() += 1;
         }
         counts
     });
-    let hosts = gateway.route_tables.get(table).into_iter();
-    let routes = hosts
+    let routes = gateway
+        .route_tables
+        .get(table)
+        .into_iter()
         .flat_map(|table| table.all_hosts())
         .flat_map(|host| &host.routes);
     let removed = routes.filter(|route| {

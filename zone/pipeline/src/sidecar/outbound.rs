@@ -68,8 +68,9 @@ pub(super) fn render_all(
     let Some(client) = OutboundParams::new(view, &tag_sets, (tracer, features), dataplane) else {
         return cache;
     };
-    let declared = outbounds(&view.proxy, dataplane, report).into_iter();
-    let declared = declared.filter_map(|outbound| Some(OutboundKey::Declared(outbound.index?)));
+    let declared = outbounds(&view.proxy, dataplane, report)
+        .into_iter()
+        .filter_map(|outbound| Some(OutboundKey::Declared(outbound.index?)));
     for key in declared.chain(client.generated_keys()) {
         let rendered = client.render_outbound(&key);
         cache.insert(key, rendered, snapshot);
@@ -122,8 +123,10 @@ pub(super) fn changed_keys(view: &SidecarView, changes: &ViewChanges) -> BTreeSe
     let Some(client) = client.filter(|_| view.proxy.transparent_proxying().is_some()) else {
         return BTreeSet::new();
     };
-    let names = changes.hostnames.iter();
-    let names = names.filter_map(|name| client.hostnames.get_key_value(name));
+    let names = changes
+        .hostnames
+        .iter()
+        .filter_map(|name| client.hostnames.get_key_value(name));
     let addresses = changes.addresses.iter().copied();
     let addresses = addresses.filter(|address| client.addresses.contains_key(address));
     names
@@ -135,8 +138,7 @@ pub(super) fn changed_keys(view: &SidecarView, changes: &ViewChanges) -> BTreeSe
 /// Returns one outbound key per VIP and port of a hostname.
 fn keys_for_vip(name: &Arc<str>, vip: &VipOutbound) -> impl Iterator<Item = OutboundKey> {
     (0..vip.addresses.len()).flat_map(move |address| {
-        let ports = vip.ports.iter();
-        ports.map(move |(port, _)| OutboundKey::Vip {
+        vip.ports.iter().map(move |(port, _)| OutboundKey::Vip {
             name: name.clone(),
             address,
             port: *port,

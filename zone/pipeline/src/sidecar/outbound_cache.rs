@@ -65,8 +65,8 @@ impl RenderedOutbound {
     /// in the snapshot only while something references them.
     fn dependencies(&self) -> BTreeSet<Dependency> {
         let is_defined = |name: &str| {
-            let mut resources = self.resources.iter();
-            resources
+            self.resources
+                .iter()
                 .any(|(type_url, resource)| *type_url == TypeUrl::Cluster && resource.name == name)
         };
         let resources = self.resources.iter().map(|(_, resource)| resource);
@@ -194,8 +194,9 @@ impl OutboundCache {
 
     /// Returns the names of this type that outbounds reference but do not define.
     pub(crate) fn dependencies(&self, type_url: TypeUrl) -> impl Iterator<Item = &Arc<str>> {
-        let all = self.dependency_counts.keys();
-        all.filter_map(move |(other, name)| (*other == type_url).then_some(name))
+        self.dependency_counts
+            .keys()
+            .filter_map(move |(other, name)| (*other == type_url).then_some(name))
     }
 
     /// Returns whether an outbound has diagnostics.
@@ -221,8 +222,9 @@ impl OutboundCache {
             let first = self
                 .by_service
                 .partition_point(|(other, _)| other < service);
-            let others = self.by_service[first..].iter();
-            others.take_while(move |(other, _)| other == service)
+            self.by_service[first..]
+                .iter()
+                .take_while(move |(other, _)| other == service)
         });
         let keys: BTreeSet<_> = keys.map(|(_, key)| key.clone()).collect();
         self.prefers_incremental(keys.len()).then_some(keys)

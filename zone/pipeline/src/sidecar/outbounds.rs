@@ -340,8 +340,8 @@ type XdsResourceKey = (TypeUrl, String);
 /// Indexes the resources of an outbound by type and name. The last of several with the same name
 /// wins.
 fn by_name(resources: Vec<(TypeUrl, XdsResource)>) -> BTreeMap<XdsResourceKey, XdsResource> {
-    let named = resources.into_iter();
-    named
+    resources
+        .into_iter()
         .map(|(type_url, resource)| ((type_url, resource.name.clone()), resource))
         .collect()
 }

@@ -120,9 +120,11 @@ fn inline_routes_and_certificates(
                 .as_object_mut()
                 .unwrap();
             let references = context.remove("tlsCertificateSdsSecretConfigs").unwrap();
-            let references = references.as_array().unwrap().iter();
-            let certificates =
-                references.map(|item| &secrets[item["name"].as_str().unwrap()]["tlsCertificate"]);
+            let certificates = references
+                .as_array()
+                .unwrap()
+                .iter()
+                .map(|item| &secrets[item["name"].as_str().unwrap()]["tlsCertificate"]);
             let certificates: Vec<&Value> = certificates.collect();
             context.insert("tlsCertificates".to_owned(), json!(certificates));
         }

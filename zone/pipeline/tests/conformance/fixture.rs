@@ -126,8 +126,9 @@ pub(crate) struct Gateway {
 
 impl Gateway {
     pub(crate) fn addresses(&self) -> impl Iterator<Item = SocketAddr> {
-        let ports = self.ports.iter();
-        ports.map(|port| SocketAddr::from((self.address, *port)))
+        self.ports
+            .iter()
+            .map(|port| SocketAddr::from((self.address, *port)))
     }
 }
 

@@ -226,8 +226,11 @@ fn external_service_with_ip_address_is_routed_at_that_address() {
 /// Returns the address and weight of each endpoint of the service `shop`.
 fn endpoints(rendered: &Rendered) -> Vec<String> {
     let assignments = resources_as_json(&rendered.resources, TypeUrl::Endpoint);
-    let localities = assignments[SHOP]["endpoints"].as_array().unwrap().iter();
-    let all = localities.flat_map(|locality| locality["lbEndpoints"].as_array().unwrap());
+    let all = assignments[SHOP]["endpoints"]
+        .as_array()
+        .unwrap()
+        .iter()
+        .flat_map(|locality| locality["lbEndpoints"].as_array().unwrap());
     let describe = |endpoint: &Value| {
         let socket = &endpoint["endpoint"]["address"]["socketAddress"];
         let (ip, weight) = (

@@ -29,8 +29,12 @@ fn rename_routes(expected: &mut Value) {
         route_config["name"] = json!(name);
         routes.insert(name, route_config);
     }
-    let listeners = expected["listeners"].as_object_mut().unwrap().values_mut();
-    for chain in listeners.flat_map(|item| item["filterChains"].as_array_mut().unwrap()) {
+    for chain in expected["listeners"]
+        .as_object_mut()
+        .unwrap()
+        .values_mut()
+        .flat_map(|item| item["filterChains"].as_array_mut().unwrap())
+    {
         for filter in chain["filters"].as_array_mut().unwrap() {
             if let Some(rds) = filter["typedConfig"].get_mut("rds") {
                 rds["routeConfigName"] = json!(renamed(&rds["routeConfigName"]));

@@ -258,8 +258,10 @@ spec:
     let first_filter = |service: &str| {
         let chains = listeners["inbound:10.0.0.9:10001"]["filterChains"].as_array();
         let name = format!("{service}{{mesh=default}}");
-        let mut chains = chains.unwrap().iter();
-        let chain = chains.find(|chain| chain["filterChainMatch"]["serverNames"][0] == *name);
+        let chain = chains
+            .unwrap()
+            .iter()
+            .find(|chain| chain["filterChainMatch"]["serverNames"][0] == *name);
         &chain.unwrap()["filters"][0]["typedConfig"]
     };
     let policy = &first_filter("mail")["rules"]["policies"]["MeshTrafficPermission"];

@@ -109,8 +109,11 @@ fn route_changes_only_table_of_its_host() {
     let before = zone.render();
     assert_eq!(listeners(&before), listeners(&empty));
     let hosts = |zone: &Zone| -> Vec<_> {
-        let tables = zone.group.gateway().unwrap().route_tables.values();
-        tables
+        zone.group
+            .gateway()
+            .unwrap()
+            .route_tables
+            .values()
             .flat_map(|table| table.all_hosts())
             .cloned()
             .collect()
@@ -124,8 +127,9 @@ fn route_changes_only_table_of_its_host() {
         "ScopedRoute edge.ns/TCP/80/h999.com",
     );
     assert_eq!(changed(&before.resources, &added.resources), [table, scope]);
-    let others = hosts(&zone).into_iter();
-    let others = others.filter(|host| host.domain != "h999.com");
+    let others = hosts(&zone)
+        .into_iter()
+        .filter(|host| host.domain != "h999.com");
     let mut pairs = translated.iter().zip(others);
     assert!(pairs.all(|(old, new)| Arc::ptr_eq(old, &new)));
 
@@ -176,8 +180,9 @@ fn shadowed_stream_route_names_route_that_takes_its_traffic() {
             zone.write(&route(kind, name, "l0", hostnames, &["a"]), true);
         }
         let notes = zone.render().notes;
-        let notes = notes.iter();
-        let notes = notes.map(|note| format!("{}: {}", note.resource.name, note.reason));
+        let notes = notes
+            .iter()
+            .map(|note| format!("{}: {}", note.resource.name, note.reason));
         let expected = format!(
             "second.ns: gets no traffic{scope} on listener l0: shadowed by {kind} ns/first, which has higher precedence"
         );
@@ -209,8 +214,9 @@ fn hostnames_that_no_certificate_matches_are_reported_until_it_is_replaced() {
         zone.write(&route("HTTPRoute", name, "l0", &hostname, &["a"]), true);
     }
     let reported = |zone: &mut Zone| -> Vec<String> {
-        let notes = zone.render().notes.into_iter();
-        notes
+        zone.render()
+            .notes
+            .into_iter()
             .filter(|note| note.is_error() && note.reason.starts_with("no certificate"))
             .map(|note| format!("{} {}", note.resource.name, note.field))
             .collect()

@@ -34,8 +34,8 @@ pub(crate) fn route(
     hosts: &str,
     backends: &[&str],
 ) -> String {
-    let backends = backends.iter();
     let backends: Vec<_> = backends
+        .iter()
         .map(|own| format!("{{port: 80, name: {own}}}"))
         .collect();
     let hostnames = match hosts {
@@ -51,8 +51,8 @@ pub(crate) fn route(
 /// Returns a Service with TCP and UDP port 80. An endpoint is a port, optionally followed by more
 /// fields.
 pub(crate) fn service(name: &str, endpoints: &[&str]) -> String {
-    let endpoints = endpoints.iter();
     let endpoints: Vec<_> = endpoints
+        .iter()
         .map(|own| format!("{{address: $IP, port: {own}}}"))
         .collect();
     let port = format!("port: 80, endpoints: [{}]", endpoints.join(", "));
@@ -153,8 +153,8 @@ impl Zone {
 }
 
 fn differing_types(a: &XdsSnapshot, b: &XdsSnapshot) -> Vec<TypeUrl> {
-    let types = TypeUrl::ALL.into_iter();
-    types
+    TypeUrl::ALL
+        .into_iter()
         .filter(|own| !a.of_type(*own).eq(b.of_type(*own)))
         .collect()
 }

@@ -82,8 +82,11 @@ fn dns_table(rendered: &Rendered) -> Value {
 
 /// Returns the VIP of a hostname.
 fn vip_for(table: &Value, name: &str) -> String {
-    let mut records = table["records"].as_array().unwrap().iter();
-    let record = records.find(|record| record["name"] == name);
+    let record = table["records"]
+        .as_array()
+        .unwrap()
+        .iter()
+        .find(|record| record["name"] == name);
     let record = record.unwrap_or_else(|| panic!("{name} is not in {table}"));
     record["ips"][0].as_str().unwrap().to_owned()
 }
@@ -104,8 +107,10 @@ fn dns_table_uses_well_known_route_config_name() {
 fn each_hostname_has_vip_and_listener() {
     let rendered = render_without_errors(&socket_features(), &[WEB, RESOURCES]);
     let table = dns_table(&rendered);
-    let names = table["records"].as_array().unwrap().iter();
-    let names: Vec<_> = names
+    let names: Vec<_> = table["records"]
+        .as_array()
+        .unwrap()
+        .iter()
         .map(|record| record["name"].as_str().unwrap())
         .collect();
     assert_eq!(

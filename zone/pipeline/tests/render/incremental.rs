@@ -80,8 +80,10 @@ fn rebuilt(before: &Rendered, after: &Rendered) -> Vec<(TypeUrl, String)> {
         let before = before.resources.get(type_url, &resource.name);
         before.is_some_and(|before| Arc::ptr_eq(before, resource))
     };
-    let all = after.resources.iter();
-    let changed = all.filter(|(type_url, resource)| !is_shared(*type_url, resource));
+    let changed = after
+        .resources
+        .iter()
+        .filter(|(type_url, resource)| !is_shared(*type_url, resource));
     changed
         .map(|(type_url, resource)| (type_url, resource.name.clone()))
         .collect()

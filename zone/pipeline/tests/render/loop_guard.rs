@@ -185,8 +185,10 @@ fn external_services_and_collectors_cannot_target_admin_port() {
         );
         index.apply(changes(&parse_resources(&mesh).0));
         let rendered = gateway(&index);
-        let errors = rendered.errors.iter();
-        let loop_errors = errors.filter(|error| error.reason.contains("proxy itself listens on"));
+        let loop_errors = rendered
+            .errors
+            .iter()
+            .filter(|error| error.reason.contains("proxy itself listens on"));
         assert_eq!(
             loop_errors.count(),
             if rejected { 2 } else { 0 },

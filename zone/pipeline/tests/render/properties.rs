@@ -225,8 +225,9 @@ fn initial_index() -> Index {
 /// Returns all xDS resources in order, for a full comparison. Snapshots are compared by version
 /// only.
 fn xds_resources(rendered: &Rendered) -> Vec<(TypeUrl, &XdsResource)> {
-    let resources = rendered.resources.iter();
-    resources
+    rendered
+        .resources
+        .iter()
         .map(|(type_url, resource)| (type_url, &**resource))
         .collect()
 }

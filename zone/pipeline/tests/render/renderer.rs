@@ -97,8 +97,11 @@ conf: {http: {rules: [{matches: [{path: {match: EXACT, value: /c}}], backends: [
 }
 
 fn first_route() -> Arc<Resource> {
-    let mut all = parse_resources(RESOURCES).0.into_iter();
-    all.find(|item| item.key.name == "first").unwrap()
+    parse_resources(RESOURCES)
+        .0
+        .into_iter()
+        .find(|item| item.key.name == "first")
+        .unwrap()
 }
 
 /// A Kuma global control plane can send such a route.
@@ -267,8 +270,10 @@ conf: {{http: {{rules: [{{matches: [{{path: {{match: {kind}, value: '{path}'}}}}
     };
     let mut fixture = Fixture::new();
     let shadowed = |fixture: &mut Fixture| {
-        let notes = fixture.render().notes.into_iter();
-        notes
+        fixture
+            .render()
+            .notes
+            .into_iter()
             .filter(|note| note.reason.contains("can never match"))
             .map(|note| note.resource.name)
             .collect::<Vec<_>>()

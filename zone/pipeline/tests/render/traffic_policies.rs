@@ -163,8 +163,10 @@ fn host(rendered: &Rendered, listener: &str) -> Value {
 /// Returns the zone, sub-zone, priority and weight of each locality.
 fn localities(rendered: &Rendered, cluster: &str) -> Value {
     let assignment = resource(rendered, TypeUrl::Endpoint, cluster);
-    let groups = assignment["endpoints"].as_array().unwrap().iter();
-    groups
+    assignment["endpoints"]
+        .as_array()
+        .unwrap()
+        .iter()
         .map(|group| {
             json!([
                 group["locality"]["zone"],

@@ -57,8 +57,8 @@ fn warning_appears_with_its_cause_and_disappears_with_it() {
     let mut renderer = Renderer::default();
     let mut notes = |index: &Index| -> Vec<String> {
         let notes = renderer.render(&index.view(&id).unwrap()).notes;
-        let notes = notes.iter();
         notes
+            .iter()
             .map(|note| format!("{} {}", note.resource.name, note.field))
             .collect()
     };

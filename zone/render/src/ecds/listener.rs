@@ -129,8 +129,10 @@ pub(crate) fn with_body(
         .iter()
         .flat_map(|resource| &resource.clusters)
         .collect();
-    let clusters = original.clusters.iter();
-    let clusters = clusters.filter(|cluster| !extracted.contains(cluster));
+    let clusters = original
+        .clusters
+        .iter()
+        .filter(|cluster| !extracted.contains(cluster));
     let listener = XdsResource {
         version: XdsResourceVersion::from_body(&body),
         body,

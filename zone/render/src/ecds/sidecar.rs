@@ -177,8 +177,9 @@ fn route_resource(name: &str, routes: &Bytes) -> Option<XdsResource> {
 
 /// Returns the clusters that the routes refer to.
 fn referenced_clusters(routes: &RouteConfiguration) -> BTreeSet<Arc<str>> {
-    let hosts = routes.virtual_hosts.iter();
-    let actions = hosts
+    let actions = routes
+        .virtual_hosts
+        .iter()
         .flat_map(|host| &host.routes)
         .filter_map(|route| match &route.action {
             Some(Action::Route(action)) => action.cluster_specifier.as_ref(),

@@ -86,8 +86,10 @@ fn principal(client: &ir::ClientMatch) -> Principal {
         Some(mesh) => format!("spiffe://{mesh}/"),
         None => "spiffe://".to_owned(),
     };
-    let tags = client.tags.iter();
-    let tags = tags.map(|(key, value)| MatchPattern::Exact(format!("kuma://{key}/{value}")));
+    let tags = client
+        .tags
+        .iter()
+        .map(|(key, value)| MatchPattern::Exact(format!("kuma://{key}/{value}")));
     let uris = [MatchPattern::Prefix(mesh)].into_iter().chain(tags);
     Principal {
         identifier: Some(Identifier::AndIds(Set {

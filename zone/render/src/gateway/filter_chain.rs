@@ -93,8 +93,9 @@ pub(super) fn http(
 
 /// Builds the TCP proxy filter.
 pub(super) fn tcp(route: &ir::TcpRoute, context: ChainContext<'_>) -> Filter {
-    let backends = route.backends.iter();
-    let weights: Vec<_> = backends
+    let weights: Vec<_> = route
+        .backends
+        .iter()
         .map(|backend| (backend.target.cluster(), backend.weight))
         .collect();
     let attempts = route.max_connect_attempts.as_ref();

@@ -159,8 +159,9 @@ pub(super) fn write(route: &ir::Route, context: HostContext<'_>, virtual_host: &
     let preflight = route.preflight_match();
     let matchers = preflight.iter().chain([&route.matcher]);
     let variants = matchers.flat_map(|matcher| {
-        let paths = route_match::paths(route).into_iter();
-        paths.map(move |(path, rewrite)| (route_match::route_match(matcher, path), rewrite))
+        route_match::paths(route)
+            .into_iter()
+            .map(move |(path, rewrite)| (route_match::route_match(matcher, path), rewrite))
     });
     for (route_match, rewrite) in variants {
         message.r#match = Some(route_match);

@@ -36,8 +36,11 @@ pub(super) fn render(
         }),
         ..UdpSocketConfig::default()
     };
-    let chains = listener.chains.iter();
-    let logs: Vec<_> = chains.flat_map(|chain| proxy.logs(chain)).collect();
+    let logs: Vec<_> = listener
+        .chains
+        .iter()
+        .flat_map(|chain| proxy.logs(chain))
+        .collect();
     let config = UdpProxyConfig {
         stat_prefix: stats::name(&gateway.service),
         route_specifier: Some(route_to(backend.target.cluster())),
@@ -45,8 +48,10 @@ pub(super) fn render(
         access_log: logs.iter().map(access_log::logger).collect(),
         ..UdpProxyConfig::default()
     };
-    let addresses = proxy.addresses.iter();
-    let mut addresses = addresses.map(|ip| udp_address(&ip.to_string(), listener.port));
+    let mut addresses = proxy
+        .addresses
+        .iter()
+        .map(|ip| udp_address(&ip.to_string(), listener.port));
     let message = Listener {
         name: listener.name.clone(),
         address: addresses.next(),

@@ -152,8 +152,9 @@ fn json_value(value: &LogValue) -> Value {
             values: items.iter().map(json_value).collect(),
         }),
         LogValue::Map(entries) => {
-            let entries = entries.iter();
-            let fields = entries.map(|(key, value)| (key.clone(), json_value(value)));
+            let fields = entries
+                .iter()
+                .map(|(key, value)| (key.clone(), json_value(value)));
             Kind::StructValue(Struct {
                 fields: fields.collect(),
             })

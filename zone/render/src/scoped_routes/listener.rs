@@ -50,8 +50,10 @@ pub(super) fn to_scoped(
     tables: &BTreeSet<Arc<str>>,
 ) -> Option<XdsResource> {
     let mut listener = Listener::decode(resource.body.clone()).ok()?;
-    let chains = listener.filter_chains.iter_mut();
-    let chains = chains.chain(&mut listener.default_filter_chain);
+    let chains = listener
+        .filter_chains
+        .iter_mut()
+        .chain(&mut listener.default_filter_chain);
     for filter in chains.flat_map(|chain| &mut chain.filters) {
         let Some(ConfigType::TypedConfig(config)) = &mut filter.config_type else {
             continue;

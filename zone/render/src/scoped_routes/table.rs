@@ -133,8 +133,11 @@ impl SplitRouteTable {
 impl Host {
     fn new(original: &XdsResource, head: &[u8], encoded: &Bytes) -> Self {
         let host = VirtualHost::decode(encoded.clone()).unwrap_or_default();
-        let domains = host.domains.iter();
-        let domains: Vec<_> = domains.map(|name| name.to_ascii_lowercase()).collect();
+        let domains: Vec<_> = host
+            .domains
+            .iter()
+            .map(|name| name.to_ascii_lowercase())
+            .collect();
         let clusters = referenced_clusters(&host);
         let is_exact = |domain: &String| !domain.contains(['*', ':', '[']);
         let table = (!domains.is_empty() && domains.iter().all(is_exact)).then(|| {
@@ -142,8 +145,10 @@ impl Host {
             let marked = [&**encoded, &found_marker()].concat();
             wire::append(&mut fields, VIRTUAL_HOSTS, &marked);
             // Only the requests that need a second lookup pay for these filters.
-            let disabled = [FALLBACK_FILTER.to_owned()].into_iter();
-            let disabled: Vec<_> = disabled.chain(rate_limit::ecds_filter_names()).collect();
+            let disabled: Vec<_> = [FALLBACK_FILTER.to_owned()]
+                .into_iter()
+                .chain(rate_limit::ecds_filter_names())
+                .collect();
             let config = filter_config::disabled().encode_to_vec();
             let configs = disabled.iter().map(|name| (name.as_str(), config.clone()));
             fields.extend(wire::encode_map(FILTER_CONFIG_FIELD, configs));
@@ -306,8 +311,10 @@ fn can_split_head(head: &RouteConfiguration) -> bool {
 /// route if [`FALLBACK_FILTER`] is needed. Routes may therefore enable or disable no upgrades, and
 /// only the filters that can run for every request.
 fn can_split_host(host: &VirtualHost) -> bool {
-    let routes = host.routes.iter();
-    let filters = routes.flat_map(|route| route.typed_per_filter_config.keys());
+    let filters = host
+        .routes
+        .iter()
+        .flat_map(|route| route.typed_per_filter_config.keys());
     let mut filters = filters.chain(host.typed_per_filter_config.keys());
     host.matcher.is_none()
         && filters.all(|name| is_configured_by_routes(name))

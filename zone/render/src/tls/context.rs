@@ -140,8 +140,10 @@ fn mesh_server_socket(
 
 /// Builds the mTLS socket for connections to another proxy (gateway-xds §4.6).
 pub fn upstream_mesh(tls: &ir::MeshTls) -> TlsSocket {
-    let peers = tls.peer_ids.iter();
-    let peers = peers.map(|id| san_matcher(SanType::Uri, san_pattern(id)));
+    let peers = tls
+        .peer_ids
+        .iter()
+        .map(|id| san_matcher(SanType::Uri, san_pattern(id)));
     let (identity, ca) = (
         SecretName::identity(&tls.own_mesh),
         SecretName::ca(&tls.peer_mesh),

@@ -161,8 +161,10 @@ async fn accept_global_is_persisted_and_triggers_reconnect() {
     let (_, audit) = fixture.send("GET", "/torii/audit", admin()).await;
     let audit: AuditPage = serde_json::from_value(audit).unwrap();
     let accepted = audit.records.iter().find(|record| {
-        let mut changes = record.changes.iter();
-        changes.any(|change| change.key.kind.as_str() == "Global")
+        record
+            .changes
+            .iter()
+            .any(|change| change.key.kind.as_str() == "Global")
     });
     assert_eq!(accepted.unwrap().by, "user mesh-system:admin");
     assert!(

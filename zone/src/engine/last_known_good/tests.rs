@@ -78,8 +78,10 @@ impl Fixture {
         let Some(StoreEvent::Batch(batch)) = watch.next().await else {
             panic!("expected a batch event");
         };
-        let resources = batch.changes.iter();
-        let resources = resources.map(|change| (change.key.clone(), change.after.clone()));
+        let resources = batch
+            .changes
+            .iter()
+            .map(|change| (change.key.clone(), change.after.clone()));
         self.index.apply_with(changed_versions(&batch), resources);
     }
 

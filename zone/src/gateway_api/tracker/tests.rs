@@ -116,8 +116,11 @@ impl Fixture {
     }
 
     fn last(&self, name: &str) -> &ApiCondition {
-        let mut all = self.statuses.iter();
-        let (_, status) = all.find(|(id, _)| &*id.name.name == name).unwrap();
+        let (_, status) = self
+            .statuses
+            .iter()
+            .find(|(id, _)| &*id.name.name == name)
+            .unwrap();
         let parents = status.parents.iter().flat_map(|parent| &parent.conditions);
         status.conditions.iter().chain(parents).last().unwrap()
     }
@@ -266,8 +269,10 @@ fn certificate_warning_is_the_message_of_resolved_refs_of_its_listener() {
     for (warnings, message) in [(expired.into(), "expired"), (ListenerWarnings::new(), "")] {
         fixture.tracker.set_listener_warnings(warnings);
         assert_eq!(fixture.update(connected(&[Some(3)])), ["edge True"]);
-        let mut statuses = fixture.statuses.values();
-        let listener = statuses.find_map(|status| status.listeners.first());
+        let listener = fixture
+            .statuses
+            .values()
+            .find_map(|status| status.listeners.first());
         let resolved = &listener.unwrap().conditions[0];
         assert_eq!((resolved.holds(), &*resolved.message), (true, message));
     }

@@ -68,9 +68,9 @@ pub(crate) fn degraded_services(
             None => stale.push(endpoint),
         }
     }
-    let services = services.into_iter();
-    let degraded =
-        services.filter_map(|(service, unhealthy)| summarize_service(service, &unhealthy));
+    let degraded = services
+        .into_iter()
+        .filter_map(|(service, unhealthy)| summarize_service(service, &unhealthy));
     (degraded.collect(), stale)
 }
 
@@ -145,8 +145,8 @@ impl DegradedService {
 
     /// Returns the proxies that have no healthy endpoint left.
     fn proxies_without_endpoints(&self) -> impl Iterator<Item = &ProxyId> {
-        let proxies = self.failing.iter();
-        proxies
+        self.failing
+            .iter()
             .filter(|(_, failing)| failing.union(&self.down_for_all).count() >= self.total)
             .map(|(proxy, _)| proxy)
     }

@@ -236,8 +236,10 @@ fn explain_lists_only_endpoints_of_destination() {
         let OutboundOutcome::Sent { mut backends } = explanation.outcome else {
             panic!("expected a Sent outcome")
         };
-        let addresses = backends.remove(0).addresses.into_iter();
-        addresses
+        backends
+            .remove(0)
+            .addresses
+            .into_iter()
             .map(|endpoint| endpoint.address)
             .collect::<Vec<_>>()
     };

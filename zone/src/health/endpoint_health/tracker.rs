@@ -228,8 +228,8 @@ impl ReportObserver {
             return false;
         };
         // Envoy lists all of its clusters, but only the endpoints that had activity.
-        let services = clusters.iter();
-        let services: BTreeSet<&str> = services
+        let services: BTreeSet<&str> = clusters
+            .iter()
             .map(|cluster| service_of_cluster(&cluster.cluster_name))
             .collect();
         reported.endpoints.retain(|key, endpoint| {
@@ -280,8 +280,10 @@ impl Drop for ReportObserver {
 
 /// Returns the counts of each endpoint in a cluster's report.
 fn endpoint_counts(cluster: &ClusterStats) -> impl Iterator<Item = (EndpointKey, Counts)> {
-    let localities = cluster.upstream_locality_stats.iter();
-    let endpoints = localities.flat_map(|locality| &locality.upstream_endpoint_stats);
+    let endpoints = cluster
+        .upstream_locality_stats
+        .iter()
+        .flat_map(|locality| &locality.upstream_endpoint_stats);
     endpoints.filter_map(|endpoint| {
         let key = EndpointKey {
             service: service_of_cluster(&cluster.cluster_name).to_owned(),

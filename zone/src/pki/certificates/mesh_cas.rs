@@ -61,8 +61,8 @@ impl MeshCaCache {
         for mesh in &failed {
             self.refresh(view, mesh);
         }
-        let errors = self.meshes.iter();
-        errors
+        self.meshes
+            .iter()
             .filter_map(|(mesh, cached)| Some((mesh.clone(), cached.error.clone()?)))
             .collect()
     }

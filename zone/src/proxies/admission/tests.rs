@@ -137,8 +137,10 @@ async fn excluded_proxy_cannot_register_or_reconnect_and_is_reported() {
     // Admitting a proxy waits for the engine, which has then seen the earlier changes.
     let reported = || {
         let status = zone.admission.engine.status().borrow().clone();
-        let problems = status.problems.iter();
-        let problems = problems.filter(|problem| problem.reason.contains("restrictions[0]"));
+        let problems = status
+            .problems
+            .iter()
+            .filter(|problem| problem.reason.contains("restrictions[0]"));
         problems
             .map(|problem| problem.name.clone())
             .collect::<Vec<_>>()

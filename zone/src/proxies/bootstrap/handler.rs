@@ -383,8 +383,10 @@ impl From<Dataplane> for ProxyProperties {
         let tags = gateway.map(|gateway| &gateway.tags);
         let tags = tags.or_else(|| networking.inbound.first().map(|inbound| &inbound.tags));
         let service = tags.and_then(|tags| tags.get(tags::SERVICE)).cloned();
-        let mut inbounds = networking.inbound.iter();
-        let has_service_probe = inbounds.any(|inbound| inbound.service_probe.is_some());
+        let has_service_probe = networking
+            .inbound
+            .iter()
+            .any(|inbound| inbound.service_probe.is_some());
         let builtin = gateway.is_some_and(|gateway| gateway.r#type() == GatewayType::Builtin);
         Self {
             proxy_type: if builtin {

@@ -35,8 +35,8 @@ pub(super) fn all() -> Value {
 }
 
 fn to_json(tags: &[(&str, &str)]) -> Value {
-    let tags = tags.iter();
-    tags.map(|(name, regex)| json!({ "tagName": name, "regex": regex }))
+    tags.iter()
+        .map(|(name, regex)| json!({ "tagName": name, "regex": regex }))
         .collect()
 }
 

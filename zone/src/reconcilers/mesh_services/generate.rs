@@ -90,9 +90,10 @@ fn agreed_ports(
 }
 
 fn ports(member: &ServiceMember, service: &str) -> Vec<MeshServicePort> {
-    let inbounds = member.inbounds.iter();
-    let inbounds =
-        inbounds.filter(|inbound| inbound.tags.get(SERVICE).is_some_and(|tag| tag == service));
+    let inbounds = member
+        .inbounds
+        .iter()
+        .filter(|inbound| inbound.tags.get(SERVICE).is_some_and(|tag| tag == service));
     // Inbounds on different addresses can have the same port.
     let mut seen = BTreeSet::new();
     let inbounds = inbounds.filter(|inbound| seen.insert(inbound.port));

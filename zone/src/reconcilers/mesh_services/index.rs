@@ -26,8 +26,10 @@ impl Term {
     fn of_member(member: &ServiceMember) -> impl Iterator<Item = Self> {
         let tags = member.inbounds.iter().flat_map(|inbound| &inbound.tags);
         let tags = tags.map(|(key, value)| Self::Tag(key.clone(), value.clone()));
-        let labels = member.labels.iter();
-        let labels = labels.map(|(key, value)| Self::Label(key.to_owned(), value.to_owned()));
+        let labels = member
+            .labels
+            .iter()
+            .map(|(key, value)| Self::Label(key.to_owned(), value.to_owned()));
         tags.chain(labels)
             .chain([Self::Name(member.name.clone()), Self::Any])
     }
@@ -46,8 +48,10 @@ impl Term {
         let Some(selector) = &selector.dataplane_labels else {
             return Vec::new();
         };
-        let labels = selector.match_labels.iter();
-        let labels = labels.map(|(key, value)| Self::Label(key.clone(), value.clone()));
+        let labels = selector
+            .match_labels
+            .iter()
+            .map(|(key, value)| Self::Label(key.clone(), value.clone()));
         labels.chain([Self::Any]).collect()
     }
 }
@@ -202,8 +206,10 @@ impl ServiceSources {
         spec: &MeshServiceSpec,
     ) -> MeshServiceObservation<'_> {
         let count = |term: &Term| self.members_by_term.0.get(term).map_or(0, BTreeSet::len);
-        let terms = Term::of_selector(&spec.selector).into_iter();
-        let Some(term) = terms.min_by_key(count) else {
+        let Some(term) = Term::of_selector(&spec.selector)
+            .into_iter()
+            .min_by_key(count)
+        else {
             return MeshServiceObservation::default();
         };
         self.watched.insert(service.into(), term.clone());

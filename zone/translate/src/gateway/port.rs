@@ -42,8 +42,9 @@ impl Translator {
         report: &mut Diagnostics,
     ) -> Option<ir::Listener> {
         let PortContext { gateway, port, .. } = context;
-        let groups = port.groups.iter();
-        let groups: Vec<_> = groups
+        let groups: Vec<_> = port
+            .groups
+            .iter()
             .map(|group| (group, self.resolve_tls(context, group, secrets, report)))
             .collect();
         let served: BTreeSet<&str> = groups
@@ -219,9 +220,10 @@ fn client_timeouts(
     view: &GatewayGroupView,
     group: &ListenerGroup<'_>,
 ) -> Option<ir::ClientTimeouts> {
-    let listeners = group.listeners.iter();
-    let selected =
-        listeners.flat_map(|(_, listener)| listener.policies.matched.of_kind::<MeshTimeout>());
+    let selected = group
+        .listeners
+        .iter()
+        .flat_map(|(_, listener)| listener.policies.matched.of_kind::<MeshTimeout>());
     let keys: BTreeSet<_> = selected.map(|policy| &policy.key).collect();
     timeout::mesh::client_timeouts(&view.matched.filter(|policy| keys.contains(&policy.key)))
 }

@@ -149,8 +149,9 @@ impl<'a> TlsPort<'a> {
     /// Returns the hostnames that get 421 on the chain of `own`, because another listener serves them
     /// (`Listener.hostname`). Other hosts that `own` does not serve get 404.
     fn misdirected_hosts(&self, own: &ResolvedListener) -> BTreeMap<Arc<str>, Source> {
-        let listed = self.listed.iter();
-        let mut hosts: BTreeMap<_, _> = listed
+        let mut hosts: BTreeMap<_, _> = self
+            .listed
+            .iter()
             .filter(|(name, _)| !covers(&own.hostname, name))
             .map(|(name, source)| (name.clone(), source.unwrap_or(&own.source).clone()))
             .collect();

@@ -81,8 +81,9 @@ impl TranslatedPorts {
             port.or_default().push((index, listener));
         }
         let (mut ports, mut report) = (Self::default(), Diagnostics::default());
-        let listeners = by_port.values();
-        let listeners = listeners.filter_map(|port| ports.add_port(input, port, &mut report));
+        let listeners = by_port
+            .values()
+            .filter_map(|port| ports.add_port(input, port, &mut report));
         ports.listeners = listeners.collect();
         (ports.errors, ports.notes) = report.finish();
         ports

@@ -133,8 +133,8 @@ fn forward(input: ApiInput<'_>, route: &ResolvedRoute) -> Traffic {
         let target = backends::target(input.view, &own.target);
         (route.resource.field(field), target, own.weight)
     });
-    let destinations = resolved.iter();
-    let destinations: Vec<_> = destinations
+    let destinations: Vec<_> = resolved
+        .iter()
         .filter_map(|own| backends::destination(&own.target))
         .collect();
     let (max_connect_attempts, idle_timeout) =

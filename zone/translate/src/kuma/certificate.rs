@@ -181,13 +181,18 @@ pub(crate) fn check_routes(
     }
     // Groups are ordered by specificity, as Envoy matches them.
     let is_served_here = |name: &String| {
-        let mut groups = port.groups.iter();
-        let serving = groups.find(|group| hostname::covers(&group.hostname, name));
+        let serving = port
+            .groups
+            .iter()
+            .find(|group| hostname::covers(&group.hostname, name));
         serving.is_some_and(|serving| serving.hostname == group.hostname)
     };
     let (mut any_covered, mut any_uncovered) = (false, false);
-    let listeners = group.listeners.iter();
-    for (resource, item, names) in listeners.flat_map(|(_, listener)| route_hostnames(listener)) {
+    for (resource, item, names) in group
+        .listeners
+        .iter()
+        .flat_map(|(_, listener)| route_hostnames(listener))
+    {
         any_covered |= names.is_empty();
         for (index, name) in names.iter().enumerate() {
             let name = hostname::normalize(name).filter(is_served_here);
@@ -219,8 +224,7 @@ pub(crate) fn check_routes(
 /// MeshHTTPRoute, the index of the item.
 fn route_hostnames(listener: &ListenerView) -> Vec<(&ResourceKey, Option<usize>, &[String])> {
     if gateway_routes::strongest_item(listener).is_some() {
-        let routes = listener.target_ref_routes.iter();
-        let items = routes.flat_map(|route| {
+        let items = listener.target_ref_routes.iter().flat_map(|route| {
             gateway_items(route).map(|(index, item)| (&route.key, Some(index), &*item.hostnames))
         });
         return items.collect();

@@ -52,8 +52,11 @@ pub(crate) fn report(view: &GatewayGroupView, report: &mut Diagnostics) {
     }
     // A selector for all services is meant for sidecars, and matches gateways only incidentally.
     let names_gateway = |outbound: &&Policy<VirtualOutbound>| {
-        let mut selectors = outbound.spec.selectors.iter();
-        selectors.any(|selector| selector.r#match.get(SERVICE) == view.tags.get(SERVICE))
+        outbound
+            .spec
+            .selectors
+            .iter()
+            .any(|selector| selector.r#match.get(SERVICE) == view.tags.get(SERVICE))
     };
     for outbound in view.policies::<VirtualOutbound>().filter(names_gateway) {
         let reason = "has no effect on builtin gateways: they have no outbounds";
@@ -96,8 +99,10 @@ pub(crate) fn report_combinations(view: &GatewayGroupView, report: &mut Diagnost
                 .collect(),
         }
     });
-    let logs = view.listeners.iter();
-    let logs = logs.flat_map(|listener| listener.policies.of_kind::<TrafficLog>());
+    let logs = view
+        .listeners
+        .iter()
+        .flat_map(|listener| listener.policies.of_kind::<TrafficLog>());
     let binding = GatewayBinding {
         key: &gateway.key,
         proxy_tags: &view.tags,
@@ -169,8 +174,10 @@ pub(crate) fn report_route(view: &GatewayGroupView, name: &str, report: &mut Dia
 /// selector targets another gateway, which may serve the hostnames that are unmatched here.
 fn selects_other_gateway(route: &IndexedRoute, view: &GatewayGroupView) -> bool {
     route.selectors.iter().any(|selector| {
-        let mut listeners = view.listeners.iter();
-        !listeners.any(|listener| match_rank(selector, &*listener.tags).is_some())
+        !view
+            .listeners
+            .iter()
+            .any(|listener| match_rank(selector, &*listener.tags).is_some())
     })
 }
 

@@ -127,8 +127,10 @@ pub(crate) fn hosts<'a>(
 
 /// Attaches the routes of the `*` listener that name a wildcard to the hosts below it.
 fn attach_wildcard_routes<'a>(index: &'a RoutesByHostname, drafts: &mut BTreeMap<&str, Draft<'a>>) {
-    let by_suffix = index.valid.iter();
-    let by_suffix = by_suffix.filter_map(|(name, routes)| Some((name.strip_prefix('*')?, routes)));
+    let by_suffix = index
+        .valid
+        .iter()
+        .filter_map(|(name, routes)| Some((name.strip_prefix('*')?, routes)));
     let by_suffix: BTreeMap<&str, &Routes> = by_suffix.collect();
     for (hostname, draft) in drafts {
         let suffixes = hostname.match_indices('.').map(|(dot, _)| &hostname[dot..]);

@@ -40,8 +40,7 @@ impl RouteBackend {
             destination: upstreams.resolve(reference, policy),
             is_resource: reference.is_resource(),
             selects_nothing: !reference.target.labels.is_empty() && {
-                let mut ports = upstreams.catalog.ports().values();
-                !ports.any(|port| {
+                !upstreams.catalog.ports().values().any(|port| {
                     port.kind == reference.target.kind
                         && port.identity.is_referenced(
                             &reference.target,

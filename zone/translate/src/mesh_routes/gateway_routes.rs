@@ -150,8 +150,10 @@ pub(crate) fn strongest_item(listener: &ListenerView) -> Option<(&Arc<TargetRefP
     let [http, tcp] = selecting(listener);
     let policies = if is_http(listener) { http } else { tcp };
     policies.iter().rev().find_map(|policy| {
-        let mut items = policy.to.iter();
-        let item = items.rfind(|item| item.target_ref.kind == TargetKind::Mesh)?;
+        let item = policy
+            .to
+            .iter()
+            .rfind(|item| item.target_ref.kind == TargetKind::Mesh)?;
         Some((policy, item.index))
     })
 }
@@ -170,8 +172,9 @@ fn replace(
     let removed: Vec<_> = old.splice(range, added.iter().cloned()).collect();
     let only_in = |these: &[Arc<TargetRefPolicy>], others: &[Arc<TargetRefPolicy>], is_added| {
         let others: BTreeSet<_> = others.iter().map(Arc::as_ptr).collect();
-        let these = these.iter();
-        let unique = these.filter(|policy| !others.contains(&Arc::as_ptr(policy)));
+        let unique = these
+            .iter()
+            .filter(|policy| !others.contains(&Arc::as_ptr(policy)));
         unique
             .map(|policy| (policy.clone(), is_added))
             .collect::<Vec<_>>()

@@ -26,8 +26,7 @@ pub(crate) fn report_route(
     report: &mut Diagnostics,
 ) {
     let selected = view.listeners.iter().filter_map(|listener| {
-        let mut lists = selecting(listener).into_iter();
-        let found = lists.find_map(|policies| {
+        let found = selecting(listener).into_iter().find_map(|policies| {
             let index = policies.binary_search_by(|other| other.cmp_precedence(route));
             Some(&policies[index.ok()?]).filter(|other| other.key == route.key)
         });

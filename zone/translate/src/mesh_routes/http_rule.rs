@@ -47,8 +47,11 @@ pub(crate) fn valid_rules(
         xds_name,
         resource: &policy.key,
     };
-    let rules = items(policy).get(item).into_iter();
-    let rules = rules.flat_map(|item| &item.rules).enumerate();
+    let rules = items(policy)
+        .get(item)
+        .into_iter()
+        .flat_map(|item| &item.rules)
+        .enumerate();
     let valid = rules.filter_map(|(rule, spec)| {
         let violations = spec.check(&format!("spec.to[{item}].rules[{rule}]"), is_gateway);
         for violation in violations.iter() {
@@ -116,8 +119,9 @@ impl MergedRule {
     /// Merges rules that are ordered from strongest to weakest. Returns `None` if there are none.
     pub(crate) fn new(origins: &[RuleOrigin], upstreams: &UpstreamView) -> Option<Self> {
         let confs = || {
-            let origins = origins.iter();
-            origins.filter_map(|origin| Some((origin, origin.spec()?)))
+            origins
+                .iter()
+                .filter_map(|origin| Some((origin, origin.spec()?)))
         };
         let filters = confs().find(|(_, rule)| rule.default.filters.is_some());
         let backends = confs().find(|(_, rule)| rule.default.backend_refs.is_some());

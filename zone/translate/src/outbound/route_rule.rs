@@ -59,32 +59,33 @@ pub(super) fn translate(merged: &MergedRule) -> impl Iterator<Item = (Rank, Outb
         matcher
             .headers
             .retain(|header| names.insert(header.name.clone()));
-        let paths = paths(&matcher.path, filters.path.as_ref()).into_iter();
-        paths.map(move |(path, path_rewrite)| {
-            let redirect = filters.redirect.as_ref();
-            let rule = OutboundRule {
-                source: merged.origin.match_source(index),
-                path: Some(path),
-                method: matcher
-                    .method
-                    .map(|method| StringMatch::Exact(method.to_owned())),
-                headers: matcher.headers.clone(),
-                query: matcher.query.clone(),
-                redirect: redirect
-                    .map(|spec| http_route::redirect(spec, RedirectPort::FromRequest)),
-                path_rewrite,
-                host_rewrite: match &filters.host {
-                    Some(HostRewrite::Literal(host)) => {
-                        Some(OutboundHostRewrite::Literal(host.clone()))
-                    }
-                    // Validation allows this only on gateways.
-                    Some(HostRewrite::Backend) | None => None,
-                },
-                request: filters.request.clone(),
-                response: filters.response.clone(),
-            };
-            (criteria.into(), rule)
-        })
+        paths(&matcher.path, filters.path.as_ref())
+            .into_iter()
+            .map(move |(path, path_rewrite)| {
+                let redirect = filters.redirect.as_ref();
+                let rule = OutboundRule {
+                    source: merged.origin.match_source(index),
+                    path: Some(path),
+                    method: matcher
+                        .method
+                        .map(|method| StringMatch::Exact(method.to_owned())),
+                    headers: matcher.headers.clone(),
+                    query: matcher.query.clone(),
+                    redirect: redirect
+                        .map(|spec| http_route::redirect(spec, RedirectPort::FromRequest)),
+                    path_rewrite,
+                    host_rewrite: match &filters.host {
+                        Some(HostRewrite::Literal(host)) => {
+                            Some(OutboundHostRewrite::Literal(host.clone()))
+                        }
+                        // Validation allows this only on gateways.
+                        Some(HostRewrite::Backend) | None => None,
+                    },
+                    request: filters.request.clone(),
+                    response: filters.response.clone(),
+                };
+                (criteria.into(), rule)
+            })
     })
 }
 

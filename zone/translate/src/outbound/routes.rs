@@ -245,6 +245,8 @@ const NOT_HTTP: &str = "is not an HTTP service: set its protocol to http, http2 
 
 /// Returns whether a route has an item that Kuma compares with service tags.
 fn has_service(route: &Arc<TargetRefPolicy>) -> bool {
-    let mut items = route.to.iter();
-    items.any(|item| item.target_ref.kind == TargetKind::MeshService)
+    route
+        .to
+        .iter()
+        .any(|item| item.target_ref.kind == TargetKind::MeshService)
 }

@@ -21,8 +21,8 @@ pub(super) fn sources<C>(merged: &Merged<'_, C>, path: &str) -> Vec<Source> {
             return vec![path.to_owned()];
         };
         let dot = if path.is_empty() { "" } else { "." };
-        let fields = fields.iter();
         fields
+            .iter()
             .flat_map(|(name, value)| leaves(&format!("{path}{dot}{name}"), value))
             .collect()
     }

@@ -55,8 +55,11 @@ impl<'a> TelemetryProxy<'a> {
     /// Describes a sidecar.
     pub fn of_sidecar(view: &'a SidecarView, host: ProxyHost<'a>) -> Self {
         let proxy = &view.proxy;
-        let services = proxy.tag_sets().into_iter();
-        let service = services.filter_map(|tags| tags.get(SERVICE)).min();
+        let service = proxy
+            .tag_sets()
+            .into_iter()
+            .filter_map(|tags| tags.get(SERVICE))
+            .min();
         let networking = proxy.spec.networking.as_ref();
         let workload = proxy.identity.labels.get(label::WORKLOAD);
         Self {

@@ -10,8 +10,10 @@ use crate::policy::enforcement::{UnenforcedRule, check};
 
 /// Returns the policies that cannot be applied. Their inbounds are strict.
 pub fn problems(matched: &MatchedPolicies) -> impl Iterator<Item = UnenforcedRule> {
-    let policies = matched.of_kind::<MeshTLS>().iter();
-    policies.filter_map(|policy| check(policy, "the selected inbounds accept only mTLS"))
+    matched
+        .of_kind::<MeshTLS>()
+        .iter()
+        .filter_map(|policy| check(policy, "the selected inbounds accept only mTLS"))
 }
 
 fn mode_with_source(matched: &MatchedPolicies) -> Option<(MeshTlsMode, Source)> {
@@ -43,8 +45,12 @@ pub fn limits(matched: &MatchedPolicies) -> Option<TlsLimits> {
     });
     let merged = valid.inbound::<MeshTLS>()?;
     let MeshTlsVersions { min, max } = merged.conf.tls_version.unwrap_or_default();
-    let ciphers = merged.conf.tls_ciphers.iter();
-    let ciphers: Vec<_> = ciphers.map(|cipher| cipher.0.clone()).collect();
+    let ciphers: Vec<_> = merged
+        .conf
+        .tls_ciphers
+        .iter()
+        .map(|cipher| cipher.0.clone())
+        .collect();
     let field = match (min, max) {
         (MeshTlsVersion::Auto, MeshTlsVersion::Auto) if ciphers.is_empty() => return None,
         (MeshTlsVersion::Auto, MeshTlsVersion::Auto) => "tlsCiphers",

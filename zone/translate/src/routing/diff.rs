@@ -64,8 +64,8 @@ mod tests {
     use super::{difference, list_changes};
 
     fn table(pairs: &[(&str, &Arc<u8>)]) -> BTreeMap<Arc<str>, Arc<u8>> {
-        let pairs = pairs.iter();
         pairs
+            .iter()
             .map(|(name, value)| (Arc::from(*name), Arc::clone(value)))
             .collect()
     }

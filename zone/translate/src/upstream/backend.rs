@@ -100,8 +100,10 @@ impl<'a> ServiceInfo<'a> {
         let local = self.service.filter(|service| service.inbound_count > 0);
         let local = local.map(|service| service.protocol);
         let remote = self.remote.map(RemoteService::protocol);
-        let external = self.matching_externals(destination).into_iter();
-        let external = external.map(|entry| Protocol::parse(entry.tags.get(PROTOCOL)?));
+        let external = self
+            .matching_externals(destination)
+            .into_iter()
+            .map(|entry| Protocol::parse(entry.tags.get(PROTOCOL)?));
         let mut all: Vec<_> = local.into_iter().chain(remote).chain(external).collect();
         if all.is_empty() {
             all.extend(self.last_protocol.map(Some));

@@ -65,8 +65,9 @@ pub fn addresses(
         cluster,
     };
     let mut usable = |endpoints: Vec<Endpoint>, port_field| -> Vec<Endpoint> {
-        let all = endpoints.into_iter();
-        let all = all.flat_map(|endpoint| per_address(&upstream.hosts, endpoint, scale));
+        let all = endpoints
+            .into_iter()
+            .flat_map(|endpoint| per_address(&upstream.hosts, endpoint, scale));
         all.filter_map(|endpoint| validator.check(endpoint, port_field, report))
             .collect()
     };
@@ -153,8 +154,8 @@ fn through_egress(
     destination: &Tags,
     info: ServiceInfo<'_>,
 ) -> Vec<Endpoint> {
-    let externals = info.matching_externals(destination).into_iter();
-    externals
+    info.matching_externals(destination)
+        .into_iter()
         .flat_map(|external| egress_endpoints(&upstream.egresses, &external.tags))
         .collect()
 }

@@ -48,8 +48,8 @@ fn withdrawn_nameserver_is_no_longer_redirected() {
                             .withdraw_nameservers(&[nameservers()[withdrawn]])
                     });
                     std::thread::sleep(Heartbeat::WITHDRAWAL_DELAY);
-                    let servers = nameservers().into_iter();
-                    let responses: Vec<_> = servers
+                    let responses: Vec<_> = nameservers()
+                        .into_iter()
                         .map(|server| udp_request(APPLICATION, &server.to_string()))
                         .collect();
                     assert_eq!(responses, expected, "fail_open: {fail_open}");

@@ -73,8 +73,9 @@ impl Drop for Clocks {
     fn drop(&mut self) {
         for entry in fs::read_dir("/dev/shm").into_iter().flatten().flatten() {
             let name = entry.file_name().to_string_lossy().into_owned();
-            let mut prefixes = ["faketime_shm_", "sem.faketime_sem_"].into_iter();
-            let pid = prefixes.find_map(|prefix| name.strip_prefix(prefix));
+            let pid = ["faketime_shm_", "sem.faketime_sem_"]
+                .into_iter()
+                .find_map(|prefix| name.strip_prefix(prefix));
             if pid.is_some_and(|pid| !Path::new("/proc").join(pid).exists()) {
                 // Another test may have removed it.
                 let _ = fs::remove_file(entry.path());

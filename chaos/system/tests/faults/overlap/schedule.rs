@@ -244,11 +244,13 @@ mod tests {
     #[test]
     fn tiers_are_upgraded_in_order() {
         for seed in 0..100 {
-            let faults = round_of(seed).concat().into_iter();
-            let tiers = faults.filter_map(|scheduled| match scheduled.fault {
-                Fault::Upgrade(tier) => Some(tier),
-                _ => None,
-            });
+            let tiers = round_of(seed)
+                .concat()
+                .into_iter()
+                .filter_map(|scheduled| match scheduled.fault {
+                    Fault::Upgrade(tier) => Some(tier),
+                    _ => None,
+                });
             assert_eq!(tiers.collect::<Vec<_>>(), Tier::ALL);
         }
     }

@@ -176,8 +176,11 @@ impl Clients {
         }
         revisions::check(&history, &ObservedBatches::default()).unwrap();
         let checked = linearizability::check(&history.operations).unwrap();
-        let unknown = history.operations.iter();
-        let unknown = unknown.filter(|operation| operation.end.is_none()).count();
+        let unknown = history
+            .operations
+            .iter()
+            .filter(|operation| operation.end.is_none())
+            .count();
         println!(
             "round {}: {} writes acknowledged, {unknown} unknown outcomes, {} distinct stale read values; {checked:?}",
             shared.round,

@@ -172,8 +172,10 @@ impl Nemesis<'_> {
         );
         wait_until("node reports a full disk", DEADLINE, || async {
             let response = self.playground.probe().get(&metrics, None).await?;
-            let mut lines = response.body.lines();
-            let full = lines.any(|line| line.starts_with(DISK_FULL) && line.ends_with(" 1"));
+            let full = response
+                .body
+                .lines()
+                .any(|line| line.starts_with(DISK_FULL) && line.ends_with(" 1"));
             full.then_some(()).ok_or(response.body)
         })
         .await

@@ -82,8 +82,9 @@ mod tests {
 
     fn is_allowed(changes: &[u64], restore: Option<Restore>) -> bool {
         let mut history = ChangeHistory::default();
-        let mut changes = changes.iter();
-        changes.all(|change| history.observe(*change, restore).is_ok())
+        changes
+            .iter()
+            .all(|change| history.observe(*change, restore).is_ok())
     }
 
     #[test]

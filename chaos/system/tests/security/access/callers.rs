@@ -60,8 +60,9 @@ pub(crate) struct Callers(Vec<(Caller, Option<String>)>);
 
 impl Callers {
     pub(crate) fn iter(&self) -> impl Iterator<Item = (Caller, Option<&str>)> {
-        let callers = self.0.iter();
-        callers.map(|(caller, token)| (*caller, token.as_deref()))
+        self.0
+            .iter()
+            .map(|(caller, token)| (*caller, token.as_deref()))
     }
 
     pub(crate) fn token(&self, wanted: Caller) -> Option<&str> {

@@ -37,8 +37,9 @@ fn scan_dir(dir: &Path, found: &mut BTreeSet<String>) {
 }
 
 fn literal_routes(text: &str) -> impl Iterator<Item = String> {
-    let calls = [".route(", ".also_at(", " path ="].into_iter();
-    let calls = calls.flat_map(move |start| text.split(start).skip(1));
+    let calls = [".route(", ".also_at(", " path ="]
+        .into_iter()
+        .flat_map(move |start| text.split(start).skip(1));
     calls.filter_map(|call| {
         let literal = call.trim_start().strip_prefix("\"/")?;
         Some(format!("/{}", literal.split('"').next()?))

@@ -60,14 +60,16 @@ fn evaluate(zones: Vec<ReportedZone>) -> Status {
 }
 
 fn evaluate_with(resources: &str, zones: Vec<ReportedZone>) -> Status {
-    let documents = universal::parse(resources, "test").unwrap().into_iter();
-    let resources = documents.map(|document| Resource {
-        key: document.resource.key,
-        labels: document.resource.labels,
-        spec: document.resource.spec,
-        created: Stamp::default(),
-        modified: Stamp::default(),
-    });
+    let resources = universal::parse(resources, "test")
+        .unwrap()
+        .into_iter()
+        .map(|document| Resource {
+            key: document.resource.key,
+            labels: document.resource.labels,
+            spec: document.resource.spec,
+            created: Stamp::default(),
+            modified: Stamp::default(),
+        });
     let status = Status {
         zones,
         ..Status::default()

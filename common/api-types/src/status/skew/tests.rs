@@ -34,8 +34,12 @@ fn status(nodes: [&str; 2], zone: &str, agent: &str) -> Status {
 
 /// Returns the resources that have a problem.
 fn affected(status: Status) -> Vec<String> {
-    let problems = status.evaluate([]).problems.into_iter();
-    problems.map(|problem| problem.resource).collect()
+    status
+        .evaluate([])
+        .problems
+        .into_iter()
+        .map(|problem| problem.resource)
+        .collect()
 }
 
 #[test]

@@ -143,8 +143,10 @@ fn weighted_backend() -> CrdShape {
 }
 
 fn limit_matches(rules: &Value) -> Result<(), String> {
-    let rules = items(rules).iter();
-    let count: usize = rules.map(|rule| items(&rule["matches"]).len()).sum();
+    let count: usize = items(rules)
+        .iter()
+        .map(|rule| items(&rule["matches"]).len())
+        .sum();
     let reason = format!("has {count} matches, and the limit is {MAX_MATCHES}: split the route");
     require(count <= MAX_MATCHES, &reason)
 }
@@ -253,8 +255,10 @@ fn http_filter() -> CrdShape {
 
 fn compatible_filters(filters: &Value) -> Result<(), String> {
     let count = |name: &str| {
-        let all = items(filters).iter();
-        all.filter(|filter| filter["type"] == name).count()
+        items(filters)
+            .iter()
+            .filter(|filter| filter["type"] == name)
+            .count()
     };
     for (name, _) in FILTERS {
         if count(name) > 1 && !matches!(name, "RequestMirror" | "ExtensionRef") {
@@ -279,8 +283,9 @@ fn redirects_without_backends(rule: &Value) -> Result<(), String> {
 fn replaces_only_prefix(rule: &Value) -> Result<(), String> {
     let needs_prefix = ["requestRedirect", "urlRewrite"].iter().any(|field| {
         let replaces = |owner: &Value| {
-            let mut filters = items(&owner["filters"]).iter();
-            filters.any(|filter| has(&filter[field]["path"], "replacePrefixMatch"))
+            items(&owner["filters"])
+                .iter()
+                .any(|filter| has(&filter[field]["path"], "replacePrefixMatch"))
         };
         // The CRD misses the case of several backends. The rule's status reports it instead.
         let backends = items(&rule["backendRefs"]).iter();

@@ -91,8 +91,8 @@ fn hostname_is_generated_from_parameter_tags() {
     use crate::tags::Tags;
 
     let tags = |pairs: &[(&str, &str)]| -> Tags {
-        let pairs = pairs.iter();
         pairs
+            .iter()
             .map(|(key, value)| ((*key).to_owned(), (*value).to_owned()))
             .collect()
     };

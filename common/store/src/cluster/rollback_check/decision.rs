@@ -149,8 +149,10 @@ impl Responses {
 
     /// Returns the newest membership known to this node or to any responder.
     fn newest_membership<'a>(&'a self, local: &'a NodePosition) -> &'a StoredMembership {
-        let received = self.received.values();
-        let all = received.map(|(_, response)| &response.position.membership);
+        let all = self
+            .received
+            .values()
+            .map(|(_, response)| &response.position.membership);
         all.chain([&local.membership])
             .max_by_key(|membership| *membership.log_id())
             .unwrap_or(&local.membership)

@@ -47,8 +47,11 @@ impl RollbackCheck {
     /// Runs until the node is active or Raft stops.
     pub(crate) async fn run(self) {
         let absence_timeout = MIN_ABSENCE.max(self.timeouts.election() * ABSENCE_TIMEOUTS);
-        let contacts = self.contacts.iter();
-        let contacts = contacts.map(|member| (member.id, member.into())).collect();
+        let contacts = self
+            .contacts
+            .iter()
+            .map(|member| (member.id, member.into()))
+            .collect();
         let mut responses =
             Responses::new(self.local_id, Instant::now(), absence_timeout, contacts);
         let mut vote_adopted = false;

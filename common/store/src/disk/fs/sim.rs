@@ -130,8 +130,8 @@ impl SimDir {
         // A crashed process may still hold open files, so inode numbers are never reused.
         let offset = state.next_inode;
         let renumber = |names: &BTreeMap<String, u64>| {
-            let names = names.iter();
             names
+                .iter()
                 .map(|(name, inode)| (name.clone(), inode + offset))
                 .collect()
         };

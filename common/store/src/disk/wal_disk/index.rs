@@ -80,8 +80,10 @@ impl WalIndex {
 
     /// Returns the size of the records in `segment` that would have to be flushed.
     pub(super) fn live_bytes(&self, segment: usize) -> usize {
-        let records = self.records.values();
-        let records = records.filter(|(location, _)| location.segment() == segment);
+        let records = self
+            .records
+            .values()
+            .filter(|(location, _)| location.segment() == segment);
         records.map(|(_, length)| length).sum()
     }
 

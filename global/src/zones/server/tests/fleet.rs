@@ -31,8 +31,10 @@ async fn receive(zone: &mut Downstream) -> Vec<String> {
 async fn wait_until_connected(fixture: &Fixture, zone: &str) {
     let shared = &fixture.zones.shared;
     let is_connected = |(): &()| {
-        let mut zones = shared.zones([zone].into_iter()).into_iter();
-        zones.any(|reported| reported.name == zone && reported.connected == Some(true))
+        shared
+            .zones([zone].into_iter())
+            .into_iter()
+            .any(|reported| reported.name == zone && reported.connected == Some(true))
     };
     shared.subscribe().wait_for(is_connected).await.unwrap();
 }

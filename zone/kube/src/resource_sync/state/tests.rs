@@ -128,8 +128,9 @@ fn object_in_system_namespace_wins_name_collision() {
     let (mut state, kind) = (new_state(), &Dataplane::DESCRIPTOR);
     let object = |namespace: &str, name: &str| json!({ "metadata": { "name": name, "namespace": namespace }, "mesh": "m", "spec": {} });
     let rejected = |state: &mut SyncState| -> Vec<_> {
-        let results = state.take_results().into_iter();
-        results
+        state
+            .take_results()
+            .into_iter()
             .map(|result| (result.name, result.rejection.is_some()))
             .collect()
     };
@@ -195,8 +196,11 @@ async fn proxy_changes_delay_status_updates_of_served_objects() {
         state.on_object_event(&MeshGateway::DESCRIPTOR, Event::Apply(decode(object)));
     }
     let queued = |state: &mut SyncState| {
-        let names = state.take_stale_statuses(Instant::now()).into_iter();
-        names.map(|id| id.2).collect::<Vec<_>>()
+        state
+            .take_stale_statuses(Instant::now())
+            .into_iter()
+            .map(|id| id.2)
+            .collect::<Vec<_>>()
     };
     state.on_status_change();
     assert_eq!(

@@ -195,8 +195,14 @@ fn hostnames_after(retained: &[&str], removed: &[&str]) -> Vec<String> {
         let leases = leases.clone().into_iter();
         index.apply(leases.map(|(key, lease)| (key, Some(lease))));
     }
-    let names = index.hostnames.for_mesh("default").unwrap().all.keys();
-    names.map(ToString::to_string).collect()
+    index
+        .hostnames
+        .for_mesh("default")
+        .unwrap()
+        .all
+        .keys()
+        .map(ToString::to_string)
+        .collect()
 }
 
 #[test]
@@ -232,8 +238,14 @@ fn deleted_external_service_keeps_mesh_hostname_but_not_host() {
     let mut index = Index::new("east");
     index.apply(MESHES.map(client));
     let hostnames = |index: &Index, mesh: &str| -> Vec<String> {
-        let names = index.hostnames.for_mesh(mesh).unwrap().all.keys();
-        names.map(ToString::to_string).collect()
+        index
+            .hostnames
+            .for_mesh(mesh)
+            .unwrap()
+            .all
+            .keys()
+            .map(ToString::to_string)
+            .collect()
     };
     // Service `c` at `db.example`, with leases for both hostnames.
     let external = Event::External(0, Some((3, 3)));

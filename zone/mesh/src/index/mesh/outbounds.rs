@@ -105,8 +105,10 @@ impl MeshIndex {
         let routes = self.tables.policies.of_kind::<TrafficRoute>();
         let confs = routes.filter_map(|route| route.spec.conf.as_ref());
         confs.flat_map(|conf| {
-            let rules = conf.http.iter();
-            let rules = rules.map(|rule| (&rule.split, &rule.destination));
+            let rules = conf
+                .http
+                .iter()
+                .map(|rule| (&rule.split, &rule.destination));
             rules
                 .chain([(&conf.split, &conf.destination)])
                 .flat_map(|(split, destination)| {

@@ -74,8 +74,12 @@ impl MeshIndex {
         }
         changed.retain(|policy| policy.target.kind != TargetKind::MeshGateway);
         if catalog_changed || changed.iter().any(|policy| policy.is_route()) {
-            let all = self.tables.target_refs.effective().iter();
-            let routes = all.filter(|policy| policy.target.kind != TargetKind::MeshGateway);
+            let routes = self
+                .tables
+                .target_refs
+                .effective()
+                .iter()
+                .filter(|policy| policy.target.kind != TargetKind::MeshGateway);
             self.target_refs.routed_services = self.tables.backend_services(routes);
         }
         self.match_sidecars(&changed, affected);

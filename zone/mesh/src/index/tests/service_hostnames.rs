@@ -47,8 +47,7 @@ fn view(index: &Index, name: &str) -> OutboundView {
 fn reachable(index: &Index, name: &str) -> String {
     let view = view(index, name);
     let all = view.hostnames.values().flat_map(|vip| {
-        let names = vip.names.iter();
-        names.flat_map(|name| {
+        vip.names.iter().flat_map(|name| {
             vip.ports
                 .iter()
                 .map(move |(port, _)| format!("{name}:{port}"))

@@ -98,10 +98,14 @@ fn cluster_health_check(inbound: &ServedInbound<'_>) -> ClusterHealthCheck {
 /// Dataplane changed.
 pub fn apply_probe_results(dataplane: &mut DataplaneSpec, report: &EndpointHealthResponse) -> bool {
     let is_unhealthy = |inbound: &ServedInbound<'_>| {
-        let mut clusters = report.cluster_endpoints_health.iter();
-        let cluster = clusters.find(|health| health.cluster_name == inbound.listener)?;
-        let endpoints = cluster.locality_endpoints_health.iter();
-        let mut endpoints = endpoints.flat_map(|locality| &locality.endpoints_health);
+        let cluster = report
+            .cluster_endpoints_health
+            .iter()
+            .find(|health| health.cluster_name == inbound.listener)?;
+        let mut endpoints = cluster
+            .locality_endpoints_health
+            .iter()
+            .flat_map(|locality| &locality.endpoints_health);
         let endpoint = endpoints.next()?;
         let healthy = [HealthStatus::Unknown, HealthStatus::Healthy];
         Some(!healthy.contains(&endpoint.health_status()))
@@ -127,8 +131,8 @@ pub fn apply_probe_results(dataplane: &mut DataplaneSpec, report: &EndpointHealt
             "" => networking.address.as_str(),
             explicit => explicit,
         };
-        let mut results = results.iter();
         let Some((.., is_unhealthy)) = results
+            .iter()
             .find(|(probed_address, port, _)| probed_address == address && *port == inbound.port)
         else {
             continue;

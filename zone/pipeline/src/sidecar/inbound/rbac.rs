@@ -126,8 +126,9 @@ fn policies(
     access: &AccessRules,
     wanted: fn(PermissionAction) -> bool,
 ) -> BTreeMap<String, RbacPolicy> {
-    let names = access.rules.iter();
-    let names: BTreeSet<&str> = names
+    let names: BTreeSet<&str> = access
+        .rules
+        .iter()
         .filter_map(|rule| rule.client.sni.as_deref())
         .collect();
     let requests = |name: &str| {

@@ -80,8 +80,10 @@ pub(crate) fn add_limits_and_faults(
     let limits = all_for_inbound::<RateLimit>(view.policies(), inbound.tags);
     if inbound.external || limits.is_empty() {
         let limits = rate_limit::mesh::inbound(matched, name, report);
-        let by_client = limits.by_client.into_iter();
-        let by_client = by_client.map(|(id, limit)| (Some(source::identity(&id)), limit));
+        let by_client = limits
+            .by_client
+            .into_iter()
+            .map(|(id, limit)| (Some(source::identity(&id)), limit));
         let all = by_client.chain(limits.requests.map(|limit| (None, Some(limit))));
         rules
             .limits

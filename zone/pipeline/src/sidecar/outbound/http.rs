@@ -99,8 +99,7 @@ fn routes(
     target: &OutboundTarget<'_>,
     settings: &OutboundSettings<'_>,
 ) -> RouteConfiguration {
-    let rules = target.rules.iter();
-    let rules = rules.enumerate().map(|(index, rule)| Route {
+    let rules = target.rules.iter().enumerate().map(|(index, rule)| Route {
         name: access_log::required_route_name(&settings.logs, index),
         ..rule_route(rule, settings)
     });
@@ -241,15 +240,17 @@ fn rule_action(target: &TargetRule, settings: &OutboundSettings<'_>) -> RouteAct
                 .unwrap_or_default(),
         );
     }
-    let mirrors = target.mirrors.iter();
-    let mirrors = mirrors.map(|(destination, share)| RequestMirrorPolicy {
-        cluster: destination.cluster.to_string(),
-        runtime_fraction: Some(RuntimeFractionalPercent {
-            default_value: Some(fractional_percent::from_percentage(*share)),
-            ..RuntimeFractionalPercent::default()
-        }),
-        ..RequestMirrorPolicy::default()
-    });
+    let mirrors = target
+        .mirrors
+        .iter()
+        .map(|(destination, share)| RequestMirrorPolicy {
+            cluster: destination.cluster.to_string(),
+            runtime_fraction: Some(RuntimeFractionalPercent {
+                default_value: Some(fractional_percent::from_percentage(*share)),
+                ..RuntimeFractionalPercent::default()
+            }),
+            ..RequestMirrorPolicy::default()
+        });
     action.request_mirror_policies = mirrors.collect();
     match &rule.path_rewrite {
         Some(OutboundPathRewrite::Prefix(prefix)) => action.prefix_rewrite.clone_from(prefix),
@@ -285,8 +286,10 @@ fn rule_match(rule: &OutboundRule) -> RouteMatch {
     let method = rule.method.iter();
     let method =
         method.map(|method| route_match::header_matcher(":method", &method.clone().into()));
-    let headers = rule.headers.iter();
-    let headers = headers.map(|header| route_match::header_matcher(&header.name, &header.value));
+    let headers = rule
+        .headers
+        .iter()
+        .map(|header| route_match::header_matcher(&header.name, &header.value));
     RouteMatch {
         path_specifier: Some(path),
         headers: method.chain(headers).collect(),

@@ -137,8 +137,15 @@ impl ServedGateway {
         );
         let sent = renderer.convert_to_scoped_routes(&sent, &mut ScopedRouteTables::default());
         let sent = RouteTrees::default().convert(&sent);
-        let listeners = view.group.api.as_ref().unwrap().gateway.listeners.iter();
-        let ports = listeners.map(|listener| u16::try_from(listener.port).unwrap());
+        let ports = view
+            .group
+            .api
+            .as_ref()
+            .unwrap()
+            .gateway
+            .listeners
+            .iter()
+            .map(|listener| u16::try_from(listener.port).unwrap());
         let addresses: Vec<_> = ports
             .map(|port| SocketAddr::from((address, port)))
             .collect();

@@ -53,8 +53,12 @@ fn documents(manifest: &str) -> Vec<Value> {
         .filter(|object| object["kind"] == "HTTPRoute")
     {
         let mut spec = route["spec"].clone();
-        let parents = spec["parentRefs"].as_array_mut().unwrap().iter_mut();
-        for own in parents.filter(|own| own["name"] == parent) {
+        for own in spec["parentRefs"]
+            .as_array_mut()
+            .unwrap()
+            .iter_mut()
+            .filter(|own| own["name"] == parent)
+        {
             own["name"] = json!("edge");
         }
         let name = format!("{}.ns", route["metadata"]["name"].as_str().unwrap());
@@ -99,9 +103,9 @@ fn explain_names_backend_that_envoy_chooses_for_suite_manifests() {
         };
         let matches = find(&documents, "matches");
         let pairs = |field: &str| -> Vec<String> {
-            let pairs = find(matches.clone(), field).into_iter();
-            let pairs =
-                pairs.map(|pair| format!("{}={}", pair["name"], pair["value"]).replace('"', ""));
+            let pairs = find(matches.clone(), field)
+                .into_iter()
+                .map(|pair| format!("{}={}", pair["name"], pair["value"]).replace('"', ""));
             pairs.chain(["other=1".to_owned()]).collect()
         };
         let hosts = [find(&documents, "hostnames"), find(&documents, "hostname")].concat();

@@ -135,8 +135,10 @@ fn shadowed_route_is_accepted_and_names_route_that_takes_its_traffic() {
     ];
     let mut served = ServedGateway::start(&[&[gateway(HTTP)], &routes[..]].concat());
     served.check(&[("http://a.com/", "v2")]);
-    let notes = served.rendered.notes.iter();
-    let notes: Vec<_> = notes
+    let notes: Vec<_> = served
+        .rendered
+        .notes
+        .iter()
         .map(|note| format!("{}: {}", note.resource.name, note.reason))
         .collect();
     let reason = "can never match on host a.com: shadowed by spec.rules[0].matches[0] of HTTPRoute ns/b, which has higher precedence";

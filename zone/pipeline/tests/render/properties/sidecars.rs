@@ -263,8 +263,11 @@ fn from_scratch(
         index = index.with_placeholders();
     }
     index.replace(state.values().cloned());
-    let outbounds = view.outbound.iter();
-    for (service, last_protocol) in outbounds.flat_map(|client| &client.upstreams.last_protocols) {
+    for (service, last_protocol) in view
+        .outbound
+        .iter()
+        .flat_map(|client| &client.upstreams.last_protocols)
+    {
         let protocol = last_protocol.map_or("", |last_protocol| last_protocol.as_str());
         let last = resource(
             &format!(

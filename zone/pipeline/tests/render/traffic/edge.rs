@@ -106,9 +106,9 @@ fn mirror_samples_requests_of_every_weighted_backend() {
     // Each backend's share is 100 ± 9.
     wait_until("both backends are sampled", || {
         [&a, &b].into_iter().all(|backend| {
-            let requests = requests.iter();
-            let mirrored =
-                requests.filter(|request| backend.count(request) + mirror.count(request) == 2);
+            let mirrored = requests
+                .iter()
+                .filter(|request| backend.count(request) + mirror.count(request) == 2);
             (45..=155).contains(&mirrored.count())
         })
     });

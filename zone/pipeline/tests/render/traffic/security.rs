@@ -84,8 +84,9 @@ fn permissions_decide_by_order_and_identity() {
         policy("MeshTrafficPermission", name, service, items)
     };
     let ordered = |items: &[(&str, &str)]| {
-        let items = items.iter();
-        let items = items.map(|(client, action)| from(client, &format!("action: {action}")));
+        let items = items
+            .iter()
+            .map(|(client, action)| from(client, &format!("action: {action}")));
         format!("from: [{}]", items.collect::<Vec<_>>().join(", "))
     };
     let rules = |lists: String| format!("rules: [{{default: {{{lists}}}}}]");

@@ -63,8 +63,11 @@ async fn lost_proxy_is_reported_until_dataplane_is_deleted() {
         )
     };
     let reason = |inventory: &ProxyInventory| {
-        let mut reports = inventory.since(0).reports.into_iter();
-        let report = reports.find(|report| report.id == id("gw").to_string());
+        let report = inventory
+            .since(0)
+            .reports
+            .into_iter()
+            .find(|report| report.id == id("gw").to_string());
         report.map(|report| (report.connected, report.reason))
     };
     let _other = register(&zone, "other", &token("other"), "edge").await;

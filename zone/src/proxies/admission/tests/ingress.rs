@@ -42,9 +42,11 @@ fn advertised(zone: &TestZone) -> Option<Vec<(String, u32)>> {
     let view = zone.store.view();
     let stored = view.get(&ProxyId::ingress("in").key())?;
     let spec = stored.decode::<torii_resource::kinds::ZoneIngress>();
-    let services = spec.unwrap().available_services.into_iter();
-    let services =
-        services.map(|service| (service.tags["kuma.io/service"].clone(), service.instances));
+    let services = spec
+        .unwrap()
+        .available_services
+        .into_iter()
+        .map(|service| (service.tags["kuma.io/service"].clone(), service.instances));
     Some(services.collect())
 }
 

@@ -18,8 +18,10 @@ pub(super) fn translate(filter: &CorsFilter) -> CorsRules {
         }
     };
     // With credentials, browsers read `*` as the name of a header.
-    let exposed = filter.expose_headers.iter();
-    let exposed = exposed.filter(|name| !credentials || *name != ANY);
+    let exposed = filter
+        .expose_headers
+        .iter()
+        .filter(|name| !credentials || *name != ANY);
     CorsRules {
         origins: filter.allow_origins.iter().map(|own| origin(own)).collect(),
         methods: any_or_listed(&filter.allow_methods),

@@ -135,8 +135,10 @@ fn distribute_edits(rule: &ResolvedRule) -> (BackendEdits, Vec<Option<Arc<Backen
 
 /// Returns edits with the effect of `first` and then `second`.
 fn followed_by(first: &HeaderEdits, second: &HeaderEdits) -> HeaderEdits {
-    let set = second.values.iter();
-    let set = set.filter(|edit| edit.action() == ir::HeaderAction::Set);
+    let set = second
+        .values
+        .iter()
+        .filter(|edit| edit.action() == ir::HeaderAction::Set);
     let replaced = set.map(ir::HeaderEdit::name);
     let replaced = replaced.chain(second.remove.iter().map(String::as_str));
     let kept = first.values.iter().filter(|edit| {

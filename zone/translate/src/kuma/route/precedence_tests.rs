@@ -60,8 +60,10 @@ fn translated(specs: &[(u64, Vec<Vec<Match>>)]) -> Vec<Route> {
         secure: false,
     };
     let mut report = Diagnostics::default();
-    let routes = context.listener.routes.iter();
-    let routes: Vec<_> = routes
+    let routes: Vec<_> = context
+        .listener
+        .routes
+        .iter()
         .flat_map(|route| translate(route, context, &mut Arc::default(), &mut report).0)
         .collect();
     assert!(report.is_clean() && !routes.is_empty(), "{report:?}");

@@ -96,16 +96,21 @@ pub fn inbound(
 
 /// Returns whether any outbound traffic is logged.
 pub fn logs_outbounds(matched: &MatchedPolicies) -> bool {
-    let mut policies = matched.of_kind::<MeshAccessLog>().iter();
-    policies.any(|policy| !policy.to.is_empty())
+    matched
+        .of_kind::<MeshAccessLog>()
+        .iter()
+        .any(|policy| !policy.to.is_empty())
 }
 
 /// Returns the usable collectors of all backends, including those that other items override.
 pub fn collectors(proxy: &TelemetryProxy<'_>, matched: &MatchedPolicies) -> Vec<ir::Collector> {
     let mut collectors = Vec::new();
     for policy in matched.of_kind::<MeshAccessLog>() {
-        let backends = policy.spec::<MeshAccessLog>().into_iter();
-        for (path, backend) in backends.flat_map(|spec| spec.backends()) {
+        for (path, backend) in policy
+            .spec::<MeshAccessLog>()
+            .into_iter()
+            .flat_map(|spec| spec.backends())
+        {
             let source = ResourceRef::from(&**policy).field(path);
             let otlp = backend.open_telemetry.as_ref();
             let resolved = otlp.and_then(|otlp| collector(proxy, &source, otlp).ok());

@@ -36,8 +36,10 @@ pub fn inbound(
             let list = rule.default.http.as_deref().unwrap_or_default();
             let faults = translate(list, layer.origin("http").into(), xds_name, report);
             let at = (&**policy, &*layer.item.field);
-            let ids = rule.matches.iter();
-            let ids = ids.filter_map(|entry| required_spiffe_id(at, entry, xds_name, report));
+            let ids = rule
+                .matches
+                .iter()
+                .filter_map(|entry| required_spiffe_id(at, entry, xds_name, report));
             let for_all = rule.matches.is_empty().then_some(None);
             by_identity.extend(ids.map(Some).chain(for_all).map(|spiffe_id| ClientFaults {
                 client: ClientCondition {
@@ -70,8 +72,10 @@ fn add_stronger(
     faults: Vec<ir::FaultInjection>,
 ) {
     items.retain(|weaker| {
-        let mut tags = client.tags.iter();
-        !tags.all(|(key, value)| weaker.client.tags.get(key) == Some(value))
+        !client
+            .tags
+            .iter()
+            .all(|(key, value)| weaker.client.tags.get(key) == Some(value))
     });
     for weaker in items.iter_mut() {
         if weaker.client.is_compatible_with(&client) {

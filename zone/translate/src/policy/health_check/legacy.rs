@@ -80,8 +80,10 @@ fn http_request(http: &Http, default_host: Option<&str>) -> Option<ProbeRequest>
     if http.path.is_empty() || http.path.bytes().any(is_invalid) {
         return None;
     }
-    let entries = http.request_headers_to_add.iter();
-    let entries = entries.filter_map(|entry| Some((entry.header.as_ref()?, entry.append)));
+    let entries = http
+        .request_headers_to_add
+        .iter()
+        .filter_map(|entry| Some((entry.header.as_ref()?, entry.append)));
     // By default Envoy sends the cluster name, which services that check the Host header reject.
     let host = entries.clone().find_map(|(entry, _)| {
         let is_usable = header::is_host(&entry.key) && header::validate_text(&entry.value).is_ok();

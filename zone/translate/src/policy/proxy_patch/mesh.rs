@@ -19,50 +19,54 @@ const INVALID_OPERATION: &str = "the operation does not apply to this type of mo
 /// Returns the patches of each policy, in the order in which they apply. An invalid modification is
 /// reported and skipped.
 pub fn translate(matched: &MatchedPolicies, report: &mut Diagnostics) -> Vec<Patches> {
-    let policies = matched.of_kind::<MeshProxyPatch>().iter();
-    let all = policies.filter_map(|policy| {
-        let modifications = &policy
-            .spec::<MeshProxyPatch>()?
-            .default
-            .append_modifications;
-        let list = ResourceRef::from(&**policy).field("spec.default.appendModifications");
-        let patches = modifications
-            .iter()
-            .enumerate()
-            .filter_map(|(index, modification)| {
-                let source = list.resource.field(format!("{}[{index}]", list.field));
-                let (change, target) = modification
-                    .change()
-                    .and_then(|change| Ok((change, target(modification).ok_or(INVALID_OPERATION)?)))
-                    .map_err(|reason| report_error(&source, reason, report))
-                    .ok()?;
-                let edit = change.edit;
-                let is_json_patch =
-                    edit.operation == ProxyOperation::Patch && !edit.json_patches.is_empty();
-                let (field, value) = if is_json_patch {
-                    (
-                        "jsonPatches",
-                        serde_json::json!(edit.json_patches).to_string(),
-                    )
-                } else {
-                    ("value", edit.value.clone().unwrap_or_default())
-                };
-                Some(Patch {
-                    value_field: format!("{}.{}.{field}", source.field, change.member),
-                    source,
-                    // Any other target may select proxies of many shapes.
-                    for_other_proxies: policy.target.kind != TargetKind::MeshGateway,
-                    target,
-                    is_json_patch,
-                    value: SecretString::new(value),
-                })
-            });
-        Some(Patches {
-            patches: patches.collect(),
-            source: list,
-            omit_generated: false,
-        })
-    });
+    let all = matched
+        .of_kind::<MeshProxyPatch>()
+        .iter()
+        .filter_map(|policy| {
+            let modifications = &policy
+                .spec::<MeshProxyPatch>()?
+                .default
+                .append_modifications;
+            let list = ResourceRef::from(&**policy).field("spec.default.appendModifications");
+            let patches = modifications
+                .iter()
+                .enumerate()
+                .filter_map(|(index, modification)| {
+                    let source = list.resource.field(format!("{}[{index}]", list.field));
+                    let (change, target) = modification
+                        .change()
+                        .and_then(|change| {
+                            Ok((change, target(modification).ok_or(INVALID_OPERATION)?))
+                        })
+                        .map_err(|reason| report_error(&source, reason, report))
+                        .ok()?;
+                    let edit = change.edit;
+                    let is_json_patch =
+                        edit.operation == ProxyOperation::Patch && !edit.json_patches.is_empty();
+                    let (field, value) = if is_json_patch {
+                        (
+                            "jsonPatches",
+                            serde_json::json!(edit.json_patches).to_string(),
+                        )
+                    } else {
+                        ("value", edit.value.clone().unwrap_or_default())
+                    };
+                    Some(Patch {
+                        value_field: format!("{}.{}.{field}", source.field, change.member),
+                        source,
+                        // Any other target may select proxies of many shapes.
+                        for_other_proxies: policy.target.kind != TargetKind::MeshGateway,
+                        target,
+                        is_json_patch,
+                        value: SecretString::new(value),
+                    })
+                });
+            Some(Patches {
+                patches: patches.collect(),
+                source: list,
+                omit_generated: false,
+            })
+        });
     all.collect()
 }
 

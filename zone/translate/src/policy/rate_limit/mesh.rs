@@ -40,8 +40,11 @@ pub fn inbound(
     let mut by_client: Vec<(SpiffeIdPattern, Layer<'_>)> = Vec::new();
     for layer in conditional {
         let at = (&**layer.policy, &*layer.item.field);
-        let ids = layer.item.matches.iter();
-        let ids = ids.filter_map(|entry| required_spiffe_id(at, entry, xds_name, report));
+        let ids = layer
+            .item
+            .matches
+            .iter()
+            .filter_map(|entry| required_spiffe_id(at, entry, xds_name, report));
         by_client.extend(ids.map(|id| (id, layer)));
     }
     // Weakest first: short prefixes, long prefixes, exact IDs.
@@ -92,8 +95,10 @@ pub(crate) fn route(
 /// for each route that a policy targets.
 pub(crate) fn candidates(matched: &MatchedPolicies) -> Vec<ir::RateLimit> {
     let common = matched.to_layers(MeshRateLimit::DESCRIPTOR.name, Destination::Any, &[]);
-    let policies = matched.of_kind::<MeshRateLimit>().iter();
-    let for_routes = policies.filter(|policy| policy.target.kind == TargetKind::MeshHTTPRoute);
+    let for_routes = matched
+        .of_kind::<MeshRateLimit>()
+        .iter()
+        .filter(|policy| policy.target.kind == TargetKind::MeshHTTPRoute);
     let for_routes = for_routes.map(|policy| {
         let layers = common.iter().copied();
         layers.chain(Layer::all(policy, &policy.to)).collect()

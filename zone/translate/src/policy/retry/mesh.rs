@@ -157,11 +157,14 @@ fn without_conditions(attempts: &MeshRetryAttempts, sources: Vec<Source>) -> ir:
         .rate_limited_back_off
         .as_ref()
         .and_then(|back_off| {
-            let headers = back_off.reset_headers.as_ref()?.iter();
-            let headers = headers.map(|header| ir::ResetHeader {
-                name: header.name.clone(),
-                is_timestamp: header.format == MeshRetryResetFormat::UnixTimestamp,
-            });
+            let headers = back_off
+                .reset_headers
+                .as_ref()?
+                .iter()
+                .map(|header| ir::ResetHeader {
+                    name: header.name.clone(),
+                    is_timestamp: header.format == MeshRetryResetFormat::UnixTimestamp,
+                });
             Some(ir::RateLimitedBackOff {
                 reset_headers: headers.collect(),
                 max: positive_duration(back_off.max_interval),

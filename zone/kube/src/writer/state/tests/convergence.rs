@@ -155,8 +155,11 @@ impl Model {
     }
 
     fn list_resources(&mut self) {
-        let resources = self.store.resources.iter();
-        let resources = resources.map(|(key, stored)| (key.clone(), stored.is_own));
+        let resources = self
+            .store
+            .resources
+            .iter()
+            .map(|(key, stored)| (key.clone(), stored.is_own));
         self.events.push_back(list(resources));
     }
 
@@ -177,8 +180,11 @@ impl Model {
 
     /// Deletes a resource, and those in it if it is a mesh.
     fn delete(&mut self, key: &ResourceKey) {
-        let keys = self.store.resources.keys();
-        let keys = keys.filter(|other| *other == key || mesh(&other.mesh) == *key);
+        let keys = self
+            .store
+            .resources
+            .keys()
+            .filter(|other| *other == key || mesh(&other.mesh) == *key);
         self.commit(keys.map(|key| (key.clone(), None)).collect());
     }
 

@@ -73,8 +73,12 @@ pub(crate) fn eject_on_unsent_requests(expected: &mut Value) {
 
 /// Makes the virtual hosts whose routes have the default retry conditions also retry safe methods.
 pub(crate) fn retry_safe_methods(expected: &mut Value) {
-    let configs = expected["routes"].as_object_mut().unwrap().values_mut();
-    for host in configs.flat_map(|config| config["virtualHosts"].as_array_mut().unwrap()) {
+    for host in expected["routes"]
+        .as_object_mut()
+        .unwrap()
+        .values_mut()
+        .flat_map(|config| config["virtualHosts"].as_array_mut().unwrap())
+    {
         let mut routes = host["routes"].as_array().unwrap().iter();
         let default = "connect-failure,refused-stream,retriable-headers";
         if routes.any(|route| route["route"]["retryPolicy"]["retryOn"] == default) {
