@@ -30,7 +30,7 @@ TEST := .ci/test
 define HELP
 make demo        run three global nodes, two zones and two gateways on this host
                  (CHECK=1: inject failures, verify that the gateways keep serving, and exit)
-make test        run the tests and list the skipped ones (ARGS='-p torii-mesh NAME' selects tests)
+make test        run the tests and list the skipped ones (ARGS='-p torii-index NAME' selects tests)
 make build       build target/debug/torii; `make build-kube` also builds torii-kube
 make verify      check formatting, links, dependencies, lints and rustdoc; changes nothing
 make fmt         format the code

@@ -17,8 +17,8 @@ use serde::Serialize;
 use torii_ads::access_log_path;
 use torii_api_types::explain::{ExplainRequest, Explanation, OutboundExplanation, OutboundQuery};
 use torii_explain::Observations;
+use torii_index::{GatewayView, Index, ProxyId};
 use torii_ir::{self as ir, Diagnostic, Diagnostics};
-use torii_mesh::{GatewayView, Index, ProxyId};
 use torii_pipeline::{
     GroupRenderer, PerProxyInput, PerProxyRenderer, render_egress, render_ingress, render_sidecar,
 };

@@ -1,7 +1,7 @@
 //! The engine: a single task that owns the mesh index and turns committed batches into xDS
 //! snapshots.
 //!
-//! It renders only proxies that are connected and affected by a batch. `torii-mesh` determines
+//! It renders only proxies that are connected and affected by a batch. `torii-index` determines
 //! which those are, and `torii-pipeline` builds their configuration.
 
 mod disconnected;
@@ -23,8 +23,8 @@ use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 
 use torii_ads::DesiredConfig;
+use torii_index::{AffectedProxies, Index, ProxyId};
 use torii_kds::Checkpoint;
-use torii_mesh::{AffectedProxies, Index, ProxyId};
 use torii_pipeline::{PerProxyInput, XdsInterner};
 use torii_resource::kinds::{Dataplane, MeshGateway};
 use torii_resource::{Kind as _, Resource, Revision};

@@ -1,6 +1,6 @@
 //! Entry points for fuzzing the parsers of untrusted input.
 
-use torii_mesh::ProxyId;
+use torii_index::ProxyId;
 
 /// Parses a `POST /bootstrap` body and builds the bootstrap configuration from it.
 pub fn bootstrap(body: &[u8]) {

@@ -19,7 +19,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 use torii_ads::ProxyStatusTable;
 use torii_api::gateway_api_status::PublishedStatuses;
 use torii_api_types::gateway_api::{GatewayDeployment, StatusMap};
-use torii_mesh::ProxyId;
+use torii_index::ProxyId;
 use torii_resource::gateway_api::{GATEWAY_TAG, NamespacedName};
 use torii_resource::kinds::Dataplane;
 use torii_resource::{Resource, Revision};

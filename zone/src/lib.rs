@@ -2,7 +2,7 @@
 //! durable replica, and configures the zone's Envoy proxies over xDS.
 //!
 //! This crate is the I/O layer that connects the others: `torii-kds` implements the KDS protocol
-//! and fencing, `torii-mesh` indexes resources, `torii-pipeline` builds Envoy configuration, and
+//! and fencing, `torii-index` indexes resources, `torii-pipeline` builds Envoy configuration, and
 //! `torii-ads` orders xDS updates.
 
 mod api;

@@ -3,7 +3,7 @@
 use std::error::Error;
 use std::sync::Arc;
 
-use torii_mesh::{Index, ProxyId};
+use torii_index::{Index, ProxyId};
 use torii_pipeline::render_gateway;
 use torii_render::XdsSnapshot;
 use torii_resource::admission::admit;

@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use clap::{Args, ValueEnum};
 use serde::Serialize;
 use torii_api_types::explain::{ExplainRequest, GatewayRequest, GatewaySelector, OutboundQuery};
-use torii_mesh::ProxyId;
+use torii_index::ProxyId;
 use torii_resource::format::ParseMode;
 use torii_resource::gateway_api::NamespacedName;
 

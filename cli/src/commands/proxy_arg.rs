@@ -1,6 +1,6 @@
 //! Parses proxy names given on the command line.
 
-use torii_mesh::ProxyId;
+use torii_index::ProxyId;
 
 /// Parses a Dataplane's `MESH/NAME`.
 pub(super) fn parse(text: &str) -> Result<ProxyId, String> {

@@ -3,8 +3,8 @@
 use std::path::PathBuf;
 
 use clap::Args;
+use torii_index::ProxyId;
 use torii_ir::Diagnostic;
-use torii_mesh::ProxyId;
 use torii_pipeline::{ConfigDocument, RedactionMode};
 use torii_resource::format::ParseMode;
 use torii_resource::gateway_api::NamespacedName;

@@ -3,7 +3,7 @@
 use std::fmt;
 
 use torii_explain::{GatewaySelectorError, OutboundQueryError};
-use torii_mesh::ProxyId;
+use torii_index::ProxyId;
 use torii_resource::gateway_api::NamespacedName;
 
 /// Why the documents could not be rendered or explained.

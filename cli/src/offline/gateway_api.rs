@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use torii_mesh::ProxyId;
+use torii_index::ProxyId;
 use torii_proto::kuma::mesh::v1alpha1::{self as kuma, dataplane};
 use torii_resource::gateway_api::{
     self, BackendService, GATEWAY_TAG, GLOBAL_CLASS, Gateway, NamespacedName, SourceMeta, label,

@@ -1,6 +1,6 @@
 //! Tests offline rendering from documents to xDS resources.
 
-use torii_mesh::ProxyId;
+use torii_index::ProxyId;
 use torii_pipeline::{ConfigDocument, RedactionMode};
 use torii_resource::ResourceKey;
 use torii_resource::format::universal;

@@ -18,8 +18,8 @@ use torii_api_types::explain::{
     BackendProblem, BackendTrace, NormalizedRequest, OutboundExplanation, OutboundOutcome,
     OutboundQuery, default_port,
 };
+use torii_index::{SidecarView, VipOutbound};
 use torii_ir::{Diagnostics, Endpoint, Endpoints, ResourceRef};
-use torii_mesh::{SidecarView, VipOutbound};
 use torii_resource::ResourceKey;
 use torii_resource::http_path;
 use torii_resource::kinds;

@@ -4,8 +4,8 @@
 use std::collections::BTreeMap;
 
 use torii_api_types::explain::{Explanation, GatewayRequest, GatewaySelector, RequestOutcome};
+use torii_index::{GatewayView, Index, ProxyId};
 use torii_ir::{self as ir, Diagnostics, Traffic};
-use torii_mesh::{GatewayView, Index, ProxyId};
 use torii_translate::policy::telemetry::ProxyHost;
 use torii_translate::{Translation, Translator};
 
@@ -148,7 +148,7 @@ fn telemetry_notes(
 
 #[cfg(test)]
 mod tests {
-    use torii_mesh::Index;
+    use torii_index::Index;
 
     use super::{GatewaySelector, GatewaySelectorError};
     use crate::tests::resource;

@@ -13,7 +13,7 @@ use std::net::Ipv4Addr;
 use std::sync::Arc;
 use std::time::Instant;
 
-use torii_mesh::{Index, ProxyId};
+use torii_index::{Index, ProxyId};
 use torii_pipeline::{Renderer, SidecarRenderer, render_gateway};
 use torii_render::{DataplaneFeatures, DnsMode, TypeUrl};
 use torii_resource::format::universal;

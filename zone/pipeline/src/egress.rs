@@ -5,9 +5,9 @@ mod route;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use torii_index::{EgressMesh, EgressView, MissingSecretPolicy, UpstreamView};
 use torii_ir::Endpoints;
 use torii_ir::{DiagnosticLocation, Diagnostics};
-use torii_mesh::{EgressMesh, EgressView, MissingSecretPolicy, UpstreamView};
 use torii_resource::tags::{SERVICE, ZONE};
 use torii_resource::{ResourceKey, kinds};
 use torii_translate::policy::load_balancer::locality::apply_localities_at_egress;

@@ -8,8 +8,8 @@ use std::sync::Arc;
 use imbl::OrdMap;
 use imbl::ordmap::DiffItem;
 
+use torii_index::{GatewayGroupView, GatewayView};
 use torii_ir as ir;
-use torii_mesh::{GatewayGroupView, GatewayView};
 use torii_translate::{Translation, Translator};
 
 use torii_render::GatewayRenderer;

@@ -10,8 +10,8 @@ pub(crate) mod sni_route;
 
 use std::sync::Arc;
 
+use torii_index::{IngressTunnels, IngressView};
 use torii_ir::{DiagnosticLocation, Diagnostics};
-use torii_mesh::{IngressTunnels, IngressView};
 use torii_proto::torii::status::v1::Severity;
 
 use crate::tunnel;

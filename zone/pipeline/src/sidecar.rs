@@ -12,10 +12,10 @@ use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use torii_index::{MissingSecretPolicy, SecretData, SidecarView};
 use torii_ir::Diagnostic;
 use torii_ir::SecretName;
 use torii_ir::{DiagnosticLocation, Diagnostics};
-use torii_mesh::{MissingSecretPolicy, SecretData, SidecarView};
 use torii_resource::ResourceKey;
 use torii_resource::kinds;
 use torii_translate::last_known_good;

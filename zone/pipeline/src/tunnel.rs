@@ -9,8 +9,8 @@ mod acceptor;
 mod initiator;
 mod message;
 
+use torii_index::{IngressTunnels, ZoneProxy};
 use torii_ir::{DiagnosticLocation, Diagnostics};
-use torii_mesh::{IngressTunnels, ZoneProxy};
 use torii_proto::envoy::config::cluster::v3::Cluster;
 use torii_proto::envoy::config::cluster::v3::cluster::{ClusterDiscoveryType, DiscoveryType};
 use torii_proto::envoy::config::core::v3::{

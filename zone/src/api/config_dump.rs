@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 
 use torii_api::Problem;
 use torii_api_types::proxy_config::{EnvoyConfigDump, ProxyConfig, ProxyConfigByType};
-use torii_mesh::ProxyId;
+use torii_index::ProxyId;
 use torii_pipeline::{ConfigDocument, RedactionMode};
 use torii_proto::torii::status::v1::ConfigForm;
 use torii_render::{TypeUrl, without_unused_scopes};

@@ -6,7 +6,7 @@ use axum::response::{IntoResponse as _, Response};
 use serde_json::Value;
 
 use torii_api::Problem;
-use torii_mesh::ProxyId;
+use torii_index::ProxyId;
 use torii_proto::torii::status::v1::{AdminPage, AdminRequest};
 use torii_resource::redact::mask_envoy_message;
 use torii_runtime::blocking_pool;

@@ -17,8 +17,8 @@ use torii_explain::{
     GatewaySelectorError, Observations, OutboundContext, explain_observed, explain_outbound,
     select_gateway,
 };
+use torii_index::ProxyId;
 use torii_ir::Endpoint;
-use torii_mesh::ProxyId;
 use torii_pipeline::render_gateway;
 use torii_runtime::{blocking_pool, clock};
 

@@ -3,7 +3,7 @@
 use axum::http::StatusCode;
 use axum::response::{IntoResponse as _, Response};
 use torii_api::Problem;
-use torii_mesh::ProxyId;
+use torii_index::ProxyId;
 use torii_proto::torii::status::v1::RoutesQuery;
 use torii_runtime::blocking_pool;
 use torii_translate::Translator;

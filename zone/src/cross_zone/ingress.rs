@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use prost::Message as _;
 use tokio::sync::Notify;
 
-use torii_mesh::ProxyId;
+use torii_index::ProxyId;
 use torii_proto::kuma::mesh::v1alpha1::ZoneIngress as IngressSpec;
 use torii_proto::kuma::mesh::v1alpha1::zone_ingress::AvailableService;
 use torii_resource::kinds::ZoneIngress;

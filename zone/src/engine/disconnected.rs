@@ -1,7 +1,7 @@
 //! Passes the disconnected state of proxies to the index. For a gateway, this state is only in
 //! store metadata. A metadata-only change produces no batch, so its writer must notify the engine.
 
-use torii_mesh::{AffectedProxies, ProxyId};
+use torii_index::{AffectedProxies, ProxyId};
 
 use super::Engine;
 use crate::storage::replica;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use tokio::sync::{mpsc, oneshot, watch};
 
-use torii_mesh::{GatewayGroupView, HostAddresses, Index, ProxyId};
+use torii_index::{GatewayGroupView, HostAddresses, Index, ProxyId};
 
 use super::{EngineProgress, EngineStatus, IdleCheckpoint};
 use crate::gateway_api::ResolvedStatuses;

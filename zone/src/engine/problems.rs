@@ -6,8 +6,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use torii_index::{PortConflict, ProxyId, ShadowedGateway};
 use torii_ir::Diagnostic;
-use torii_mesh::{PortConflict, ProxyId, ShadowedGateway};
 use torii_proto::torii::status::v1::{Category, Problem, Severity};
 use torii_resource::ResourceKey;
 use torii_resource::kinds::Mesh;
@@ -36,7 +36,7 @@ pub(crate) fn problem(
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct ProblemSources {
     /// Resources that cannot be decoded or whose kind has no effect.
-    pub(crate) unused: Vec<torii_mesh::UnusedResource>,
+    pub(crate) unused: Vec<torii_index::UnusedResource>,
     /// MeshGateways that are shadowed by another one.
     pub(crate) shadowed: Vec<ShadowedGateway>,
     /// Ports that different gateways listen on at the same address.

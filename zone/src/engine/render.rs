@@ -4,8 +4,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use torii_index::{GatewayGroupView, ProxyId, SidecarView};
 use torii_ir::SecretString;
-use torii_mesh::{GatewayGroupView, ProxyId, SidecarView};
 use torii_pipeline::{GroupRenderer, PerProxyInput, PerProxyRenderer, XdsInterner};
 use torii_render::{
     DataplaneFeatures, EcdsRouteTables, ProxyIdentity, Rendered, RouteTrees, ScopedRouteTables,

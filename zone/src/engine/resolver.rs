@@ -15,7 +15,7 @@ use bytes::Bytes;
 use futures::StreamExt as _;
 use tokio::time::Instant;
 
-use torii_mesh::{HostAddresses, parse_ip};
+use torii_index::{HostAddresses, parse_ip};
 use torii_resource::json_kind::JsonKind as _;
 use torii_resource::kinds::{Dataplane, ExternalService, MeshExternalService, ZoneIngress};
 use torii_resource::{Kind, Resource, ResourceKey};
@@ -292,7 +292,7 @@ fn preferred_addresses(addresses: impl Iterator<Item = IpAddr>) -> BTreeSet<IpAd
 mod tests {
     use tokio_util::sync::CancellationToken;
     use torii_api::resources::system_change::create;
-    use torii_mesh::Index;
+    use torii_index::Index;
     use torii_proto::kuma::mesh::v1alpha1 as kuma;
     use torii_proto::kuma::mesh::v1alpha1::dataplane::Networking;
     use torii_runtime::clock;

@@ -10,7 +10,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::sync::{Notify, oneshot, watch};
 
 use torii_ads::DesiredConfig;
-use torii_mesh::ProxyId;
+use torii_index::ProxyId;
 use torii_pipeline::PerProxyRenderer;
 use torii_render::DataplaneFeatures;
 use torii_resource::{Resource, Revision};

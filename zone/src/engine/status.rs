@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use torii_mesh::ProxyId;
+use torii_index::ProxyId;
 use torii_proto::torii::status::v1::{Problem, ServedGateway};
 use torii_resource::Revision;
 use torii_store::View;

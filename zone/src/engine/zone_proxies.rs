@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use torii_mesh::ProxyId;
+use torii_index::ProxyId;
 use torii_pipeline::{PerProxyRenderer, render_egress, render_ingress};
 use torii_render::Rendered;
 use torii_store::View;

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use torii_ads::ProxyStatus;
 use torii_api_types::gateway_api::{GatewayDeployment, reason, unknown};
-use torii_mesh::ProxyId;
+use torii_index::ProxyId;
 use torii_render::TypeUrl;
 use torii_resource::Revision;
 use torii_resource::gateway_api::status::{ApiCondition, PROGRAMMED, SERVED};

@@ -6,7 +6,7 @@ use prost::Message as _;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status, Streaming};
 
-use torii_mesh::ProxyId;
+use torii_index::ProxyId;
 use torii_pipeline::{apply_probe_results, service_probes};
 use torii_proto::envoy::service::health::v3::health_check_request_or_endpoint_health_response::RequestType;
 use torii_proto::envoy::service::health::v3::health_discovery_service_server::HealthDiscoveryService;

@@ -8,12 +8,12 @@ use bytes::Bytes;
 use tokio::sync::watch;
 
 use torii_api::resources::system_change;
+use torii_index::ProxyId;
 use torii_kds::fencing::FenceState;
 use torii_kds::kuma::restored_kind;
 use torii_kds::receiver::{InvalidResource, Transaction, TypeChange};
 use torii_kds::scope::SyncOrigin;
 use torii_kds::{Checkpoint, WireKey};
-use torii_mesh::ProxyId;
 use torii_resource::meta::label;
 use torii_resource::{KindName, Resource, ResourceKey};
 use torii_store::{Change, Error, Proposal, Store, View};

@@ -8,10 +8,10 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
 
+use torii_index::ProxyId;
 use torii_kds::WireKey;
 use torii_kds::insights::InsightKind;
 use torii_kds::scope::{Changes, SyncEntry, SyncScope};
-use torii_mesh::ProxyId;
 use torii_proto::torii::status::v1::ProxyReport;
 use torii_resource::KindName;
 use torii_store::View;

@@ -25,7 +25,7 @@ use tokio::sync::Notify;
 use tokio::task::JoinSet;
 
 use torii_auth::mesh_ca::{ProxyCertificateRequest, WorkloadCertificate};
-use torii_mesh::ProxyId;
+use torii_index::ProxyId;
 use torii_proto::torii::status::v1::ProxyActivity;
 use torii_store::View;
 

@@ -14,7 +14,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Status, Streaming};
 
 use torii_api_types::proxy_config::MAX_ADMIN_PAGE_BYTES;
-use torii_mesh::ProxyId;
+use torii_index::ProxyId;
 use torii_proto::envoy::config::core::v3::Node;
 use torii_proto::torii::status::v1::admin_response::Content;
 use torii_proto::torii::status::v1::proxy_admin_server::{ProxyAdmin, ProxyAdminServer};

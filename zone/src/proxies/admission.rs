@@ -16,7 +16,7 @@ use torii_api::authn::authn_layer::{Authenticator, AuthnRejection};
 use torii_api::resources::write::{WriteRequest, write};
 use torii_api::{Api, Precondition, Problem, ReauthError, TokenKeys};
 use torii_auth::{DataplaneClaims, ProxyToken, TokenError, TokenKind, bearer_or_raw, token};
-use torii_mesh::ProxyId;
+use torii_index::ProxyId;
 use torii_proto::envoy::google::protobuf::Struct;
 use torii_proto::envoy::google::protobuf::value::Kind as ValueKind;
 use torii_resource::format::universal;

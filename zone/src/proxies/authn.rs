@@ -8,7 +8,7 @@ use torii_auth::rbac::{Action, check};
 use torii_auth::{
     DataplaneClaims, DataplaneRole, Principal, ProxyToken, TokenError, TokenKind, ZoneScope,
 };
-use torii_mesh::ProxyId;
+use torii_index::ProxyId;
 use torii_proto::kuma::mesh::v1alpha1::Dataplane;
 use torii_resource::gateway_api::GATEWAY_TAG;
 use torii_resource::kinds::{self, MeshGateway};

@@ -11,7 +11,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Code, Request, Response, Status, Streaming};
 
 use torii_auth::ProxyToken;
-use torii_mesh::ProxyId;
+use torii_index::ProxyId;
 use torii_proto::envoy::config::core::v3::Node;
 use torii_resource::{ParsedResource, Resource};
 use torii_runtime::rejection_log::untrusted_message;

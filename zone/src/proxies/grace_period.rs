@@ -11,7 +11,7 @@ use std::time::Duration;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
-use torii_mesh::ProxyId;
+use torii_index::ProxyId;
 
 /// Maximum number of expired proxies per batch. A batch is deregistered in one revision.
 const MAX_BATCH_SIZE: usize = 256;

@@ -10,7 +10,7 @@ use tokio::sync::watch;
 
 use torii_ads::ProxyStatusTable;
 use torii_api_types::status::{ProxyState, at_revision};
-use torii_mesh::ProxyId;
+use torii_index::ProxyId;
 use torii_proto::torii::status::v1::ProxyReport;
 use torii_resource::kinds::Dataplane;
 use torii_runtime::clock;

@@ -7,7 +7,7 @@ use bytes::Bytes;
 
 use prost::{DecodeError, Message as _};
 
-use torii_mesh::ProxyId;
+use torii_index::ProxyId;
 use torii_proto::kuma::mesh::v1alpha1::{Dataplane, ZoneEgress, ZoneIngress};
 use torii_resource::ParsedResource;
 

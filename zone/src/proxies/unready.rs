@@ -2,7 +2,7 @@
 //! reconnects. The Dataplane is kept, so that status reports the proxy as disconnected.
 
 use prost::Message as _;
-use torii_mesh::{ProxyId, is_ready};
+use torii_index::{ProxyId, is_ready};
 use torii_proto::kuma::mesh::v1alpha1::Dataplane as DataplaneSpec;
 use torii_proto::kuma::mesh::v1alpha1::dataplane::Networking;
 use torii_proto::kuma::mesh::v1alpha1::dataplane::networking::Inbound;

@@ -12,7 +12,7 @@ use jiff::Timestamp;
 
 use torii_ads::{DisconnectReason, ProxyStatusTable};
 use torii_api::resources::system_change;
-use torii_mesh::ProxyId;
+use torii_index::ProxyId;
 use torii_reconcile::{ReconcilePlan, Reconciler};
 use torii_store::{Proposal, ResourceChange, View};
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use jiff::Timestamp;
 
-use torii_mesh::ProxyId;
+use torii_index::ProxyId;
 use torii_reconcile::{ReconcilePlan, Reconciler};
 use torii_resource::Kind as _;
 use torii_resource::kinds::ZoneIngress;

@@ -3,10 +3,10 @@
 
 use jiff::Timestamp;
 
+use torii_index::ProxyId;
 use torii_kds::Checkpoint;
 use torii_kds::fencing::{FenceState, InvalidFenceState};
 use torii_kds::scope::SyncOrigin;
-use torii_mesh::ProxyId;
 use torii_resource::kinds::Mesh;
 use torii_resource::{Kind as _, Resource};
 use torii_store::{Batch, View};

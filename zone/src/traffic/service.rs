@@ -3,7 +3,7 @@
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Status, Streaming};
 
-use torii_mesh::{Index, ProxyId};
+use torii_index::{Index, ProxyId};
 use torii_proto::torii::traffic::v1::proxy_traffic_server::{ProxyTraffic, ProxyTrafficServer};
 use torii_proto::torii::traffic::v1::{ProxyTrafficReport, TrafficAck};
 

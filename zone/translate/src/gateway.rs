@@ -17,8 +17,8 @@ mod telemetry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use torii_index::GatewayGroupView;
 use torii_ir::{self as ir, Diagnostic, DiagnosticLocation, Diagnostics, ResourceRef};
-use torii_mesh::GatewayGroupView;
 use torii_proto::kuma::mesh::v1alpha1::TracingBackend;
 use torii_resource::{ResourceKey, kinds};
 

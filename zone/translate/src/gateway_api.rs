@@ -16,8 +16,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use torii_gateway_api::{ResolvedCertificate, ResolvedGateway};
+use torii_index::{GatewayGroupView, ListenerPolicies};
 use torii_ir::{self as ir, Diagnostics, ResourceRef, SecretContent, SecretName};
-use torii_mesh::{GatewayGroupView, ListenerPolicies};
 use torii_resource::gateway_api;
 use torii_resource::json_kind::JsonKind as _;
 

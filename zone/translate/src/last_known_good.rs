@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use torii_mesh::{IndexedExternalService, IndexedRoute, SecretData};
+use torii_index::{IndexedExternalService, IndexedRoute, SecretData};
 use torii_proto::kuma::mesh::v1alpha1::external_service::networking::Tls;
 use torii_proto::kuma::system::v1alpha1::DataSource;
 use torii_proto::kuma::system::v1alpha1::data_source::Type;

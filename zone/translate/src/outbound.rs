@@ -7,8 +7,8 @@ mod routes;
 mod rule;
 mod target;
 
+use torii_index::{Protocol, SidecarView, UpstreamView};
 use torii_ir::Diagnostics;
-use torii_mesh::{Protocol, SidecarView, UpstreamView};
 use torii_resource::tags::Tags;
 
 use crate::outbound::routes::OutboundRoutes;

@@ -19,8 +19,8 @@ use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::sync::Arc;
 
+use torii_index::GatewayGroupView;
 use torii_ir::{self as ir, Diagnostics};
-use torii_mesh::GatewayGroupView;
 
 use crate::kuma::backend::{ClusterRef, RouteResource};
 

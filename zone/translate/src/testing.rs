@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use torii_mesh::{GatewayGroupView, Index, ProxyId};
+use torii_index::{GatewayGroupView, Index, ProxyId};
 use torii_resource::format::universal;
 use torii_resource::{Resource, Stamp};
 

@@ -1,5 +1,5 @@
 //! Translates a destination into a cluster and its endpoints, from a mesh's
-//! [`UpstreamView`](torii_mesh::UpstreamView) (gateway-xds §4).
+//! [`UpstreamView`](torii_index::UpstreamView) (gateway-xds §4).
 
 pub mod backend;
 pub mod cluster;

@@ -22,7 +22,7 @@ use tonic::codegen::http::request::Parts;
 use tower::ServiceExt as _;
 
 use torii_ads::{Admission, AdsServer, DesiredConfig, FirstRequest, ProxyStatusTable, ProxyStream};
-use torii_mesh::{Index, ProxyId};
+use torii_index::{Index, ProxyId};
 use torii_pipeline::{GroupRenderer, PerProxyInput, PerProxyRenderer};
 use torii_proto::envoy::config::core::v3::Node;
 use torii_proto::envoy::service::discovery::v3::{DeltaDiscoveryRequest, DeltaDiscoveryResponse};

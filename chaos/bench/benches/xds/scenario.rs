@@ -3,7 +3,7 @@
 use std::error::Error;
 use std::sync::Arc;
 
-use torii_mesh::{Index, ProxyId};
+use torii_index::{Index, ProxyId};
 use torii_resource::format::universal;
 use torii_resource::{Resource, Stamp};
 

@@ -3,7 +3,7 @@
 use clap::{Args, ValueEnum};
 use serde_json::Value;
 use torii_api_types::inspect::policies::PolicyValue;
-use torii_mesh::ProxyId;
+use torii_index::ProxyId;
 
 use crate::commands::{connect, proxy_arg};
 use crate::error::{Exit, Failure};

@@ -8,7 +8,7 @@ const NO_IO_CRATES: [&str; 9] = [
     "zone/explain",
     "zone/gateway-api",
     "zone/ir",
-    "zone/mesh",
+    "zone/index",
     "zone/pipeline",
     "zone/render",
     "zone/translate",

@@ -8,8 +8,8 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::timeout;
 
+use torii_index::{Index, ProxyId};
 use torii_ir::{SecretName, SecretString};
-use torii_mesh::{Index, ProxyId};
 use torii_pipeline::render_sidecar;
 use torii_render::tls::secret;
 use torii_render::{DataplaneFeatures, TypeUrl, XdsResource, XdsSnapshot, split_sidecar_listeners};

@@ -1,7 +1,7 @@
 use rcgen::{CertificateParams, KeyPair, date_time_ymd};
 use torii_api_types::explain::{GatewayRequest, RequestOutcome};
+use torii_index::{GatewayView, Index};
 use torii_ir::Endpoint;
-use torii_mesh::{GatewayView, Index};
 use torii_pipeline::render_gateway;
 
 use crate::tests::resource;

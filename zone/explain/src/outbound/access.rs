@@ -4,8 +4,8 @@
 use std::net::IpAddr;
 
 use torii_api_types::explain::{BackendProblem, OutboundQuery, default_port};
+use torii_index::{SidecarView, UpstreamView};
 use torii_ir::{Diagnostics, Endpoint, PassthroughRule, PassthroughTarget, Source};
-use torii_mesh::{SidecarView, UpstreamView};
 use torii_resource::kinds::mesh_passthrough::PassthroughProtocol;
 use torii_resource::kinds::mesh_traffic_permission::PermissionAction;
 use torii_resource::kinds::{Mesh, MeshPassthrough};

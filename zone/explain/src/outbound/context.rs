@@ -4,7 +4,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use torii_api_types::explain::{CrossMeshTrace, OutboundQuery};
-use torii_mesh::{Gateway, Index, ProxyId, SidecarView, UnresolvedReason};
+use torii_index::{Gateway, Index, ProxyId, SidecarView, UnresolvedReason};
 use torii_resource::hostname::{covers, normalize, specificity};
 use torii_resource::kinds::TrafficPermission;
 use torii_resource::policy::AnyPolicy;
@@ -31,7 +31,7 @@ pub struct OutboundContext {
     /// The address of the hostname if it is that of a Kubernetes Service or pod.
     pub kubernetes_address: Option<IpAddr>,
     /// What decides whether the sidecars of the mesh accept the proxy.
-    pub(super) access: torii_mesh::BackendAccess,
+    pub(super) access: torii_index::BackendAccess,
     /// The MeshGateways of the meshes that the sidecar's outbounds refer to.
     gateways: Vec<Arc<Gateway>>,
     /// The policies of those meshes.

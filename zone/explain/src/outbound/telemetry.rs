@@ -1,7 +1,7 @@
 //! Describes which MeshAccessLogs, MeshTraces and MeshProxyPatches apply to an outbound request.
 
+use torii_index::SidecarView;
 use torii_ir::{Diagnostics, LogCondition};
-use torii_mesh::SidecarView;
 use torii_translate::outbound::TargetRule;
 use torii_translate::policy::telemetry::{ProxyHost, TelemetryProxy};
 use torii_translate::policy::tracing::mesh::ProxyTracing;

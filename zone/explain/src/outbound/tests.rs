@@ -1,7 +1,7 @@
 use torii_api_types::explain::BackendTrace;
 use torii_api_types::explain::GatewayRequest;
 use torii_api_types::explain::{OutboundExplanation, OutboundOutcome, OutboundQuery};
-use torii_mesh::Index;
+use torii_index::Index;
 use torii_pipeline::render_sidecar;
 use torii_render::{DataplaneFeatures, TypeUrl};
 
@@ -76,7 +76,7 @@ fn failure_reason(explanation: &OutboundExplanation) -> &str {
 fn explanation_matches_rendered_sidecar_config() {
     let index = index(&[]);
     let view = index
-        .sidecar(&torii_mesh::ProxyId {
+        .sidecar(&torii_index::ProxyId {
             mesh: "default".to_owned(),
             name: "web".to_owned(),
         })

@@ -4,8 +4,8 @@
 
 use std::sync::Arc;
 
+use torii_index::{EgressMesh, OutboundView, Protocol, ZoneProxy};
 use torii_ir::Diagnostics;
-use torii_mesh::{EgressMesh, OutboundView, Protocol, ZoneProxy};
 use torii_proto::envoy::config::listener::v3::{Filter, FilterChain};
 use torii_resource::tags::{SERVICE, Tags};
 use torii_translate::policy::enforcement::select_for_external;

@@ -4,8 +4,8 @@
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use torii_index::{GatewayProxy, MissingSecretPolicy};
 use torii_ir::{AgentTelemetry, Diagnostic, Diagnostics};
-use torii_mesh::{GatewayProxy, MissingSecretPolicy};
 use torii_translate::policy::telemetry::ProxyHost;
 use torii_translate::{ProxyTranslator, Translation};
 

@@ -2,7 +2,7 @@
 
 use std::net::IpAddr;
 
-use torii_mesh::ZoneProxy;
+use torii_index::ZoneProxy;
 use torii_proto::envoy::config::core::v3::TrafficDirection;
 use torii_proto::envoy::config::listener::v3::filter::ConfigType;
 use torii_proto::envoy::config::listener::v3::listener::{

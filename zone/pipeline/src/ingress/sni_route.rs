@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use torii_index::{Endpoint, ExportedMesh, ExportedService, IngressView, ServiceBackend};
 use torii_ir::{self as ir, ResourceRef};
 use torii_ir::{DiagnosticLocation, Diagnostics};
-use torii_mesh::{Endpoint, ExportedMesh, ExportedService, IngressView, ServiceBackend};
 use torii_resource::tags::{SERVICE, Tags, match_rank};
 use torii_resource::{CompactMap, kinds};
 use torii_translate::upstream::name;

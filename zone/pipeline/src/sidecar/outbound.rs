@@ -14,8 +14,8 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use torii_index::{OutboundView, Protocol, SidecarView, ViewChanges, VipOutbound};
 use torii_ir::{self as ir, DiagnosticLocation, Diagnostics, NoEndpointsReason};
-use torii_mesh::{OutboundView, Protocol, SidecarView, ViewChanges, VipOutbound};
 use torii_resource::kinds::{RateLimit, TrafficLog};
 use torii_resource::tags::{SERVICE, Tags};
 use torii_resource::{ResourceKey, kinds};

@@ -4,8 +4,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use torii_index::{SidecarView, UpstreamView, ViewChanges};
 use torii_ir::{Diagnostic, Diagnostics};
-use torii_mesh::{SidecarView, UpstreamView, ViewChanges};
 use torii_translate::policy::tracing::legacy::Tracer;
 
 use crate::interner::XdsInterner;

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use torii_mesh::SidecarView;
+use torii_index::SidecarView;
 
 use super::outbounds::IncrementalOutbounds;
 use super::shared::{DnsTable, Shared, lock};

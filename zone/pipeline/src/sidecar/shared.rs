@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
 use prost::Message as _;
 
-use torii_mesh::{ProxyId, SidecarProxy, SidecarView, VipOutbounds};
+use torii_index::{ProxyId, SidecarProxy, SidecarView, VipOutbounds};
 use torii_proto::kuma::mesh::v1alpha1::Dataplane;
 use torii_proto::kuma::mesh::v1alpha1::dataplane::Networking;
 use torii_proto::kuma::mesh::v1alpha1::dataplane::networking::Inbound;

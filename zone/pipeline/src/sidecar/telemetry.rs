@@ -3,8 +3,8 @@
 
 use std::collections::BTreeSet;
 
+use torii_index::SidecarView;
 use torii_ir::{self as ir, Diagnostics};
-use torii_mesh::SidecarView;
 use torii_resource::policy::PASS_THROUGH;
 use torii_resource::targetref::Destination;
 use torii_translate::policy as translate;

@@ -1,7 +1,7 @@
 //! Renders the tunnel acceptor: one port that accepts tunnels, and one forwarding port for each
 //! initiator.
 
-use torii_mesh::{InitiatorIngress, ZoneProxy};
+use torii_index::{InitiatorIngress, ZoneProxy};
 use torii_proto::envoy::config::cluster::v3::cluster::{
     ClusterDiscoveryType, CustomClusterType, LbPolicy,
 };

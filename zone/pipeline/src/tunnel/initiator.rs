@@ -3,7 +3,7 @@
 
 use std::net::IpAddr;
 
-use torii_mesh::AcceptorIngress;
+use torii_index::AcceptorIngress;
 use torii_proto::envoy::config::cluster::v3::cluster::{DiscoveryType, DnsLookupFamily};
 use torii_proto::envoy::config::core::v3::address::Address as AddressKind;
 use torii_proto::envoy::config::core::v3::envoy_internal_address::AddressNameSpecifier;

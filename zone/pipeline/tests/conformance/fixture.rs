@@ -7,7 +7,7 @@ use std::sync::Arc;
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
-use torii_mesh::{GatewayView, Index, ProxyId};
+use torii_index::{GatewayView, Index, ProxyId};
 use torii_resource::format::universal;
 use torii_resource::{Resource, Revision, Stamp};
 

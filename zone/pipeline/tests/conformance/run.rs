@@ -7,7 +7,7 @@ use std::thread;
 
 use torii_api_types::explain::{GatewayRequest, RequestOutcome, ResponseSource};
 use torii_explain::explain;
-use torii_mesh::GatewayView;
+use torii_index::GatewayView;
 use torii_pipeline::{GroupRenderer, PerProxyInput, PerProxyRenderer};
 use torii_render::{EcdsRouteTables, RouteTrees, ScopedRouteTables, TypeUrl, XdsSnapshot};
 

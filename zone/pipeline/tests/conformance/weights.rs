@@ -6,7 +6,7 @@ use serde_json::json;
 
 use torii_api_types::explain::{GatewayRequest, RequestOutcome};
 use torii_explain::explain;
-use torii_mesh::{Index, ProxyId};
+use torii_index::{Index, ProxyId};
 use torii_pipeline::render_gateway;
 
 use crate::client::Client;

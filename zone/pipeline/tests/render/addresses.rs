@@ -6,7 +6,7 @@ use std::sync::Arc;
 use proptest::prelude::*;
 use serde_json::Value;
 
-use torii_mesh::{HostAddresses, Index, ProxyId};
+use torii_index::{HostAddresses, Index, ProxyId};
 use torii_pipeline::{SidecarRenderer, XdsInterner, render_sidecar};
 use torii_render::{DataplaneFeatures, DnsMode, Rendered, TypeUrl, split_sidecar_listeners};
 

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use torii_mesh::{Index, ProxyId};
+use torii_index::{Index, ProxyId};
 use torii_pipeline::render_sidecar;
 use torii_render::{DataplaneFeatures, Rendered, TypeUrl};
 

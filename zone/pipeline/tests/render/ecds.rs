@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use serde_json::Value;
 
-use torii_mesh::{Index, ProxyId};
+use torii_index::{Index, ProxyId};
 use torii_pipeline::{GroupRenderer, PerProxyInput, PerProxyRenderer};
 use torii_render::{EcdsRouteTables, TypeUrl, XdsSnapshot, split_sidecar_listeners};
 use torii_resource::{ResourceKey, Revision};

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use proptest::prelude::*;
 use proptest::sample::select;
 
-use torii_mesh::{Index, ProxyId};
+use torii_index::{Index, ProxyId};
 use torii_pipeline::{GroupRenderer, PerProxyInput, PerProxyRenderer};
 use torii_render::{
     EcdsRouteTables, Rendered, RouteTrees, ScopedRouteTables, TypeUrl, XdsSnapshot,

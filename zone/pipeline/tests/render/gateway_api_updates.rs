@@ -3,7 +3,7 @@
 
 use serde_json::json;
 
-use torii_mesh::{Index, ProxyId};
+use torii_index::{Index, ProxyId};
 use torii_pipeline::{Renderer, render_gateway};
 use torii_render::{TypeUrl, XdsSnapshot};
 

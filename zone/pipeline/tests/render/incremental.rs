@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use torii_mesh::{Index, ProxyId};
+use torii_index::{Index, ProxyId};
 use torii_pipeline::SidecarRenderer;
 use torii_render::{DataplaneFeatures, DnsMode, Rendered, TypeUrl, XdsResource};
 

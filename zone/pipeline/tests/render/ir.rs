@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use serde_json::{Value, json};
 
+use torii_index::{GatewayView, Index, ProxyId};
 use torii_ir::{self as ir, Diagnostics};
-use torii_mesh::{GatewayView, Index, ProxyId};
 use torii_resource::format::universal;
 use torii_translate::Translator;
 use torii_translate::policy::telemetry::ProxyHost;

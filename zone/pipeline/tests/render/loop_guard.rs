@@ -1,7 +1,7 @@
 //! Tests that no endpoint routes back to the proxy itself, regardless of how its address is written
 //! or which resource defines it.
 
-use torii_mesh::{HostAddresses, Index, ProxyId};
+use torii_index::{HostAddresses, Index, ProxyId};
 use torii_pipeline::render_gateway;
 use torii_render::{Rendered, TypeUrl};
 

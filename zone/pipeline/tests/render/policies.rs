@@ -6,8 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use torii_index::{Index, ProxyId};
 use torii_ir::Diagnostic;
-use torii_mesh::{Index, ProxyId};
 use torii_pipeline::{render_gateway, render_sidecar};
 use torii_render::{DataplaneFeatures, Rendered, XdsSnapshot};
 use torii_resource::policy::AttachmentPoint;

@@ -1,8 +1,8 @@
 //! Tests of MeshHTTPRoute and MeshTCPRoute: which rules a gateway or sidecar serves, and what it
 //! reports.
 
+use torii_index::{Index, ProxyId};
 use torii_ir::{Action, Diagnostics, RedirectPort, Traffic};
-use torii_mesh::{Index, ProxyId};
 use torii_resource::tags::Tags;
 use torii_translate::last_known_good::is_needed;
 use torii_translate::outbound::{OutboundResolver, ServedOutbound, WeightedDestination};

@@ -12,7 +12,7 @@ use std::sync::Arc;
 use jiff::Timestamp;
 use proptest::prelude::*;
 
-use torii_mesh::{AffectedProxies, Index, ProxyId};
+use torii_index::{AffectedProxies, Index, ProxyId};
 use torii_pipeline::{Renderer, render_gateway};
 use torii_render::{Rendered, TypeUrl, XdsResource};
 use torii_resource::format::universal;

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use torii_api_types::explain::{GatewayRequest, RequestOutcome};
 use torii_explain::explain;
-use torii_mesh::{Index, ProxyId};
+use torii_index::{Index, ProxyId};
 use torii_pipeline::{Renderer, render_gateway};
 use torii_proto::torii::status::v1::Severity;
 use torii_render::{Rendered, TypeUrl, XdsSnapshot};

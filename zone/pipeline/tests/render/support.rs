@@ -9,8 +9,8 @@ use std::sync::Arc;
 use jiff::Timestamp;
 use serde_json::{Map, Value, json};
 
+use torii_index::{GatewayView, Index, ProxyId};
 use torii_ir::Diagnostic;
-use torii_mesh::{GatewayView, Index, ProxyId};
 use torii_pipeline::render_gateway;
 use torii_proto::descriptor;
 use torii_render::{Rendered, TypeUrl, XdsSnapshot};

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use serde_json::{Value, json};
 
-use torii_mesh::{Index, ProxyId};
+use torii_index::{Index, ProxyId};
 use torii_pipeline::{SidecarRenderer, XdsInterner, render_sidecar};
 use torii_render::{AgentTelemetry, DataplaneFeatures, Rendered, TypeUrl, split_sidecar_listeners};
 

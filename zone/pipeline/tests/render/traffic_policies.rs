@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value, json};
 
-use torii_mesh::{Index, ProxyId};
+use torii_index::{Index, ProxyId};
 use torii_pipeline::{render_egress, render_gateway, render_sidecar};
 use torii_render::{DEFAULT_SYSTEM_CA, DataplaneFeatures, Rendered, TypeUrl};
 

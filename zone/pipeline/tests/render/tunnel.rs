@@ -4,8 +4,8 @@ use std::process::Command;
 
 use serde_json::json;
 
+use torii_index::{Index, ProxyId};
 use torii_ir::SecretString;
-use torii_mesh::{Index, ProxyId};
 use torii_pipeline::render_ingress;
 use torii_render::{ProxyIdentity, Rendered, TypeUrl};
 

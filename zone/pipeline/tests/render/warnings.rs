@@ -1,7 +1,7 @@
 //! Tests that a zone reports unexpected combinations of gateway resources, and keeps the reports
 //! current.
 
-use torii_mesh::{Index, ProxyId};
+use torii_index::{Index, ProxyId};
 use torii_pipeline::Renderer;
 
 use crate::support::{changes, parse_resources};

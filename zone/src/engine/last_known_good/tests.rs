@@ -5,7 +5,7 @@ use base64::engine::general_purpose::STANDARD as BASE64;
 use tempfile::TempDir;
 
 use torii_api::resources::system_change;
-use torii_mesh::{Index, ProxyId};
+use torii_index::{Index, ProxyId};
 use torii_pipeline::render_gateway;
 use torii_render::{Rendered, TypeUrl};
 use torii_resource::format::universal;

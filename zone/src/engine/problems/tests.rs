@@ -1,5 +1,5 @@
+use torii_index::ShadowedGateway;
 use torii_ir::Diagnostic;
-use torii_mesh::ShadowedGateway;
 use torii_proto::torii::status::v1::{Category, Severity};
 use torii_resource::ResourceKey;
 

@@ -1,6 +1,6 @@
 use std::sync::Arc;
 
-use torii_mesh::{Index, ProxyId};
+use torii_index::{Index, ProxyId};
 use torii_pipeline::{PerProxyRenderer, XdsInterner};
 use torii_render::{DataplaneFeatures, TypeUrl};
 use torii_resource::format::universal;

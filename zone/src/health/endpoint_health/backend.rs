@@ -3,8 +3,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use torii_index::ProxyId;
 use torii_ir::{self as ir, Source};
-use torii_mesh::ProxyId;
 use torii_proto::torii::status::v1::{Problem, Severity};
 
 use super::service::{DegradedService, traffic_problem};

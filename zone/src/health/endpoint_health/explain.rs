@@ -3,9 +3,9 @@
 use torii_api_types::explain::{
     BackendTrace, EndpointTrace, Explanation, OutboundExplanation, OutboundOutcome,
 };
+use torii_index::ProxyId;
 use torii_ir::Endpoint;
 use torii_ir::name::service_of_cluster;
-use torii_mesh::ProxyId;
 
 use super::endpoint::EndpointHealth;
 use super::service::DegradedService;

@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
+use torii_index::{Index, Instance, ProxyId};
 use torii_ir::Endpoint;
-use torii_mesh::{Index, Instance, ProxyId};
 use torii_proto::torii::status::v1::{Category, Problem, Severity};
 use torii_resource::gateway_api::BackendService;
 use torii_resource::json_kind::JsonKind as _;

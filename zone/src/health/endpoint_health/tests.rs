@@ -1,7 +1,7 @@
 use jiff::Timestamp;
 
 use torii_api_types::explain::{BackendTrace, EndpointTrace, OutboundExplanation, OutboundOutcome};
-use torii_mesh::Index;
+use torii_index::Index;
 use torii_proto::envoy::config::core::v3::address::Address as AddressKind;
 use torii_proto::envoy::config::core::v3::socket_address::PortSpecifier;
 use torii_proto::envoy::config::core::v3::{Address, SocketAddress};

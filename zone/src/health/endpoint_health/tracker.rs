@@ -9,8 +9,8 @@ use std::time::Duration;
 use jiff::{SignedDuration, Timestamp};
 
 use torii_api_types::lrs_extension::ExtraEndpointStats;
+use torii_index::ProxyId;
 use torii_ir::name::service_of_cluster;
-use torii_mesh::ProxyId;
 use torii_proto::envoy::config::core::v3::address::Address;
 use torii_proto::envoy::config::core::v3::socket_address::PortSpecifier;
 use torii_proto::envoy::config::endpoint::v3::{ClusterStats, UpstreamEndpointStats};

@@ -1,10 +1,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
+use torii_index::ProxyId;
 use torii_kds::WireKey;
 use torii_kds::fencing::FenceState;
 use torii_kds::kuma::restore_type;
 use torii_kds::receiver::{InvalidResource, Transaction, TypeChange};
-use torii_mesh::ProxyId;
 use torii_resource::kinds::{Dataplane, MeshGateway, ZoneEgress, ZoneIngress};
 use torii_resource::meta::label;
 use torii_resource::{Kind, KindName, Resource};

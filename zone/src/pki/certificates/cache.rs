@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 
-use torii_mesh::ProxyId;
+use torii_index::ProxyId;
 use torii_proto::torii::status::v1::ProxyActivity;
 
 use super::IssuedIdentity;

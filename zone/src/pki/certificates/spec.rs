@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use torii_mesh::ProxyId;
+use torii_index::ProxyId;
 use torii_resource::kinds::{Dataplane, Mesh};
 use torii_resource::tags::SERVICE;
 use torii_resource::{ResourceKey, mesh_ca};

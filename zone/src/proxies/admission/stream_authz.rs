@@ -8,7 +8,7 @@ use tonic::Status;
 
 use torii_api::wait_until_invalid;
 use torii_auth::ProxyToken;
-use torii_mesh::ProxyId;
+use torii_index::ProxyId;
 use torii_store::View;
 
 use super::{ProxyAdmission, auth_error_status, reauth_status};

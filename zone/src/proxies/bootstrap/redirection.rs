@@ -7,7 +7,7 @@
 use prost::Message as _;
 use serde::Deserialize;
 
-use torii_mesh::ProxyId;
+use torii_index::ProxyId;
 use torii_proto::kuma::mesh::v1alpha1::Dataplane;
 use torii_proto::kuma::mesh::v1alpha1::dataplane::networking::gateway::GatewayType;
 use torii_proto::kuma::mesh::v1alpha1::dataplane::networking::transparent_proxying::IpFamilyMode;

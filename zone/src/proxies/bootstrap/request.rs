@@ -5,7 +5,7 @@ use std::fmt;
 use serde::Deserialize;
 use serde_json::{Map, Value};
 
-use torii_mesh::ProxyId;
+use torii_index::ProxyId;
 
 use super::redirection::AgentRedirection;
 

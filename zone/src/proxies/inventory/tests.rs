@@ -1,5 +1,5 @@
 use torii_api_types::status::ProxyState;
-use torii_mesh::ProxyId;
+use torii_index::ProxyId;
 use torii_proto::torii::status::v1::ProxyReport;
 
 use super::{InventoryState, MAX_TOMBSTONES};

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use serde_json::json;
 
-use torii_mesh::Protocol;
+use torii_index::Protocol;
 use torii_resource::json_kind::{IntOrString, JsonKind as _};
 use torii_resource::kinds::MeshService;
 use torii_resource::kinds::mesh_service::MeshServicePort;

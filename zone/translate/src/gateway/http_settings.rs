@@ -1,8 +1,8 @@
 //! The HTTP settings in which a MeshGateway and a Gateway of the Gateway API differ
 //! (`docs/reference/defaults.md`).
 
+use torii_index::GatewayGroupView;
 use torii_ir::HttpSettings;
-use torii_mesh::GatewayGroupView;
 
 /// As in Kuma (gateway-xds §2.2).
 const MESH_GATEWAY: HttpSettings = HttpSettings {

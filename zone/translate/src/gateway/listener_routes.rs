@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use torii_mesh::IndexedRoute;
+use torii_index::IndexedRoute;
 
 use crate::kuma::virtual_hosts::RoutesByHostname;
 use crate::routing::difference;

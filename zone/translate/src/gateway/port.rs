@@ -4,11 +4,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use torii_index::GatewayGroupView;
 use torii_ir::{
     self as ir, DiagnosticLocation, Diagnostics, DownstreamTls, ResourceRef, SecretContent,
     SecretName, Traffic,
 };
-use torii_mesh::GatewayGroupView;
 use torii_proto::kuma::mesh::v1alpha1::mesh_gateway::listener::Protocol;
 use torii_proto::kuma::mesh::v1alpha1::mesh_gateway::tls::Mode;
 use torii_proto::torii::status::v1::Severity;

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use torii_index::GatewayProxy;
 use torii_ir::{self as ir, DiagnosticLocation, Diagnostics, ResourceRef};
-use torii_mesh::GatewayProxy;
 use torii_proto::kuma::mesh::v1alpha1::{LoggingBackend, TracingBackend};
 use torii_resource::{ResourceKey, kinds};
 

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use torii_index::{GatewayGroupView, IndexedRoute, ListenerView};
 use torii_ir::{self as ir, Diagnostics, Fallback, HeaderAction, HeaderEdit, ResourceRef};
-use torii_mesh::{GatewayGroupView, IndexedRoute, ListenerView};
 
 use crate::kuma::backend::RouteResource;
 use crate::kuma::listener::{self, ListenerGroup};

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use torii_index::GatewayGroupView;
 use torii_ir::{Diagnostic, Diagnostics};
-use torii_mesh::GatewayGroupView;
 use torii_resource::gateway_warnings;
 
 use crate::diagnostics::CachedDiagnostics;

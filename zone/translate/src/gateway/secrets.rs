@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use torii_index::{GatewayGroupView, MissingSecretPolicy, SecretData};
 use torii_ir::{
     DiagnosticLocation, Diagnostics, ResourceRef, Secret, SecretContent, SecretName, SecretString,
 };
-use torii_mesh::{GatewayGroupView, MissingSecretPolicy, SecretData};
 use torii_resource::{ResourceKey, kinds};
 
 use crate::last_known_good;

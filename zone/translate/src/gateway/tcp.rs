@@ -1,7 +1,7 @@
 //! Tracks the cluster references of a group of TCP or TLS listeners.
 
+use torii_index::GatewayGroupView;
 use torii_ir::{self as ir, Diagnostics};
-use torii_mesh::GatewayGroupView;
 
 use crate::kuma::listener::ListenerGroup;
 use crate::kuma::tcp;

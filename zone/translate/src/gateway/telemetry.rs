@@ -4,8 +4,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use torii_index::{GatewayGroupView, OtlpBackends};
 use torii_ir::{self as ir, Diagnostics, DownstreamTls, Traffic};
-use torii_mesh::{GatewayGroupView, OtlpBackends};
 use torii_resource::json_kind::JsonKind as _;
 use torii_resource::kinds::{MeshAccessLog, MeshMetric, MeshTrace};
 use torii_resource::targetref::{Destination, MatchedPolicies};

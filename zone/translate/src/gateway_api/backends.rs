@@ -4,8 +4,8 @@
 use std::sync::Arc;
 
 use torii_gateway_api::{BackendTarget, BackendUse};
+use torii_index::GatewayGroupView;
 use torii_ir::Target;
-use torii_mesh::GatewayGroupView;
 use torii_resource::tags::{SERVICE, Tags};
 
 use crate::upstream::backend::{UpstreamKind, destination_info};

@@ -9,8 +9,8 @@ use imbl::ordmap::DiffItem;
 use torii_gateway_api::{
     BackendTarget, BackendUse, ResolvedGateway, ResolvedListener, ResolvedService,
 };
+use torii_index::Protocol;
 use torii_ir::{self as ir, DiagnosticLocation, Diagnostics};
-use torii_mesh::Protocol;
 use torii_proto::torii::status::v1::{Category, Severity};
 use torii_resource::tags::Tags;
 

@@ -11,8 +11,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use torii_gateway_api::ResolvedListener;
+use torii_index::{Egress, ExternalServiceView, GatewayGroupView, ListenerPolicies, MeshSettings};
 use torii_ir::{Diagnostics, Source};
-use torii_mesh::{Egress, ExternalServiceView, GatewayGroupView, ListenerPolicies, MeshSettings};
 use torii_resource::hostname::covers;
 
 use crate::routing::RoutingCache;

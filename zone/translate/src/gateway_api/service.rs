@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use torii_gateway_api::{BackendTarget, ResolvedBackendTls, ResolvedListener, ResolvedService};
+use torii_index::Protocol;
 use torii_ir::{self as ir, Diagnostics, NoEndpointsReason, SecretName, Upstream};
-use torii_mesh::Protocol;
 use torii_resource::CompactMap;
 
 use super::{ApiInput, certificate_name, stream};

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use torii_index::{GatewayGroupView, IndexedRoute, MissingSecretPolicy, UpstreamView};
 use torii_ir::name::UNRESOLVED_CLUSTER;
 use torii_ir::{self as ir, DiagnosticLocation, Diagnostics, NoEndpointsReason, Source, Target};
-use torii_mesh::{GatewayGroupView, IndexedRoute, MissingSecretPolicy, UpstreamView};
 use torii_proto::torii::status::v1::{Category, Severity};
 use torii_resource::kinds::mesh_traffic_permission::PermissionAction;
 use torii_resource::tags::Tags;

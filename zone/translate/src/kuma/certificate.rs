@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
+use torii_index::{GatewayGroupView, ListenerView, MissingSecretPolicy, SecretData};
 use torii_ir::{self as ir, DiagnosticLocation, Diagnostics, SecretName};
-use torii_mesh::{GatewayGroupView, ListenerView, MissingSecretPolicy, SecretData};
 use torii_proto::kuma::mesh::v1alpha1::mesh_gateway::Listener;
 use torii_proto::kuma::system::v1alpha1::DataSource;
 use torii_proto::kuma::system::v1alpha1::data_source::Type;

@@ -1,8 +1,8 @@
 //! Reports policies and routes that select a gateway but have no effect
 //! (policies §4.9, §4.13, §4.10, §4.11).
 
+use torii_index::{GatewayGroupView, IndexedRoute, MeshSettings};
 use torii_ir::{DiagnosticLocation, Diagnostics};
-use torii_mesh::{GatewayGroupView, IndexedRoute, MeshSettings};
 use torii_proto::kuma::mesh::v1alpha1::mesh_gateway::listener::Protocol;
 use torii_proto::torii::status::v1::{Category, Severity};
 use torii_resource::gateway_warnings::{GatewayBinding, ListenerBinding};

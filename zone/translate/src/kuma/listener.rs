@@ -3,10 +3,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use torii_index::{Gateway, GatewayGroupView, ListenerView};
 use torii_ir::name::ANY_HOST;
 use torii_ir::{DiagnosticLocation, Diagnostics};
 use torii_ir::{ResourceRef, Source};
-use torii_mesh::{Gateway, GatewayGroupView, ListenerView};
 use torii_proto::kuma::mesh::v1alpha1::certificate_authority_backend::Mode as CaMode;
 use torii_proto::kuma::mesh::v1alpha1::mesh_gateway::listener::Protocol;
 use torii_proto::kuma::mesh::v1alpha1::mesh_gateway::tls::Mode;

@@ -3,8 +3,8 @@
 
 use std::sync::Arc;
 
+use torii_index::{GatewayGroupView, ListenerPolicies};
 use torii_ir::{self as ir, Diagnostics, Sourced};
-use torii_mesh::{GatewayGroupView, ListenerPolicies};
 use torii_resource::kinds::{ProxyTemplate, TrafficLog, TrafficTrace};
 use torii_resource::policy::{self, PASS_THROUGH, Policy};
 use torii_resource::tags::Tags;

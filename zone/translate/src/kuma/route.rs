@@ -7,12 +7,12 @@ mod validate;
 
 use std::sync::Arc;
 
+use torii_index::{IndexedRoute, ListenerView, UpstreamView};
 use torii_ir::header::validate_text;
 use torii_ir::{
     self as ir, Action, DiagnosticLocation, Diagnostics, HeaderEdits, HostRewrite, HttpMatch,
     PathMatch, PathRewrite, ResourceRef,
 };
-use torii_mesh::{IndexedRoute, ListenerView, UpstreamView};
 use torii_proto::kuma::mesh::v1alpha1::mesh_gateway_route::http_route::Rule as RuleSpec;
 use torii_proto::kuma::mesh::v1alpha1::mesh_gateway_route::http_route::filter::rewrite::Path as RewriteSpec;
 use torii_resource::http_match;

@@ -1,8 +1,8 @@
 //! Translates the routes of a TCP or TLS listener into one set of weighted backends (gateway-xds
 //! §5.1, §5.2).
 
+use torii_index::UpstreamView;
 use torii_ir::{self as ir, DiagnosticLocation, Diagnostics, ResourceRef};
-use torii_mesh::UpstreamView;
 use torii_resource::kinds::MeshGatewayRoute;
 
 use crate::kuma::backend::{self, BackendPosition, ClusterRef, RouteResource};

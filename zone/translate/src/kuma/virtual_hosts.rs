@@ -11,9 +11,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use torii_index::{IndexedRoute, ListenerView};
 use torii_ir::name::ANY_HOST as ANY;
 use torii_ir::{DiagnosticLocation, Diagnostics};
-use torii_mesh::{IndexedRoute, ListenerView};
 use torii_resource::hostname;
 
 use crate::kuma::listener::ListenerGroup;

@@ -4,8 +4,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use torii_index::{GatewayGroupView, ListenerView};
 use torii_ir::Diagnostics;
-use torii_mesh::{GatewayGroupView, ListenerView};
 use torii_proto::kuma::mesh::v1alpha1::mesh_gateway::listener::Protocol;
 use torii_resource::kinds::{MeshHTTPRoute, MeshTCPRoute};
 use torii_resource::targetref::{TargetKind, TargetRefPolicy};

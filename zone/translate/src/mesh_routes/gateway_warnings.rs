@@ -3,8 +3,8 @@
 
 use std::collections::BTreeMap;
 
+use torii_index::GatewayGroupView;
 use torii_ir::{DiagnosticLocation, Diagnostics};
-use torii_mesh::GatewayGroupView;
 use torii_proto::torii::status::v1::{Category, Severity};
 use torii_resource::hostname;
 use torii_resource::kinds::MeshHTTPRoute;

@@ -4,11 +4,11 @@
 use std::cmp::Ordering;
 use std::sync::Arc;
 
+use torii_index::UpstreamView;
 use torii_ir::{
     DiagnosticLocation, Diagnostics, HeaderAction, HeaderEdit, HeaderEdits, HostRewrite,
     PathRewrite, Percentage, ResourceRef, Source,
 };
-use torii_mesh::UpstreamView;
 use torii_resource::kinds::MeshHTTPRoute;
 use torii_resource::kinds::mesh_http_route::{
     HttpRouteAction, HttpRouteHeaderModifier, HttpRouteItem, HttpRouteMatch, HttpRoutePathRewrite,

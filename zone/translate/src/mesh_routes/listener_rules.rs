@@ -4,9 +4,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use torii_index::UpstreamView;
 use torii_ir::Diagnostics;
 use torii_ir::name::ANY_HOST;
-use torii_mesh::UpstreamView;
 use torii_resource::hostname;
 use torii_resource::kinds::mesh_http_route::HttpRouteItem;
 use torii_resource::targetref::{TargetKind, TargetRefPolicy};

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
+use torii_index::UpstreamView;
 use torii_ir::{DiagnosticLocation, Diagnostics};
-use torii_mesh::UpstreamView;
 use torii_resource::kinds::MeshTCPRoute;
 use torii_resource::targetref::TargetRefPolicy;
 

@@ -2,7 +2,7 @@
 
 use std::net::{IpAddr, SocketAddr};
 
-use torii_mesh::{PodPort, SidecarView};
+use torii_index::{PodPort, SidecarView};
 use torii_resource::tags::{SERVICE, Tags};
 
 use crate::outbound::ServedOutbound;

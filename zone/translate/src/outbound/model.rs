@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
+use torii_index::{PodPort, SidecarProxy};
 use torii_ir::{DiagnosticLocation, Diagnostics};
-use torii_mesh::{PodPort, SidecarProxy};
 use torii_proto::kuma::mesh::v1alpha1::dataplane::Networking;
 use torii_proto::kuma::mesh::v1alpha1::dataplane::networking::Inbound;
 use torii_proto::kuma::mesh::v1alpha1::dataplane::networking::inbound::State;
@@ -165,7 +165,7 @@ fn validate(outbound: &ServedOutbound<'_>) -> Option<(&'static str, String)> {
 
 #[cfg(test)]
 mod tests {
-    use torii_mesh::ProxyId;
+    use torii_index::ProxyId;
 
     use super::*;
     use crate::testing::resource;

@@ -4,8 +4,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use torii_index::{Protocol, UpstreamView};
 use torii_ir::{DiagnosticLocation, Diagnostics};
-use torii_mesh::{Protocol, UpstreamView};
 use torii_proto::torii::status::v1::Category;
 use torii_resource::kinds::{MeshHTTPRoute, MeshTCPRoute, TrafficRoute};
 use torii_resource::policy::Policy;

@@ -3,10 +3,10 @@
 
 use std::sync::Arc;
 
+use torii_index::Protocol;
 use torii_ir::{
     Balancer, DiagnosticLocation, Diagnostics, OutboundRule, Percentage, ResourceRef, TrafficPolicy,
 };
-use torii_mesh::Protocol;
 use torii_proto::kuma::mesh::v1alpha1::traffic_route::Split;
 use torii_resource::ResourceKey;
 use torii_resource::kinds::TrafficRoute;

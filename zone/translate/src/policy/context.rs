@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
+use torii_index::{ListenerPolicies, Protocol};
 use torii_ir::{self as ir, DiagnosticLocation, Diagnostics, Duration, Sourced};
-use torii_mesh::{ListenerPolicies, Protocol};
 use torii_resource::policy::{self, ConnectionPolicy, Policy};
 use torii_resource::tags::Tags;
 use torii_resource::targetref::{

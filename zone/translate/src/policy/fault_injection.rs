@@ -4,8 +4,8 @@
 pub mod legacy;
 pub mod mesh;
 
+use torii_index::ListenerPolicies;
 use torii_ir::{self as ir, Diagnostics};
-use torii_mesh::ListenerPolicies;
 use torii_resource::kinds::FaultInjection;
 use torii_resource::policy::{self, Policy};
 use torii_resource::tags::{PROTOCOL, Tags};

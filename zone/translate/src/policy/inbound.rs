@@ -2,8 +2,8 @@
 
 use std::cmp::Reverse;
 
+use torii_index::{OutboundView, Protocol};
 use torii_ir::{self as ir, Duration, Sourced};
-use torii_mesh::{OutboundView, Protocol};
 use torii_resource::json_kind::JsonKind as _;
 use torii_resource::kinds::{MeshLoadBalancingStrategy, MeshTimeout};
 use torii_resource::tags::Tags;

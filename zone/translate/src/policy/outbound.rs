@@ -1,7 +1,7 @@
 //! Resolves the timeouts, retries and hash policies of a sidecar's outbound and of its rules.
 
+use torii_index::Protocol;
 use torii_ir::{self as ir, Diagnostics, Duration, Sourced};
-use torii_mesh::Protocol;
 use torii_resource::kinds::MeshLoadBalancingStrategy;
 
 use crate::outbound::{OutboundResolver, OutboundTarget, ServedOutbound};

@@ -1,7 +1,7 @@
 //! Translates MeshPassthrough and the Mesh's `networking.outbound.passthrough`.
 
+use torii_index::SidecarView;
 use torii_ir::{Diagnostics, Passthrough, PassthroughRule, PassthroughTarget, ResourceRef};
-use torii_mesh::SidecarView;
 use torii_resource::kinds::mesh_passthrough::PassthroughMode;
 use torii_resource::kinds::{Mesh, MeshPassthrough};
 

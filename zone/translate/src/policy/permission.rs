@@ -8,8 +8,8 @@ pub mod cross_mesh;
 
 use std::sync::Arc;
 
+use torii_index::{BackendAccess, MeshAccess, MeshSettings, SidecarProxy, UpstreamView};
 use torii_ir::{AccessRule, AccessRules, ClientCondition, Endpoint, ResourceRef, Source};
-use torii_mesh::{BackendAccess, MeshAccess, MeshSettings, SidecarProxy, UpstreamView};
 use torii_proto::kuma::mesh::v1alpha1::mesh::mesh_services::Mode as ServicesMode;
 use torii_resource::json_kind::JsonKind as _;
 use torii_resource::kinds::mesh_traffic_permission::PermissionAction;

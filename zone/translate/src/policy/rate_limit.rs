@@ -5,8 +5,8 @@ pub mod mesh;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use torii_index::{GatewayGroupView, ListenerPolicies};
 use torii_ir::{self as ir, Diagnostics};
-use torii_mesh::{GatewayGroupView, ListenerPolicies};
 use torii_resource::kinds::RateLimit;
 use torii_resource::policy::{self, Policy};
 

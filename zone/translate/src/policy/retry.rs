@@ -4,8 +4,8 @@
 pub mod legacy;
 mod mesh;
 
+use torii_index::{ListenerPolicies, Protocol};
 use torii_ir::{self as ir, Diagnostics, Sourced};
-use torii_mesh::{ListenerPolicies, Protocol};
 use torii_resource::kinds::mesh_retry::MeshRetryConf;
 use torii_resource::kinds::{MeshRetry, Retry};
 use torii_resource::policy::Policy;

@@ -4,8 +4,8 @@
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 
+use torii_index::{LocalAddresses, LoopReason, OtlpBackends, SidecarView};
 use torii_ir::{self as ir, AgentTelemetry, DiagnosticLocation, Diagnostics, ResourceRef, Source};
-use torii_mesh::{LocalAddresses, LoopReason, OtlpBackends, SidecarView};
 use torii_resource::json_kind::JsonKind as _;
 use torii_resource::kinds::MeshOpenTelemetryBackend;
 use torii_resource::kinds::collector_address::{CollectorEndpoint, OtlpTarget};

@@ -4,8 +4,8 @@
 pub mod legacy;
 pub(crate) mod mesh;
 
+use torii_index::{ListenerPolicies, Protocol};
 use torii_ir::{self as ir, DiagnosticLocation, Diagnostics, Duration, Sourced};
-use torii_mesh::{ListenerPolicies, Protocol};
 use torii_resource::Kind as _;
 use torii_resource::kinds::mesh_timeout::MeshTimeoutConf;
 use torii_resource::kinds::{MeshTimeout, Timeout};

@@ -9,8 +9,8 @@ use std::sync::Arc;
 
 use imbl::OrdMap;
 
+use torii_index::{GatewayGroupView, ListenerPolicies};
 use torii_ir::{self as ir, DiagnosticLocation, Diagnostics, SecretName};
-use torii_mesh::{GatewayGroupView, ListenerPolicies};
 use torii_resource::tags::{SERVICE, Tags};
 
 use super::diff::difference;

@@ -4,8 +4,8 @@ use std::any::Any;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use torii_index::{GatewayGroupView, ListenerPolicies};
 use torii_ir::{self as ir, Diagnostics, Fallback, Source};
-use torii_mesh::{GatewayGroupView, ListenerPolicies};
 use torii_resource::tags::Tags;
 
 use super::RouteSource;

@@ -4,8 +4,8 @@ use std::any::Any;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use torii_index::GatewayGroupView;
 use torii_ir::{self as ir, Diagnostics, Fallback, Source};
-use torii_mesh::GatewayGroupView;
 
 use super::clusters::ClusterCache;
 use super::diff::list_changes;

@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use torii_mesh::{
+use torii_index::{
     ExternalServiceView, IndexedExternalService, Protocol, RemoteService, Service, ServiceBackend,
     UpstreamView,
 };

@@ -3,9 +3,9 @@
 
 use std::net::IpAddr;
 
+use torii_index::{Protocol, UpstreamView};
 use torii_ir::name::trim_trailing_dot;
 use torii_ir::{self as ir, DiagnosticLocation, Diagnostics, ResourceRef, Upstream};
-use torii_mesh::{Protocol, UpstreamView};
 use torii_resource::kinds::Mesh;
 use torii_resource::tags::{SERVICE, Tags};
 
@@ -219,7 +219,7 @@ fn dns_name(host: &str) -> Option<&str> {
 
 #[cfg(test)]
 mod tests {
-    use torii_mesh::ListenerPolicies;
+    use torii_index::ListenerPolicies;
 
     use super::*;
     use crate::testing::{gateway_view, mtls_mesh};

@@ -7,11 +7,11 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use torii_ir::name::trim_trailing_dot;
-use torii_ir::{self as ir, DiagnosticLocation, Diagnostics, ResourceRef, Upstream};
-use torii_mesh::{
+use torii_index::{
     IndexedExternalService, ListedEndpoint, MissingSecretPolicy, SecretData, UpstreamView,
 };
+use torii_ir::name::trim_trailing_dot;
+use torii_ir::{self as ir, DiagnosticLocation, Diagnostics, ResourceRef, Upstream};
 use torii_proto::kuma::mesh::v1alpha1::external_service::networking::Tls;
 use torii_proto::kuma::system::v1alpha1::DataSource;
 use torii_proto::kuma::system::v1alpha1::data_source::Type;

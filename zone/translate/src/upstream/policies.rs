@@ -4,8 +4,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 
+use torii_index::{ListenerPolicies, OutboundView};
 use torii_ir::{Balancer, format};
-use torii_mesh::{ListenerPolicies, OutboundView};
 use torii_resource::policy::{self, ConnectionPolicy, Policy};
 use torii_resource::tags::Tags;
 use torii_resource::targetref::MatchedPolicies;

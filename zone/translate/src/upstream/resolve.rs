@@ -6,10 +6,10 @@
 
 use std::net::IpAddr;
 
+use torii_index::{Egress, HostAddresses, LocalAddresses, UpstreamView};
 use torii_ir::{
     DiagnosticLocation, Diagnostics, Endpoint, Endpoints, NoEndpointsReason, ResourceRef,
 };
-use torii_mesh::{Egress, HostAddresses, LocalAddresses, UpstreamView};
 use torii_proto::kuma::mesh::v1alpha1::mesh::mesh_services::Mode;
 use torii_resource::tags::{Tags, match_rank};
 use torii_resource::{CompactMap, kinds};

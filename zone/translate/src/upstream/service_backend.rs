@@ -1,8 +1,8 @@
 //! The rules by which a MeshService, MeshExternalService or MeshMultiZoneService differs from a
 //! service tag as a destination (targetref §5.4).
 
+use torii_index::{Protocol, ServiceBackend, UpstreamView};
 use torii_ir::{NoEndpointsReason, SanMatch};
-use torii_mesh::{Protocol, ServiceBackend, UpstreamView};
 use torii_resource::targetref::TargetKind;
 
 use crate::upstream::backend::{DestinationInfo, UpstreamKind};

@@ -1,6 +1,6 @@
 //! Builds the server names (SNI) that mesh proxies use to address services (mesh-traffic §1.8).
 
-use torii_mesh::CatalogPort;
+use torii_index::CatalogPort;
 use torii_resource::tags::{ANY, MESH, SERVICE, Tags};
 use torii_resource::targetref::TargetKind;
 
@@ -97,7 +97,7 @@ fn fnv1a(text: &str) -> u64 {
 
 #[cfg(test)]
 mod tests {
-    use torii_mesh::Protocol;
+    use torii_index::Protocol;
 
     use super::*;
     use crate::testing::resource;

@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 
 use torii_ir::Timeouts;
-use torii_mesh::Protocol;
+use torii_index::Protocol;
 use torii_translate::policy::inbound::InboundTraffic;
 use torii_proto::envoy::config::cluster::v3::Cluster;
 use torii_proto::envoy::config::cluster::v3::cluster::{ClusterDiscoveryType, DiscoveryType};

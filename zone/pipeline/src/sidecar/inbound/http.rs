@@ -1,6 +1,6 @@
 //! Renders the HTTP connection manager of an inbound, with inline routes (mesh-traffic §2.1).
 
-use torii_mesh::Protocol;
+use torii_index::Protocol;
 use torii_proto::envoy::config::core::v3::HttpProtocolOptions;
 use torii_proto::envoy::config::route::v3::route::Action;
 use torii_proto::envoy::config::route::v3::route_action::{ClusterSpecifier, HostRewriteSpecifier};

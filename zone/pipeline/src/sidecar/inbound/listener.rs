@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use prost::Message as _;
 
-use torii_mesh::Protocol;
+use torii_index::Protocol;
 use torii_proto::envoy::config::core::v3::TrafficDirection;
 use torii_proto::envoy::config::listener::v3::filter::ConfigType as FilterConfig;
 use torii_proto::envoy::config::listener::v3::{Filter, FilterChain, FilterChainMatch, Listener};

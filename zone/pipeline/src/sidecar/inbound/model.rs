@@ -4,8 +4,8 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
+use torii_index::Protocol;
 use torii_ir::{DiagnosticLocation, Diagnostics};
-use torii_mesh::Protocol;
 use torii_proto::kuma::mesh::v1alpha1::Mesh;
 use torii_proto::kuma::mesh::v1alpha1::certificate_authority_backend::Mode;
 use torii_proto::kuma::mesh::v1alpha1::dataplane::Networking;

@@ -1,8 +1,8 @@
 //! Builds the application health checks that Envoy runs for the zone control plane over HDS
 //! (control-plane-api §13), and applies their results.
 
+use torii_index::is_ready;
 use torii_ir::Diagnostics;
-use torii_mesh::is_ready;
 use torii_proto::envoy::config::core::v3::health_check::{HealthChecker, TcpHealthCheck};
 use torii_proto::envoy::config::core::v3::{HealthCheck, HealthStatus};
 use torii_proto::envoy::config::endpoint::v3::Endpoint;

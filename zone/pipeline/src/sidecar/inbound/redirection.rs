@@ -3,8 +3,8 @@
 
 use std::collections::BTreeSet;
 
+use torii_index::SidecarView;
 use torii_ir::{DiagnosticLocation, Diagnostics};
-use torii_mesh::SidecarView;
 use torii_resource::ResourceKey;
 use torii_translate::outbound::inbound_has_listener;
 

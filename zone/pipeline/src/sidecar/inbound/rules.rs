@@ -1,9 +1,9 @@
 //! Collects the RateLimits and FaultInjections of an inbound. Each applies only to requests from
 //! its sources (policies §4.3, §4.6).
 
+use torii_index::SidecarView;
 use torii_ir::Tracing;
 use torii_ir::{DiagnosticLocation, Diagnostics};
-use torii_mesh::SidecarView;
 use torii_proto::envoy::config::listener::v3::Filter;
 use torii_proto::envoy::config::route::v3::HeaderMatcher;
 use torii_proto::envoy::extensions::filters::http::fault::v3::HttpFault;

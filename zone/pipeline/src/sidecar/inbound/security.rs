@@ -1,7 +1,7 @@
 //! Applies MeshTLS, permissions, MeshRateLimit and MeshFaultInjection to an inbound.
 
+use torii_index::SidecarView;
 use torii_ir::{DiagnosticLocation, Diagnostics, TlsLimits};
-use torii_mesh::SidecarView;
 use torii_proto::envoy::config::listener::v3::Filter;
 use torii_proto::envoy::extensions::filters::http::fault::v3::HttpFault;
 use torii_resource::kinds::{FaultInjection, MeshPassthrough, RateLimit, TrafficPermission};

@@ -1,7 +1,7 @@
 //! Renders the timeouts, hash policies and circuit breaker of an inbound.
 
+use torii_index::SidecarView;
 use torii_ir::{self as ir, Duration, Sourced};
-use torii_mesh::SidecarView;
 use torii_proto::envoy::config::cluster::v3::Cluster;
 use torii_proto::envoy::config::route::v3::header_matcher::HeaderMatchSpecifier;
 use torii_proto::envoy::config::route::v3::route::Action;

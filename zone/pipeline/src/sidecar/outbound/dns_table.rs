@@ -6,7 +6,7 @@ use std::net::{Ipv4Addr, Ipv6Addr};
 
 use serde::Serialize;
 
-use torii_mesh::SidecarView;
+use torii_index::SidecarView;
 use torii_proto::envoy::config::core::v3::address::Address as AddressKind;
 use torii_proto::envoy::config::core::v3::data_source::Specifier;
 use torii_proto::envoy::config::core::v3::header_value_option::HeaderAppendAction;

@@ -2,7 +2,7 @@
 //! policies §4.9).
 
 use torii_ir::{OutboundHostRewrite, OutboundPathRewrite, OutboundRule, StringMatch, TrafficPolicy};
-use torii_mesh::Protocol;
+use torii_index::Protocol;
 use torii_proto::envoy::config::core::v3::header_value_option::HeaderAppendAction;
 use torii_proto::envoy::config::core::v3::{HttpProtocolOptions, RuntimeFractionalPercent};
 use torii_proto::envoy::config::route::v3::redirect_action::PathRewriteSpecifier;

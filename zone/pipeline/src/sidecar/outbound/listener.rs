@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use prost::Message as _;
 
+use torii_index::Protocol;
 use torii_ir as ir;
-use torii_mesh::Protocol;
 use torii_proto::envoy::config::core::v3::TrafficDirection;
 use torii_proto::envoy::config::listener::v3::filter::ConfigType;
 use torii_proto::envoy::config::listener::v3::{Filter, FilterChain, Listener};

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use ipnet::IpNet;
 
 use torii_ir::{Diagnostics, PassthroughRule, PassthroughTarget};
-use torii_mesh::SidecarView;
+use torii_index::SidecarView;
 use torii_proto::envoy::config::cluster::v3::Cluster;
 use torii_proto::envoy::config::cluster::v3::cluster::{
     ClusterDiscoveryType, DiscoveryType, LbPolicy,

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use torii_api_types::explain::{GatewayRequest, RequestOutcome};
 use torii_explain::explain;
-use torii_mesh::{GatewayView, Index, ProxyId};
+use torii_index::{GatewayView, Index, ProxyId};
 use torii_pipeline::{GroupRenderer, PerProxyInput, PerProxyRenderer};
 use torii_render::{EcdsRouteTables, Rendered, RouteTrees, ScopedRouteTables};
 

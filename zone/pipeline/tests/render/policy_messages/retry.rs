@@ -2,8 +2,8 @@
 
 use serde_json::{Value, json};
 
+use torii_index::Protocol;
 use torii_ir::Retry;
-use torii_mesh::Protocol;
 use torii_resource::kinds;
 use torii_translate::policy::retry::legacy::{for_route, max_connect_attempts};
 

@@ -7,8 +7,8 @@ use std::sync::Arc;
 
 use proptest::prelude::*;
 
+use torii_index::{AffectedProxies, HostAddresses, Index, ProxyId, SidecarView};
 use torii_ir::SecretString;
-use torii_mesh::{AffectedProxies, HostAddresses, Index, ProxyId, SidecarView};
 use torii_pipeline::{SidecarRenderer, render_sidecar};
 use torii_render::{DataplaneFeatures, DnsMode, ProxyIdentity, split_sidecar_listeners};
 use torii_resource::{Resource, ResourceKey};

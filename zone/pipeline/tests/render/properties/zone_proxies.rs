@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use proptest::prelude::*;
 
-use torii_mesh::{Index, ProxyId};
+use torii_index::{Index, ProxyId};
 use torii_pipeline::{render_egress, render_ingress};
 use torii_render::{DEFAULT_SYSTEM_CA, Rendered};
 use torii_resource::{Resource, ResourceKey};

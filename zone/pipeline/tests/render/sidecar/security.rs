@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use torii_mesh::{Index, ProxyId};
+use torii_index::{Index, ProxyId};
 use torii_render::{Rendered, TypeUrl, split_sidecar_listeners};
 
 use super::{ALLOW_WEB, LIMIT, MTLS_OFF, PERMISSIVE, STRICT, envoy, inbound, listener, rendered};

@@ -1,6 +1,6 @@
 //! Failover and load distribution between zones.
 
-use torii_mesh::Index;
+use torii_index::Index;
 
 use super::app::{App, wait_until};
 use super::network::Network;

@@ -27,7 +27,7 @@ fn start(name: &str, policy: &str) -> Network {
     network
 }
 
-fn zone(network: &Network, policies: &[&str]) -> torii_mesh::Index {
+fn zone(network: &Network, policies: &[&str]) -> torii_index::Index {
     let gateway = gateway_with_rule(&to_service("app"));
     let instance = instance("app", "app", 7000, "");
     network.zone("", &[&[&*gateway, &*instance], policies].concat())

@@ -1,6 +1,6 @@
 //! Which requests a gateway and a sidecar retry after the application has received them.
 
-use torii_mesh::{Index, ProxyId};
+use torii_index::{Index, ProxyId};
 use torii_pipeline::Renderer;
 use torii_render::TypeUrl;
 

@@ -1,7 +1,7 @@
 //! Serves the same routes in each form of route table (decision 011), and checks that the forms
 //! answer requests alike.
 
-use torii_mesh::{Index, ProxyId};
+use torii_index::{Index, ProxyId};
 use torii_pipeline::{GroupRenderer, PerProxyInput, PerProxyRenderer};
 use torii_render::{EcdsRouteTables, RouteTrees, ScopedRouteTables};
 

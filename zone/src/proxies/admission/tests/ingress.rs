@@ -5,7 +5,7 @@ use std::time::Duration;
 use tokio_util::sync::CancellationToken;
 use tonic::Code;
 
-use torii_mesh::ProxyId;
+use torii_index::ProxyId;
 use torii_proto::envoy::google::protobuf::{Value, value::Kind};
 use torii_resource::meta::label;
 use torii_runtime::clock;

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use torii_gateway_api::{ResolvedRetry, ResolvedRule};
+use torii_index::Protocol;
 use torii_ir::{self as ir, Diagnostics, Source, Sourced};
-use torii_mesh::Protocol;
 use torii_resource::targetref::Destination;
 
 use super::TableContext;

@@ -1,8 +1,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use torii_index::IndexedRoute;
 use torii_ir::{Diagnostics, PathMatch, PathRewrite};
-use torii_mesh::IndexedRoute;
 use torii_proto::kuma::mesh::v1alpha1::mesh_gateway_route::http_route::filter::header_filter::Header;
 use torii_proto::kuma::mesh::v1alpha1::mesh_gateway_route::http_route::filter::{
     Filter as Kind, HeaderFilter, Rewrite,

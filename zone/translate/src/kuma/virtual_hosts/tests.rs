@@ -1,8 +1,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use torii_index::{IndexedRoute, ListenerView};
 use torii_ir::Diagnostics;
-use torii_mesh::{IndexedRoute, ListenerView};
 use torii_proto::kuma::mesh::v1alpha1::mesh_gateway::Listener;
 use torii_proto::kuma::mesh::v1alpha1::mesh_gateway_route::{HttpRoute, conf};
 use torii_resource::tags::Tags;

@@ -5,9 +5,9 @@
 
 pub(super) mod format;
 
+use torii_index::{LocalAddresses, LoopReason, MeshSettings};
 use torii_ir::format::escape_literal;
 use torii_ir::{AccessLog, LogSink, LogValue, ResourceRef};
-use torii_mesh::{LocalAddresses, LoopReason, MeshSettings};
 use torii_proto::kuma::mesh::v1alpha1::{LoggingBackend, TrafficLog};
 use torii_resource::format::proto_struct;
 use torii_resource::kinds::Mesh;

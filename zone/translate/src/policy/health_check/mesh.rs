@@ -1,8 +1,8 @@
 //! Applies MeshHealthCheck (targetref §4.4). Its check replaces that of a HealthCheck, because Envoy
 //! rejects a cluster with two.
 
+use torii_index::Protocol;
 use torii_ir::{self as ir, Duration, HeaderAction, HeaderEdit, ProbeRequest, header};
-use torii_mesh::Protocol;
 use torii_resource::kinds::mesh_health_check::{MeshHealthCheckConf, MeshHttpCheck, MeshTcpCheck};
 use torii_resource::targetref::Merged;
 

@@ -3,8 +3,8 @@
 
 use std::collections::BTreeMap;
 
+use torii_index::{OutboundView, UpstreamView};
 use torii_ir::{self as ir, Balancer, DiagnosticLocation, Diagnostics, NoEndpointsReason};
-use torii_mesh::{OutboundView, UpstreamView};
 use torii_resource::kinds::MeshLoadBalancingStrategy;
 use torii_resource::kinds::mesh_load_balancing_strategy::{
     CrossZoneFailover, FailoverZoneSelection, LocalZoneAffinity, LocalityAwareness,

@@ -1,7 +1,7 @@
 //! Translates the TrafficPermission of a cross-mesh listener.
 
+use torii_index::{GatewayGroupView, ListenerView};
 use torii_ir::{AllowedClients, ClientMatch, ResourceRef};
-use torii_mesh::{GatewayGroupView, ListenerView};
 use torii_resource::kinds::TrafficPermission;
 use torii_resource::policy::Policy;
 use torii_resource::tags::{ANY, MESH};

@@ -7,8 +7,8 @@
 //! no policy sets retry conditions, such a request is retried only if its method is safe
 //! ([`ir::Retry::safe_methods`]). Other requests are retried only if they were never sent.
 
+use torii_index::Protocol;
 use torii_ir::{self as ir, Source, Sourced};
-use torii_mesh::Protocol;
 use torii_proto::kuma::mesh::v1alpha1::retry::Conf;
 use torii_proto::kuma::mesh::v1alpha1::retry::conf::{BackOff, Grpc, Http, grpc};
 use torii_proto::kuma::mesh::v1alpha1::{HttpMethod, HttpRetryOn};

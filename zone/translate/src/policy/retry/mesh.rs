@@ -1,8 +1,8 @@
 //! Applies MeshRetry (targetref §4.2). Unlike in Kuma, its section for a protocol overrides a Retry
 //! field by field. Without a Retry, the fields that it omits have Kuma's defaults.
 
+use torii_index::Protocol;
 use torii_ir::{self as ir, Duration, Source, Sourced};
-use torii_mesh::Protocol;
 use torii_resource::kinds::mesh_retry::{
     MeshRetryAttempts, MeshRetryConf, MeshRetryGrpc, MeshRetryGrpcStatus, MeshRetryHeader,
     MeshRetryHttp, MeshRetryOn, MeshRetryPredicate, MeshRetryPredicateType, MeshRetryResetFormat,

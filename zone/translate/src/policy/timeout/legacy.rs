@@ -1,7 +1,7 @@
 //! Resolves Timeout policies into connection, request and stream timeouts (policies §4.12).
 
+use torii_index::Protocol;
 use torii_ir::{self as ir, DiagnosticLocation, Diagnostics, Duration, ResourceRef, Sourced};
-use torii_mesh::Protocol;
 use torii_proto::kuma::mesh::v1alpha1::timeout::Conf;
 use torii_resource::defaults;
 use torii_resource::kinds::Timeout;

@@ -7,9 +7,9 @@ mod sidecar;
 
 use std::net::IpAddr;
 
+use torii_index::{LocalAddresses, LoopReason, MeshSettings};
 use torii_ir::name::COLLECTOR_PREFIX;
 use torii_ir::{self as ir, ResourceRef, TracingProvider};
-use torii_mesh::{LocalAddresses, LoopReason, MeshSettings};
 use torii_proto::kuma::mesh::v1alpha1::{TracingBackend, TrafficTrace};
 use torii_resource::format::proto_struct;
 use torii_resource::hostname;

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use torii_ir as ir;
-use torii_mesh::Protocol;
+use torii_index::Protocol;
 use torii_proto::envoy::config::cluster::v3::Cluster;
 use torii_proto::envoy::config::cluster::v3::cluster::{ClusterDiscoveryType, DiscoveryType};
 use torii_proto::envoy::config::core::v3::{Http2ProtocolOptions, HttpProtocolOptions as Common};

@@ -1,6 +1,6 @@
 //! Builds routes with Timeout, Retry, RateLimit and FaultInjection policies.
 
-use torii_mesh::Protocol;
+use torii_index::Protocol;
 use torii_proto::envoy::config::route::v3::route::Action;
 use torii_proto::envoy::config::route::v3::route_action::ClusterSpecifier;
 use torii_proto::envoy::config::route::v3::route_match::PathSpecifier;

@@ -1,7 +1,7 @@
 //! Tests for the table in policies §4.12 and for unset timeouts.
 
+use torii_index::Protocol;
 use torii_ir::{Duration, Sourced};
-use torii_mesh::Protocol;
 use torii_resource::kinds::Timeout;
 use torii_resource::policy::Policy;
 

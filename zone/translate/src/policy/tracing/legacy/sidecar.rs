@@ -1,7 +1,7 @@
 //! Translates the tracing settings of a sidecar, per traffic direction.
 
+use torii_index::SidecarView;
 use torii_ir as ir;
-use torii_mesh::SidecarView;
 use torii_proto::kuma::mesh::v1alpha1::TracingBackend;
 use torii_resource::kinds::TrafficTrace;
 use torii_resource::policy;

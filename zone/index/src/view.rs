@@ -239,19 +239,19 @@ impl SidecarView {
     /// name.
     ///
     /// ```
-    /// fn limits(view: &torii_mesh::SidecarView) -> usize {
+    /// fn limits(view: &torii_index::SidecarView) -> usize {
     ///     view.policies::<torii_resource::kinds::RateLimit>().count()
     /// }
-    /// let _: fn(&torii_mesh::SidecarView) -> usize = limits;
+    /// let _: fn(&torii_index::SidecarView) -> usize = limits;
     /// ```
     ///
     /// A Retry applies only to outbounds, so this does not compile:
     ///
     /// ```compile_fail,E0080
-    /// fn retries(view: &torii_mesh::SidecarView) -> usize {
+    /// fn retries(view: &torii_index::SidecarView) -> usize {
     ///     view.policies::<torii_resource::kinds::Retry>().count()
     /// }
-    /// let _: fn(&torii_mesh::SidecarView) -> usize = retries;
+    /// let _: fn(&torii_index::SidecarView) -> usize = retries;
     /// ```
     pub fn policies<K: PolicyKind>(&self) -> impl Iterator<Item = &Policy<K>> + Clone {
         const { assert_applies_to::<K>(AttachmentPoint::Sidecar) };
