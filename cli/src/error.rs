@@ -10,7 +10,7 @@ use crate::offline::OfflineError;
 use torii_agent::DataplaneError;
 use torii_client::ClientError;
 use torii_client::context::ContextError;
-use torii_local::PlaygroundError;
+use torii_local::LocalError;
 
 /// The exit codes of `torii`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -67,7 +67,7 @@ pub enum Failure {
     Redirect(#[from] RedirectError),
     /// `torii demo` failed.
     #[error(transparent)]
-    Demo(#[from] PlaygroundError),
+    Demo(#[from] LocalError),
     /// Offline rendering failed.
     #[error(transparent)]
     Offline(#[from] OfflineError),

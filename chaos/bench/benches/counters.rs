@@ -17,7 +17,7 @@ use tokio::runtime::Runtime;
 use torii_api_types::traffic::TrafficQuery;
 use torii_bench::probe::read_response;
 use torii_bench::results::{Results, quantile};
-use torii_local::{Playground, PlaygroundOptions, gateway_dataplane, wait_until};
+use torii_local::{LocalDeployment, LocalOptions, gateway_dataplane, wait_until};
 use torii_testing::proc_stats::{child_id, scheduled_time};
 
 type Fallible<T> = Result<T, Box<dyn Error>>;
@@ -38,30 +38,30 @@ fn main() -> Fallible<()> {
     let rounds: usize = std::env::var("TORII_BENCH_ROUNDS").map_or(Ok(15), |text| text.parse())?;
     let envoy = std::env::var_os("TORII_ENVOY").map(PathBuf::from);
     let envoy = torii_agent::find_envoy(envoy.as_deref())?;
-    let options = PlaygroundOptions::new(&torii_testing::torii_binary());
+    let options = LocalOptions::new(&torii_testing::torii_binary());
     let options = options.envoy(&envoy).nodes(1).zones(&["east"]);
     let runtime = Runtime::new()?;
-    let playground = runtime.block_on(Playground::start(options))?;
+    let deployment = runtime.block_on(LocalDeployment::start(options))?;
 
-    let layout = playground.layout();
+    let layout = deployment.layout();
     let (address, other_address) = (layout.zone_address(0), layout.zone_address(1));
     let document = gateway_dataplane("uncounted", other_address);
-    let uncounted = runtime.block_on(playground.stopped_proxy("east", "uncounted", &document))?;
+    let uncounted = runtime.block_on(deployment.stopped_proxy("east", "uncounted", &document))?;
     uncounted.set_variable("TORII_DP_TRAFFIC_COUNTERS", Some("false"));
     runtime.block_on(uncounted.start())?;
     let connect =
         || async { TcpStream::connect((other_address, 8080)).map_err(|error| error.to_string()) };
     runtime.block_on(wait_until("the second gateway listens", TIMEOUT, connect))?;
-    runtime.block_on(playground.wait_for_proxies())?;
+    runtime.block_on(deployment.wait_for_proxies())?;
     let mut gateways = [
-        Gateway::connect(runtime.block_on(playground.gateway("east")?.id()), address)?,
+        Gateway::connect(runtime.block_on(deployment.gateway("east")?.id()), address)?,
         Gateway::connect(runtime.block_on(uncounted.id()), other_address)?,
     ];
     let times = (0..rounds).map(|_| round(&mut gateways));
     let times = times.collect::<Fallible<Vec<_>>>()?;
 
     // The ratio means something only if exactly one of the gateways has counted.
-    let (client, sent) = (playground.client()?, (rounds * REQUESTS_PER_ROUND) as u64);
+    let (client, sent) = (deployment.client()?, (rounds * REQUESTS_PER_ROUND) as u64);
     runtime.block_on(wait_until("one gateway has counted", TIMEOUT, || async {
         let report = client.traffic(&TrafficQuery::default()).await;
         let rows = report.map_err(|error| error.to_string())?.rows;

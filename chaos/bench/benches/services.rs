@@ -56,7 +56,7 @@ async fn run() -> BenchResult<()> {
     results.add("add_service_cpu_ratio", large / small);
     let target = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../target/bench");
     results.write(&target.join("services.json"))?;
-    zone.playground.stop().await;
+    zone.deployment.stop().await;
     if large > MAX_RATIO * small {
         return Err(format!("the ratio is above the target of {MAX_RATIO}").into());
     }
@@ -71,7 +71,7 @@ async fn measure(zone: &SidecarZone, missing: Range<usize>, changes: usize) -> B
         .await?;
     zone.wait_until_idle().await?;
     let before = cpu_seconds(zone.pid)?;
-    let sidecars = Sidecars::connect(&zone.playground, &zone.clients).await?;
+    let sidecars = Sidecars::connect(&zone.deployment, &zone.clients).await?;
     sidecars.wait_for(existing - 1).await?;
     let idle = zone.wait_until_idle().await?;
     println!(

@@ -10,7 +10,7 @@ use tokio::task::JoinSet;
 
 use torii_api_types::tokens::DataplaneTokenRequest;
 use torii_ir::SecretName;
-use torii_local::{Playground, wait_until};
+use torii_local::{LocalDeployment, wait_until};
 use torii_proto::envoy::config::cluster::v3::Cluster;
 use torii_proto::envoy::config::listener::v3::Listener;
 use torii_proto::envoy::config::listener::v3::filter::ConfigType;
@@ -54,9 +54,9 @@ struct Sidecar {
 
 impl Sidecars {
     /// Opens one connection for each Dataplane.
-    pub async fn connect(playground: &Playground, names: &[String]) -> BenchResult<Self> {
+    pub async fn connect(deployment: &LocalDeployment, names: &[String]) -> BenchResult<Self> {
         let (shared, mut all) = (Arc::default(), Vec::new());
-        let global = playground.client()?;
+        let global = deployment.client()?;
         for name in names {
             let claims = DataplaneTokenRequest {
                 mesh: "default".to_owned(),
@@ -65,8 +65,8 @@ impl Sidecars {
                 ..DataplaneTokenRequest::default()
             };
             let target = Target {
-                address: playground.layout().zone_address(0),
-                ca: std::fs::read_to_string(playground.layout().zone_ca(ZONE))?,
+                address: deployment.layout().zone_address(0),
+                ca: std::fs::read_to_string(deployment.layout().zone_ca(ZONE))?,
                 token: global.issue_dataplane_token(&claims).await?,
                 streams_per_connection: 1,
                 metadata: node_metadata(),

@@ -3,7 +3,7 @@
 use std::error::Error;
 use std::time::{Duration, Instant};
 
-use torii_local::{Playground, PlaygroundOptions};
+use torii_local::{LocalDeployment, LocalOptions};
 use torii_testing::proc_stats::cpu_seconds;
 
 use crate::pods;
@@ -21,7 +21,7 @@ pub type BenchResult<T> = Result<T, Box<dyn Error>>;
 
 /// The zone under test.
 pub struct SidecarZone {
-    pub playground: Playground,
+    pub deployment: LocalDeployment,
     pub pid: u32,
     /// Names of the Dataplanes whose sidecars connect.
     pub clients: Vec<String>,
@@ -32,16 +32,16 @@ impl SidecarZone {
     /// `workloads` Services.
     pub async fn start(net: u8, workloads: usize, proxies: usize) -> BenchResult<Self> {
         let binary = torii_testing::torii_binary();
-        let options = PlaygroundOptions::new(&binary).nodes(1).zones(&[ZONE]);
+        let options = LocalOptions::new(&binary).nodes(1).zones(&[ZONE]);
         let mut options = options.without_gateways();
         (options.net, options.apps) = (Some(net), false);
-        let playground = Playground::start(options).await?;
-        let pid = playground.zone(ZONE)?.control_plane.id().await;
+        let deployment = LocalDeployment::start(options).await?;
+        let pid = deployment.zone(ZONE)?.control_plane.id().await;
         let pid = pid.ok_or("zone control plane is not running")?;
-        playground.apply(pods::MESH).await?;
+        deployment.apply(pods::MESH).await?;
         let replicas = || (0..proxies).map(|n| (n % workloads, 1 + n / workloads));
         let zone = Self {
-            playground,
+            deployment,
             pid,
             clients: replicas().map(pods::dataplane_name).collect(),
         };
@@ -51,7 +51,7 @@ impl SidecarZone {
     }
 
     pub async fn write(&self, documents: Vec<String>) -> BenchResult<()> {
-        let client = self.playground.zone_client(ZONE)?;
+        let client = self.deployment.zone_client(ZONE)?;
         for batch in documents.chunks(BATCH_SIZE) {
             client
                 .apply(batch.join("\n---\n"), |n, _| n.to_string())

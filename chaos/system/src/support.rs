@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use torii_local::PlaygroundOptions;
+use torii_local::LocalOptions;
 
 /// Timeout for every wait in a test.
 pub const DEADLINE: Duration = Duration::from_secs(60);
@@ -14,13 +14,13 @@ pub fn binary() -> PathBuf {
 }
 
 /// Returns options for a deployment with gateways. The test must declare `needs Envoy`.
-pub fn with_envoy() -> PlaygroundOptions {
+pub fn with_envoy() -> LocalOptions {
     torii_auth::tls::install_provider();
-    PlaygroundOptions::new(&binary()).envoy(&torii_testing::envoy())
+    LocalOptions::new(&binary()).envoy(&torii_testing::envoy())
 }
 
 /// Returns options for a deployment without gateways.
-pub fn without_envoy() -> PlaygroundOptions {
+pub fn without_envoy() -> LocalOptions {
     torii_auth::tls::install_provider();
-    PlaygroundOptions::new(&binary()).without_gateways()
+    LocalOptions::new(&binary()).without_gateways()
 }

@@ -2,7 +2,7 @@
 
 use std::net::{Ipv4Addr, SocketAddr};
 
-use torii_local::{Layout, Playground};
+use torii_local::{Layout, LocalDeployment};
 
 use crate::raw_client::Port;
 
@@ -26,8 +26,8 @@ pub struct Targets {
 }
 
 impl Targets {
-    pub fn new(playground: &Playground) -> Self {
-        let layout: &Layout = playground.layout();
+    pub fn new(deployment: &LocalDeployment) -> Self {
+        let layout: &Layout = deployment.layout();
         let node = |port| {
             let address = SocketAddr::from((layout.node_address(0), port));
             Port::secure(address, &layout.global_ca(), None)

@@ -11,7 +11,7 @@ use crate::error::{Exit, Failure};
 use crate::output::error::print_stderr;
 use crate::output::progress::Progress;
 use crate::output::{Terminal, print, status};
-use torii_local::{Playground, PlaygroundOptions, StartupObserver};
+use torii_local::{LocalDeployment, LocalOptions, StartupObserver};
 
 mod activity;
 mod check;
@@ -49,7 +49,7 @@ pub(crate) struct Demo {
     net: u8,
 }
 
-/// Progress display shared by the playground and the check.
+/// Progress display shared by the deployment and the check.
 #[derive(Clone)]
 struct SharedProgress(Arc<Mutex<Progress>>);
 
@@ -70,7 +70,7 @@ impl Demo {
             Failure::Other(format!("failed to install signal handlers: {error}"))
         })?;
         let progress = SharedProgress(Arc::new(Mutex::new(Progress::new(terminal))));
-        // Cancelling this future drops the playground, which kills all of its processes.
+        // Cancelling this future drops the deployment, which kills all of its processes.
         let outcome = tokio::select! {
             outcome = self.start(&progress, terminal) => outcome,
             name = signals.next() => {
@@ -79,37 +79,37 @@ impl Demo {
                 return Ok(Exit::Code(130));
             }
         };
-        let Some(mut playground) = outcome? else {
+        let Some(mut deployment) = outcome? else {
             return Ok(Exit::Success);
         };
         let failure = tokio::select! {
-            error = activity::supervise(&playground) => Some(error),
-            never = activity::send_traffic(&playground) => match never {},
+            error = activity::supervise(&deployment) => Some(error),
+            never = activity::send_traffic(&deployment) => match never {},
             name = signals.next() => {
                 print_stderr(&format!("{name}: stopping all processes"));
                 None
             }
         };
         if failure.is_some() {
-            keep_files(&mut playground);
+            keep_files(&mut deployment);
         }
         tokio::select! {
-            () = playground.stop() => {}
+            () = deployment.stop() => {}
             // A second signal kills the processes without waiting.
             _ = signals.next() => {}
         }
         failure.map_or(Ok(Exit::Success), |error| Err(error.into()))
     }
 
-    /// Starts the playground and returns it. With `--check`, runs the check, stops the playground
+    /// Starts the deployment and returns it. With `--check`, runs the check, stops the deployment
     /// and returns `None`.
     async fn start(
         &self,
         progress: &SharedProgress,
         terminal: Terminal,
-    ) -> Result<Option<Playground>, Failure> {
+    ) -> Result<Option<LocalDeployment>, Failure> {
         let observer = progress.clone();
-        let options = PlaygroundOptions {
+        let options = LocalOptions {
             envoy: self.envoy.clone(),
             dir: self.dir.clone(),
             net: Some(self.net),
@@ -117,27 +117,27 @@ impl Demo {
             global_arguments: vec!["--http".to_owned()],
             zone_arguments: vec!["--http".to_owned()],
             observer: StartupObserver::new(move |description| observer.step(description)),
-            ..PlaygroundOptions::new(&current_binary()?)
+            ..LocalOptions::new(&current_binary()?)
         };
-        let started = Playground::start(options).await;
-        let mut playground = started.inspect_err(|_| progress.with(Progress::failed))?;
-        let served = self.print_status(&playground, progress, terminal).await;
+        let started = LocalDeployment::start(options).await;
+        let mut deployment = started.inspect_err(|_| progress.with(Progress::failed))?;
+        let served = self.print_status(&deployment, progress, terminal).await;
         let checked = match served {
-            Ok(()) if self.check => check::check(&playground, progress)
+            Ok(()) if self.check => check::check(&deployment, progress)
                 .await
                 .map_err(Failure::from),
             other => other,
         };
         if let Err(failure) = checked {
             progress.with(Progress::failed);
-            keep_files(&mut playground);
+            keep_files(&mut deployment);
             return Err(failure);
         }
         if !self.check {
-            print(&hints::render(&playground).await?)?;
-            return Ok(Some(playground));
+            print(&hints::render(&deployment).await?)?;
+            return Ok(Some(deployment));
         }
-        playground.stop().await;
+        deployment.stop().await;
         progress.with(Progress::done);
         print("all checks passed")?;
         Ok(None)
@@ -145,12 +145,12 @@ impl Demo {
 
     async fn print_status(
         &self,
-        playground: &Playground,
+        deployment: &LocalDeployment,
         progress: &SharedProgress,
         terminal: Terminal,
     ) -> Result<(), Failure> {
         progress.step("fetching the status from the global control plane");
-        let document = check::wait_until_synced(playground).await?;
+        let document = check::wait_until_synced(deployment).await?;
         progress.with(Progress::done);
         print(&format!(
             "\n{}",
@@ -165,8 +165,8 @@ fn current_binary() -> Result<PathBuf, Failure> {
         .map_err(|error| Failure::Other(format!("failed to locate the torii binary: {error}")))
 }
 
-/// Keeps the playground's files for troubleshooting and prints their location.
-fn keep_files(playground: &mut Playground) {
-    let dir = playground.keep_files().display().to_string();
+/// Keeps the deployment's files for troubleshooting and prints their location.
+fn keep_files(deployment: &mut LocalDeployment) {
+    let dir = deployment.keep_files().display().to_string();
     print_stderr(&format!("files and logs were kept in {dir}"));
 }

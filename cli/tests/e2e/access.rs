@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use tonic::transport::{Certificate, Channel, ClientTlsConfig, Endpoint};
 use tonic::{Code, Request, Status};
-use torii_local::{Playground, wait_until};
+use torii_local::{LocalDeployment, wait_until};
 use torii_proto::envoy::config::core::v3::Node;
 use torii_proto::envoy::service::discovery::v3::DeltaDiscoveryRequest;
 use torii_proto::envoy::service::discovery::v3::aggregated_discovery_service_client::AggregatedDiscoveryServiceClient;
@@ -44,12 +44,12 @@ pub(crate) fn request_with_headers<T>(
 
 #[tokio::test(flavor = "multi_thread")]
 async fn kds_rejects_missing_token_and_token_of_other_zone() {
-    let playground = Playground::start(without_envoy().nodes(1).zones(&[]))
+    let deployment = LocalDeployment::start(without_envoy().nodes(1).zones(&[]))
         .await
         .unwrap();
-    let address = SocketAddr::from((playground.layout().node_address(0), 5685));
-    let channel = channel(address, &playground.layout().global_ca()).await;
-    let west = playground
+    let address = SocketAddr::from((deployment.layout().node_address(0), 5685));
+    let channel = channel(address, &deployment.layout().global_ca()).await;
+    let west = deployment
         .torii(&["generate", "zone-token", "--zone", "west"], "")
         .await
         .unwrap();
@@ -76,20 +76,20 @@ async fn kds_rejects_missing_token_and_token_of_other_zone() {
         code(connect(None, Some(&west)).await),
         Some(Code::InvalidArgument)
     );
-    playground.stop().await;
+    deployment.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn ads_rejects_missing_token_and_token_of_other_proxy() {
-    let playground = Playground::start(without_envoy().nodes(1).zones(&["east"]))
+    let deployment = LocalDeployment::start(without_envoy().nodes(1).zones(&["east"]))
         .await
         .unwrap();
-    let address = SocketAddr::from((playground.layout().zone_address(0), 5678));
-    let channel = channel(address, &playground.layout().zone_ca("east")).await;
+    let address = SocketAddr::from((deployment.layout().zone_address(0), 5678));
+    let channel = channel(address, &deployment.layout().zone_ca("east")).await;
     let token = |name: &'static str| {
-        let playground = &playground;
+        let deployment = &deployment;
         async move {
-            playground
+            deployment
                 .torii(&["generate", "dataplane-token", "--name", name], "")
                 .await
                 .unwrap()
@@ -131,23 +131,23 @@ async fn ads_rejects_missing_token_and_token_of_other_proxy() {
         code(connect(Some(other_token)).await),
         Some(Code::Unauthenticated).or(Some(Code::PermissionDenied))
     );
-    playground.stop().await;
+    deployment.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn rest_rejects_invalid_token_on_global_and_zone() {
-    let playground = Playground::start(without_envoy().nodes(1).zones(&["east"]))
+    let deployment = LocalDeployment::start(without_envoy().nodes(1).zones(&["east"]))
         .await
         .unwrap();
-    let playground = Arc::new(playground);
+    let deployment = Arc::new(deployment);
     let endpoints = [
         (
-            playground.layout().node_address(0),
-            playground.layout().global_ca(),
+            deployment.layout().node_address(0),
+            deployment.layout().global_ca(),
         ),
         (
-            playground.layout().zone_address(0),
-            playground.layout().zone_ca("east"),
+            deployment.layout().zone_address(0),
+            deployment.layout().zone_ca("east"),
         ),
     ];
     for (address, ca) in endpoints {
@@ -169,7 +169,7 @@ async fn rest_rejects_invalid_token_on_global_and_zone() {
                 "--token",
                 "nonsense",
             ]);
-            let error = playground
+            let error = deployment
                 .torii(&full_arguments, "")
                 .await
                 .unwrap_err()
@@ -184,7 +184,7 @@ async fn rest_rejects_invalid_token_on_global_and_zone() {
         "the global control plane still responds",
         DEADLINE,
         || async {
-            playground
+            deployment
                 .status()
                 .await
                 .map(drop)
@@ -193,7 +193,7 @@ async fn rest_rejects_invalid_token_on_global_and_zone() {
     )
     .await
     .unwrap();
-    Arc::into_inner(playground).unwrap().stop().await;
+    Arc::into_inner(deployment).unwrap().stop().await;
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! The CLI rejects invalid input with the resource, field and reason, and stores none of it.
 
-use torii_local::Playground;
+use torii_local::LocalDeployment;
 
 use crate::wait_status::expect_exit_code;
 use crate::without_envoy;
@@ -13,10 +13,10 @@ fn gateway_with(listener: &str) -> String {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn invalid_input_is_rejected_atomically_with_field_path() {
-    let playground = Playground::start(without_envoy().nodes(1).zones(&[]))
+    let deployment = LocalDeployment::start(without_envoy().nodes(1).zones(&[]))
         .await
         .unwrap();
-    let before = playground.status().await.unwrap().revision;
+    let before = deployment.status().await.unwrap().revision;
     let long = "n".repeat(254);
     let rows = [
         ("malformed YAML", "type: Mesh\nname: [\n".to_owned(), vec!["line"]),
@@ -45,7 +45,7 @@ async fn invalid_input_is_rejected_atomically_with_field_path() {
         ),
     ];
     for (case, document, fragments) in rows {
-        let error = playground.apply(&document).await.unwrap_err().to_string();
+        let error = deployment.apply(&document).await.unwrap_err().to_string();
         for fragment in fragments {
             assert!(
                 error.contains(fragment),
@@ -54,29 +54,29 @@ async fn invalid_input_is_rejected_atomically_with_field_path() {
         }
     }
     assert_eq!(
-        playground.status().await.unwrap().revision,
+        deployment.status().await.unwrap().revision,
         before,
         "nothing must be stored"
     );
-    playground.stop().await;
+    deployment.stop().await;
 }
 
 /// Covers the only exit code in decision 008 that does not depend on propagation status: nothing
 /// was stored.
 #[tokio::test(flavor = "multi_thread")]
 async fn failed_write_exits_with_1_despite_wait() {
-    let playground = Playground::start(without_envoy().nodes(1).zones(&[]))
+    let deployment = LocalDeployment::start(without_envoy().nodes(1).zones(&[]))
         .await
         .unwrap();
-    let before = playground.status().await.unwrap().revision;
+    let before = deployment.status().await.unwrap().revision;
     let apply = ["apply", "-f", "-", "--wait=30s"];
     let invalid = gateway_with("{port: 0, protocol: HTTP}");
-    let output = expect_exit_code(1, playground.torii(&apply, &invalid).await);
+    let output = expect_exit_code(1, deployment.torii(&apply, &invalid).await);
     assert!(output.contains("conf.listeners[0].port"), "{output}");
-    assert_eq!(playground.status().await.unwrap().revision, before);
+    assert_eq!(deployment.status().await.unwrap().revision, before);
 
-    playground.global(0).unwrap().stop().await;
+    deployment.global(0).unwrap().stop().await;
     let valid = gateway_with("{port: 1, protocol: HTTP}");
-    expect_exit_code(1, playground.torii(&apply, &valid).await);
-    playground.stop().await;
+    expect_exit_code(1, deployment.torii(&apply, &valid).await);
+    deployment.stop().await;
 }

@@ -7,7 +7,7 @@ use tonic::transport::{Certificate, ClientTlsConfig, Endpoint, Identity};
 use torii_auth::tls::Ca;
 use torii_client::context::ControlPlaneTarget;
 use torii_client::{ClientError, RestClient};
-use torii_local::{Playground, wait_until};
+use torii_local::{LocalDeployment, wait_until};
 use torii_proto::torii::peer::v1::RaftRequest;
 use torii_proto::torii::peer::v1::raft_peer_client::RaftPeerClient;
 
@@ -21,8 +21,8 @@ const ROTATE: [&str; 3] = ["global", "ca", "--rotate"];
 const PRINT_BUNDLE: [&str; 3] = ["global", "ca", "--bundle"];
 
 /// Returns whether a client that trusts only the PEM bundle `ca` can connect to the node.
-async fn can_connect(playground: &Playground, node: usize, ca: &str) -> bool {
-    let address = playground.layout().node_address(node);
+async fn can_connect(deployment: &LocalDeployment, node: usize, ca: &str) -> bool {
+    let address = deployment.layout().node_address(node);
     let client = RestClient::new(&ControlPlaneTarget {
         addresses: vec![format!("https://{address}:5682/").parse().unwrap()],
         ca: ca.to_owned(),
@@ -37,14 +37,14 @@ async fn can_connect(playground: &Playground, node: usize, ca: &str) -> bool {
 
 /// Returns whether the first node's peer port accepts a member certificate forged with the key of
 /// `ca`.
-async fn accepts_peer_certificate(playground: &Playground, ca: &Ca, trusted: &str) -> bool {
+async fn accepts_peer_certificate(deployment: &LocalDeployment, ca: &Ca, trusted: &str) -> bool {
     let issued = ca.issue("global-2", ["global-2"], HOUR, torii_runtime::clock::now());
     let issued = issued.unwrap();
     let tls = ClientTlsConfig::new()
         .ca_certificate(Certificate::from_pem(trusted))
         .identity(Identity::from_pem(issued.certificate_pem, issued.key_pem))
-        .domain_name(playground.layout().node_name(0));
-    let address = format!("https://{}:5686", playground.layout().node_address(0));
+        .domain_name(deployment.layout().node_name(0));
+    let address = format!("https://{}:5686", deployment.layout().node_address(0));
     let endpoint = Endpoint::from_shared(address).unwrap();
     let channel = endpoint.tls_config(tls).unwrap().connect_lazy();
     let mut peer = RaftPeerClient::new(channel);
@@ -54,11 +54,11 @@ async fn accepts_peer_certificate(playground: &Playground, ca: &Ca, trusted: &st
 }
 
 /// Rotates the CA during continuous writes, and asserts that every write succeeds.
-async fn rotate_under_writes(playground: &Playground) {
-    let mut rotating = Box::pin(playground.torii(&ROTATE, ""));
+async fn rotate_under_writes(deployment: &LocalDeployment) {
+    let mut rotating = Box::pin(deployment.torii(&ROTATE, ""));
     for index in 0.. {
         let next = route_document("meanwhile", index);
-        let mut applied = Box::pin(playground.apply(&next));
+        let mut applied = Box::pin(deployment.apply(&next));
         tokio::select! {
             result = &mut rotating => {
                 result.unwrap();
@@ -72,10 +72,10 @@ async fn rotate_under_writes(playground: &Playground) {
     }
 }
 
-async fn wait_until_synced(playground: &Playground, zone: &str) {
-    let latest = playground.status().await.unwrap().revision;
+async fn wait_until_synced(deployment: &LocalDeployment, zone: &str) {
+    let latest = deployment.status().await.unwrap().revision;
     wait_until("the zone is synced", DEADLINE, || async {
-        let status = playground
+        let status = deployment
             .status()
             .await
             .map_err(|error| error.to_string())?;
@@ -94,32 +94,32 @@ async fn wait_until_synced(playground: &Playground, zone: &str) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn ca_rotation_survives_node_restarts_and_disconnected_zone() {
-    let mut playground = Playground::start(without_envoy().zones(&["east"]))
+    let mut deployment = LocalDeployment::start(without_envoy().zones(&["east"]))
         .await
         .unwrap();
     let node_names = ["global-1", "global-2", "global-3"];
-    wait_for_members(&playground, &node_names).await;
-    let initial_bundle = playground.torii(&PRINT_BUNDLE, "").await.unwrap();
-    assert!(can_connect(&playground, 0, &initial_bundle).await);
+    wait_for_members(&deployment, &node_names).await;
+    let initial_bundle = deployment.torii(&PRINT_BUNDLE, "").await.unwrap();
+    assert!(can_connect(&deployment, 0, &initial_bundle).await);
     let read = |name: &str| {
-        std::fs::read_to_string(playground.layout().cluster_dir().join("ca").join(name))
+        std::fs::read_to_string(deployment.layout().cluster_dir().join("ca").join(name))
     };
     let initial_ca = Ca::from_pem(&read("ca.crt").unwrap(), &read("ca.key").unwrap()).unwrap();
-    assert!(accepts_peer_certificate(&playground, &initial_ca, &initial_bundle).await);
+    assert!(accepts_peer_certificate(&deployment, &initial_ca, &initial_bundle).await);
 
     // Deleting the signing key invalidates the initial admin token, so the rotation does not wait
     // for that token.
-    playground
+    deployment
         .torii(&["tokens", "rotate", "user"], "")
         .await
         .unwrap();
     let old_key = ["delete", "globalsecret", "user-token-signing-key-1"];
-    playground.torii(&old_key, "").await.unwrap();
+    deployment.torii(&old_key, "").await.unwrap();
 
-    let zone = &playground.zone("east").unwrap().control_plane;
+    let zone = &deployment.zone("east").unwrap().control_plane;
     zone.stop().await;
     let short_timeout = ["global", "ca", "--rotate", "--timeout", "15"];
-    let error = playground
+    let error = deployment
         .torii(&short_timeout, "")
         .await
         .unwrap_err()
@@ -131,15 +131,15 @@ async fn ca_rotation_survives_node_restarts_and_disconnected_zone() {
         "the calling user already trusts the new CA: {error}"
     );
     for node in 0..node_names.len() {
-        playground.global(node).unwrap().restart().await.unwrap();
-        playground.wait_global_ready(node).await.unwrap();
+        deployment.global(node).unwrap().restart().await.unwrap();
+        deployment.wait_global_ready(node).await.unwrap();
         assert!(
-            can_connect(&playground, node, &initial_bundle).await,
+            can_connect(&deployment, node, &initial_bundle).await,
             "the old CA is still valid"
         );
     }
-    wait_for_members(&playground, &node_names).await;
-    let status = playground.status().await.unwrap();
+    wait_for_members(&deployment, &node_names).await;
+    let status = deployment.status().await.unwrap();
     let is_rotation_warning = |warning: &String| warning.contains("CA rotation is in progress");
     assert!(
         status.warnings.iter().any(is_rotation_warning),
@@ -147,60 +147,60 @@ async fn ca_rotation_survives_node_restarts_and_disconnected_zone() {
     );
 
     zone.start().await.unwrap();
-    playground.wait_zone_ready("east").await.unwrap();
-    wait_until_synced(&playground, "east").await;
-    rotate_under_writes(&playground).await;
+    deployment.wait_zone_ready("east").await.unwrap();
+    wait_until_synced(&deployment, "east").await;
+    rotate_under_writes(&deployment).await;
 
-    let final_bundle = playground.torii(&PRINT_BUNDLE, "").await.unwrap();
+    let final_bundle = deployment.torii(&PRINT_BUNDLE, "").await.unwrap();
     assert_eq!(final_bundle.matches("BEGIN").count(), 1);
     assert!(
-        !accepts_peer_certificate(&playground, &initial_ca, &final_bundle).await,
+        !accepts_peer_certificate(&deployment, &initial_ca, &final_bundle).await,
         "the old CA key is no longer accepted"
     );
     for node in 0..node_names.len() {
-        assert!(can_connect(&playground, node, &final_bundle).await);
+        assert!(can_connect(&deployment, node, &final_bundle).await);
         assert!(
-            !can_connect(&playground, node, &initial_bundle).await,
+            !can_connect(&deployment, node, &initial_bundle).await,
             "the old CA is retired"
         );
     }
     // The zone and the CLI were originally configured with files that contain the old CA.
-    playground.apply(&route_document("after", 1)).await.unwrap();
-    let zone = &playground.zone("east").unwrap().control_plane;
+    deployment.apply(&route_document("after", 1)).await.unwrap();
+    let zone = &deployment.zone("east").unwrap().control_plane;
     zone.restart().await.unwrap();
-    playground.wait_zone_ready("east").await.unwrap();
-    wait_until_synced(&playground, "east").await;
+    deployment.wait_zone_ready("east").await.unwrap();
+    wait_until_synced(&deployment, "east").await;
     for node in 0..node_names.len() {
-        playground.global(node).unwrap().restart().await.unwrap();
-        playground.wait_global_ready(node).await.unwrap();
+        deployment.global(node).unwrap().restart().await.unwrap();
+        deployment.wait_global_ready(node).await.unwrap();
     }
-    wait_for_members(&playground, &node_names).await;
-    playground.join().await.unwrap();
+    wait_for_members(&deployment, &node_names).await;
+    deployment.join().await.unwrap();
     wait_for_members(
-        &playground,
+        &deployment,
         &["global-1", "global-2", "global-3", "global-4"],
     )
     .await;
-    let audit = playground.torii(&["audit"], "").await.unwrap();
+    let audit = deployment.torii(&["audit"], "").await.unwrap();
     assert!(audit.contains("Config torii-authorities"), "{audit}");
-    playground.stop().await;
+    deployment.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn single_node_ca_rotation_retires_initial_ca() {
-    let playground = Playground::start(without_envoy().nodes(1).zones(&[]))
+    let deployment = LocalDeployment::start(without_envoy().nodes(1).zones(&[]))
         .await
         .unwrap();
-    let initial_bundle = playground.torii(&PRINT_BUNDLE, "").await.unwrap();
+    let initial_bundle = deployment.torii(&PRINT_BUNDLE, "").await.unwrap();
     for name in ["one.example.com", "two.example.com"] {
-        playground.torii(&ROTATE, "").await.unwrap();
-        playground.global(0).unwrap().set_flag("--san", name);
-        playground.global(0).unwrap().restart().await.unwrap();
-        playground.wait_global_ready(0).await.unwrap();
-        playground.apply(&route_document("after", 1)).await.unwrap();
-        let trusted = playground.torii(&PRINT_BUNDLE, "").await.unwrap();
+        deployment.torii(&ROTATE, "").await.unwrap();
+        deployment.global(0).unwrap().set_flag("--san", name);
+        deployment.global(0).unwrap().restart().await.unwrap();
+        deployment.wait_global_ready(0).await.unwrap();
+        deployment.apply(&route_document("after", 1)).await.unwrap();
+        let trusted = deployment.torii(&PRINT_BUNDLE, "").await.unwrap();
         wait_until("the node certificate has the new SAN", DEADLINE, || async {
-            let node = playground.layout().node_address(0).into();
+            let node = deployment.layout().node_address(0).into();
             let presented = served_certificate(node, trusted.as_bytes()).await?;
             let has_san = presented.dns_names.iter().any(|san| san == name);
             has_san
@@ -211,8 +211,8 @@ async fn single_node_ca_rotation_retires_initial_ca() {
         .unwrap();
         // A rotation also replaces a lost CA key.
         let delete = ["delete", "globalsecret", "cluster-ca-key"];
-        playground.torii(&delete, "").await.unwrap();
+        deployment.torii(&delete, "").await.unwrap();
     }
-    assert!(!can_connect(&playground, 0, &initial_bundle).await);
-    playground.stop().await;
+    assert!(!can_connect(&deployment, 0, &initial_bundle).await);
+    deployment.stop().await;
 }

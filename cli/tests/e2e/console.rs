@@ -2,7 +2,7 @@
 
 use http::StatusCode;
 use reqwest::{Client, RequestBuilder, Response};
-use torii_local::{Playground, PlaygroundOptions};
+use torii_local::{LocalDeployment, LocalOptions};
 use torii_resource::http_path::encode_segment;
 
 use crate::{DEADLINE, without_envoy};
@@ -31,10 +31,10 @@ impl Browser {
     }
 
     /// Logs in to the first global node with a new token.
-    async fn logged_in(playground: &Playground, name: &str, group: &str) -> Self {
+    async fn logged_in(deployment: &LocalDeployment, name: &str, group: &str) -> Self {
         let generate = ["generate", "user-token", "--name", name, "--group", group];
-        let token = playground.torii(&generate, "").await.unwrap();
-        let mut browser = Self::new(playground.layout().node_address(0));
+        let token = deployment.torii(&generate, "").await.unwrap();
+        let mut browser = Self::new(deployment.layout().node_address(0));
         browser.log_in(("token", token.trim())).await;
         assert!(!browser.cookie.contains(token.trim()));
         browser
@@ -93,20 +93,20 @@ async fn status(request: RequestBuilder) -> StatusCode {
     request.send().await.unwrap().status()
 }
 
-async fn start() -> Playground {
-    let playground = Playground::start(PlaygroundOptions {
+async fn start() -> LocalDeployment {
+    let deployment = LocalDeployment::start(LocalOptions {
         global_arguments: vec!["--http".to_owned()],
         zone_arguments: vec!["--http".to_owned()],
         ..without_envoy().nodes(1).zones(&["east"])
     });
-    let playground = playground.await.unwrap();
+    let deployment = deployment.await.unwrap();
     let resources = [torii_local::gateway(), torii_local::route()];
-    playground.apply(&resources.join("---\n")).await.unwrap();
-    playground
+    deployment.apply(&resources.join("---\n")).await.unwrap();
+    deployment
 }
 
-async fn revision(playground: &Playground) -> u64 {
-    playground.status().await.unwrap().revision
+async fn revision(deployment: &LocalDeployment) -> u64 {
+    deployment.status().await.unwrap().revision
 }
 
 /// Reads an event stream until it has sent `text`.
@@ -119,18 +119,18 @@ async fn read_until(stream: &mut Response, text: &str) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn pages_and_streams_need_session_and_link_works_once() {
-    let playground = start().await;
+    let deployment = start().await;
     // The source lists the pages, so that a new one cannot be left out.
     let source = include_str!("../../../common/console/src/pages.rs");
     let paths = Vec::from_iter(source.split('"').filter(|text| text.starts_with("/gui")));
     assert!(paths.len() > 10);
-    let layout = playground.layout();
+    let layout = deployment.layout();
     let console = ["console", "--no-browser"];
     for (address, link) in [
-        (layout.node_address(0), playground.torii(&console, "").await),
+        (layout.node_address(0), deployment.torii(&console, "").await),
         (
             layout.zone_address(0),
-            playground.torii_in("east", &console, "").await,
+            deployment.torii_in("east", &console, "").await,
         ),
     ] {
         let mut browser = Browser::new(address);
@@ -189,19 +189,19 @@ async fn pages_and_streams_need_session_and_link_works_once() {
             StatusCode::UNAUTHORIZED
         );
     }
-    playground.stop().await;
+    deployment.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn writes_need_admin_csrf_token_and_same_origin() {
-    let playground = start().await;
-    let client = playground.client().unwrap();
+    let deployment = start().await;
+    let client = deployment.client().unwrap();
     let changed = client.apply(torii_local::route_with_header("x-change", "one"), |_, _| {
         String::new()
     });
     let changed = changed.await.unwrap().revision;
-    let reader = Browser::logged_in(&playground, "jo", "readers").await;
-    let mut admin = Browser::logged_in(&playground, "kim", "mesh-system:admin").await;
+    let reader = Browser::logged_in(&deployment, "jo", "readers").await;
+    let mut admin = Browser::logged_in(&deployment, "kim", "mesh-system:admin").await;
     let text = torii_local::route_with_header("x-change", "two");
     let fields = [("text", &*text), ("etag", "*"), ("action", "apply")];
     let writes = [
@@ -257,7 +257,7 @@ async fn writes_need_admin_csrf_token_and_same_origin() {
             "{path}"
         );
     }
-    let audit = playground
+    let audit = deployment
         .torii(&["audit", "-o", "json"], "")
         .await
         .unwrap();
@@ -266,7 +266,7 @@ async fn writes_need_admin_csrf_token_and_same_origin() {
         writes.len(),
         "{audit}"
     );
-    playground.stop().await;
+    deployment.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -274,13 +274,13 @@ async fn admin_sees_no_secret_and_markup_as_text() {
     // `hunter2!!` in base64.
     const SECRET: &str = "aHVudGVyMiEh";
     const MARKUP: &str = "<script>alert(1)</script>";
-    let playground = start().await;
-    let admin = Browser::logged_in(&playground, MARKUP, "mesh-system:admin").await;
+    let deployment = start().await;
+    let admin = Browser::logged_in(&deployment, MARKUP, "mesh-system:admin").await;
     let resources = format!(
         "{{type: Secret, mesh: default, name: key, data: {SECRET}}}\n---\n{}",
         torii_local::route_with_header("x-note", MARKUP)
     );
-    playground.apply(&resources).await.unwrap();
+    deployment.apply(&resources).await.unwrap();
     let get = [
         "get",
         "globalsecret",
@@ -289,7 +289,7 @@ async fn admin_sees_no_secret_and_markup_as_text() {
         "json",
     ];
     let signing_key: serde_json::Value =
-        serde_json::from_str(&playground.torii(&get, "").await.unwrap()).unwrap();
+        serde_json::from_str(&deployment.torii(&get, "").await.unwrap()).unwrap();
     let signing_key = &signing_key["data"].as_str().unwrap()[100..140];
 
     let secret = "?kind=Secret&mesh=default&name=key";
@@ -306,7 +306,7 @@ async fn admin_sees_no_secret_and_markup_as_text() {
         "/gui/resource?kind=GlobalSecret&name=user-token-signing-key-1".to_owned(),
         "/gui/history?by=all".to_owned(),
     ];
-    for number in 1..=revision(&playground).await {
+    for number in 1..=revision(&deployment).await {
         paths.extend(["revision", "undo"].map(|page| format!("/gui/{page}?number={number}")));
     }
     for path in paths {
@@ -324,20 +324,20 @@ async fn admin_sees_no_secret_and_markup_as_text() {
     let route = admin.page(&format!("/gui/resource{ROUTE}")).await;
     // The header value, and the user name as text and as a tooltip.
     assert_eq!(route.matches("&lt;script&gt;").count(), 3, "{route}");
-    playground.stop().await;
+    deployment.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn streams_follow_writes_until_token_is_revoked() {
-    let playground = start().await;
-    let reader = Browser::logged_in(&playground, "jo", "readers").await;
+    let deployment = start().await;
+    let reader = Browser::logged_in(&deployment, "jo", "readers").await;
     let mut streams = Vec::new();
     // A live page and a static one.
     for path in [&format!("/gui/resource{ROUTE}"), "/gui/explain"] {
         streams.push(reader.events(path).send().await.unwrap());
     }
     read_until(&mut streams[0], "event: page").await;
-    playground
+    deployment
         .apply(&torii_local::route_with_header("x-live", "one"))
         .await
         .unwrap();
@@ -355,11 +355,11 @@ async fn streams_follow_writes_until_token_is_revoked() {
         streams.push(stream);
         assert!(streams.len() < 100);
     }
-    let mut other = Browser::logged_in(&playground, "kim", "readers").await;
+    let mut other = Browser::logged_in(&deployment, "kim", "readers").await;
     let mut other_stream = other.events("/gui/explain").send().await.unwrap();
     assert_eq!(other_stream.status(), StatusCode::OK);
 
-    playground
+    deployment
         .torii(&["tokens", "revoke", "--name", "jo"], "")
         .await
         .unwrap();
@@ -371,21 +371,21 @@ async fn streams_follow_writes_until_token_is_revoked() {
 
     // Another user's session lasts until its browser logs in again.
     other.page("/gui").await;
-    let link = playground.torii(&["console", "--no-browser"], "").await;
+    let link = deployment.torii(&["console", "--no-browser"], "").await;
     let link = link.unwrap();
     let code = ("code", link.trim().split_once('#').unwrap().1);
     other.log_in(code).await;
     read_until(&mut other_stream, "event: ended").await;
-    playground.stop().await;
+    deployment.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn edit_of_deleted_resource_is_refused_and_kept() {
-    let playground = start().await;
-    let admin = Browser::logged_in(&playground, "kim", "mesh-system:admin").await;
-    let etag = format!("\"{}\"", revision(&playground).await);
+    let deployment = start().await;
+    let admin = Browser::logged_in(&deployment, "kim", "mesh-system:admin").await;
+    let etag = format!("\"{}\"", revision(&deployment).await);
     let delete = ["delete", "meshgatewayroute", "edge-gateway-route"];
-    playground.torii(&delete, "").await.unwrap();
+    deployment.torii(&delete, "").await.unwrap();
     let text = torii_local::route_with_header("x-mine", "one");
     for action in ["review", "apply"] {
         let fields = [("text", &*text), ("etag", &etag), ("action", action)];
@@ -395,5 +395,5 @@ async fn edit_of_deleted_resource_is_refused_and_kept() {
         let page = response.text().await.unwrap();
         assert!(page.contains("someone deleted") && page.contains("x-mine"));
     }
-    playground.stop().await;
+    deployment.stop().await;
 }

@@ -7,7 +7,7 @@ mod drain;
 
 use std::collections::BTreeSet;
 
-use torii_local::{Playground, Server, wait_until};
+use torii_local::{LocalDeployment, Server, wait_until};
 
 use crate::reconnect::{check_acknowledged, wait_for_reconnect};
 use crate::{DEADLINE, with_envoy};
@@ -40,16 +40,16 @@ conf:
 
 /// A deployment and the additional proxies started in its zones.
 struct MultiZoneFixture {
-    playground: Playground,
+    deployment: LocalDeployment,
     proxies: Vec<Server>,
 }
 
 impl MultiZoneFixture {
     async fn start_proxy(&mut self, zone: &str, name: &str, document: &str) {
-        let index = self.playground.zone(zone).unwrap().index;
-        let address = self.playground.layout().zone_address(index).to_string();
+        let index = self.deployment.zone(zone).unwrap().index;
+        let address = self.deployment.layout().zone_address(index).to_string();
         let document = document.replace("LOCAL_IP", &address);
-        let started = self.playground.proxy(zone, name, &document).await;
+        let started = self.deployment.proxy(zone, name, &document).await;
         self.proxies.push(started.unwrap());
     }
 
@@ -92,10 +92,10 @@ impl MultiZoneFixture {
     ///
     /// Panics if a response comes from the other mesh's service, even if other requests fail.
     async fn responding_zones(&self, zone: &str) -> Result<BTreeSet<String>, String> {
-        let index = self.playground.zone(zone).unwrap().index;
+        let index = self.deployment.zone(zone).unwrap().index;
         let url = format!(
             "http://{}:8095/",
-            self.playground.layout().zone_address(index)
+            self.deployment.layout().zone_address(index)
         );
         let allowed: &[&str] = if zone == "east" {
             &REMOTE_ZONES
@@ -104,7 +104,7 @@ impl MultiZoneFixture {
         };
         let (mut found, mut failed) = (BTreeSet::new(), None);
         for _ in 0..30 {
-            match self.playground.probe().get(&url, None).await {
+            match self.deployment.probe().get(&url, None).await {
                 Ok(response) if response.status == 200 => {
                     let body = response.body;
                     assert!(
@@ -143,7 +143,7 @@ impl MultiZoneFixture {
     /// zone east has acknowledged any resulting change.
     async fn wait_for_north_disconnected(&self) {
         wait_until("zone north is disconnected", DEADLINE, || async {
-            let status = self.playground.status().await;
+            let status = self.deployment.status().await;
             let status = status.map_err(|error| error.to_string())?;
             let zone = |name| status.zones.iter().find(|zone| zone.name == name).unwrap();
             let (north, east) = (zone("north"), zone("east"));
@@ -162,14 +162,14 @@ impl MultiZoneFixture {
 async fn cross_zone_traffic_fails_over_and_stays_within_mesh() {
     let options = with_envoy();
     let mut fixture = MultiZoneFixture {
-        playground: Playground::start(options.nodes(1).zones(&ZONES))
+        deployment: LocalDeployment::start(options.nodes(1).zones(&ZONES))
             .await
             .unwrap(),
         proxies: Vec::new(),
     };
     for mesh in ["one", "two"] {
         let resources = MESH_TEMPLATE.replace("MESH", mesh);
-        fixture.playground.apply(&resources).await.unwrap();
+        fixture.deployment.apply(&resources).await.unwrap();
     }
     for zone in ZONES {
         fixture.start_ingress(zone).await;
@@ -217,7 +217,7 @@ async fn cross_zone_traffic_fails_over_and_stays_within_mesh() {
         .await;
 
     // Freeze a zone control plane. Its proxies keep serving.
-    let north = &fixture.playground.zone("north").unwrap().control_plane;
+    let north = &fixture.deployment.zone("north").unwrap().control_plane;
     north.freeze(true).await;
     fixture.wait_for_north_disconnected().await;
     fixture
@@ -225,11 +225,11 @@ async fn cross_zone_traffic_fails_over_and_stays_within_mesh() {
         .await;
 
     // Also stop the global control plane, and restart a zone without it.
-    fixture.playground.global(0).unwrap().stop().await;
-    let east = &fixture.playground.zone("east").unwrap().control_plane;
+    fixture.deployment.global(0).unwrap().stop().await;
+    let east = &fixture.deployment.zone("east").unwrap().control_plane;
     east.restart().await.unwrap();
     let proxies = ["gateway-one", "to-east", "shelf-two-east"];
-    wait_for_reconnect(&fixture.playground, "east", &proxies).await;
+    wait_for_reconnect(&fixture.deployment, "east", &proxies).await;
     fixture
         .assert_traffic_unchanged("without the global control plane")
         .await;
@@ -238,5 +238,5 @@ async fn cross_zone_traffic_fails_over_and_stays_within_mesh() {
         proxy.kill9().await;
     }
     ingress.kill9().await;
-    fixture.playground.stop().await;
+    fixture.deployment.stop().await;
 }

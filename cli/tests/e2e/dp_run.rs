@@ -12,7 +12,7 @@ use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
 use tokio::net::TcpListener;
-use torii_local::{HttpProbe, Playground, route_with_header, wait_until};
+use torii_local::{HttpProbe, LocalDeployment, route_with_header, wait_until};
 
 use crate::{DEADLINE, wait_for_change_header, with_envoy};
 
@@ -71,30 +71,30 @@ async fn gateway_shutdown_interrupts_no_requests() {
     let options = with_envoy();
     let mut options = options.nodes(1).zones(&[ZONE]);
     options.apps = false;
-    let playground = Playground::start(options).await.unwrap();
-    let address = playground.layout().zone_address(0);
+    let deployment = LocalDeployment::start(options).await.unwrap();
+    let address = deployment.layout().zone_address(0);
     start_application(SocketAddr::from((address, 5000))).await;
     let app = format!(
         "type: Dataplane\nmesh: default\nname: app\nnetworking: {{address: {address}, inbound: [{{port: 5000, tags: \
          {{kuma.io/service: demo-app_kuma-demo_svc_5000, kuma.io/protocol: http}}}}]}}"
     );
-    playground
+    deployment
         .torii_in(ZONE, &["apply", "-f", "-"], &app)
         .await
         .unwrap();
-    let gateway = playground.gateway(ZONE).unwrap();
+    let gateway = deployment.gateway(ZONE).unwrap();
     // Listeners close after half the drain time and reset connections that are not yet accepted.
     // Clients must have stopped by then.
     gateway.set_flag("--drain-time", "60s");
     gateway.restart().await.unwrap();
     wait_until("the gateway serves requests", DEADLINE, || async {
-        let response = playground.request(ZONE, "/").await?;
+        let response = deployment.request(ZONE, "/").await?;
         (response.status == 200).then_some(()).ok_or(response.body)
     })
     .await
     .unwrap();
 
-    let url = playground.layout().gateway_url(0);
+    let url = deployment.layout().gateway_url(0);
     let clients: Vec<_> = (0..4)
         .map(|_| tokio::spawn(run_client(url.clone())))
         .collect();
@@ -105,7 +105,7 @@ async fn gateway_shutdown_interrupts_no_requests() {
         })
         .collect();
     wait_until("the slow requests are in flight", DEADLINE, || async {
-        let stats = playground
+        let stats = deployment
             .envoy_admin(ZONE, "/stats?filter=upstream_rq_active")
             .await;
         let stats = stats.map_err(|error| error.to_string())?;
@@ -149,25 +149,25 @@ async fn gateway_shutdown_interrupts_no_requests() {
         log.contains("draining Envoy") && !log.contains("interrupting in-flight requests"),
         "{log}"
     );
-    playground.stop().await;
+    deployment.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs Envoy"]
 async fn renewed_token_is_reloaded_from_file_and_never_given_to_envoy() {
     let options = with_envoy();
-    let playground = Playground::start(options.nodes(1).zones(&[ZONE]))
+    let deployment = LocalDeployment::start(options.nodes(1).zones(&[ZONE]))
         .await
         .unwrap();
-    let gateway = playground.gateway(ZONE).unwrap();
+    let gateway = deployment.gateway(ZONE).unwrap();
     let name = gateway.name().to_owned();
     let (document, file) = (format!("{name}.yaml"), format!("{name}.token"));
-    let document = playground.layout().file(&document).display().to_string();
-    let file = playground.layout().file(&file);
+    let document = deployment.layout().file(&document).display().to_string();
+    let file = deployment.layout().file(&file);
     let token = async |valid_for: &str| {
         let mut arguments = vec!["generate", "dataplane-token", "--dataplane-file", &document];
         arguments.extend(["--valid-for", valid_for]);
-        playground.torii_in(ZONE, &arguments, "").await.unwrap()
+        deployment.torii_in(ZONE, &arguments, "").await.unwrap()
     };
     // Stop first, so that the drain does not use up the token's lifetime.
     gateway.stop().await;
@@ -175,41 +175,41 @@ async fn renewed_token_is_reloaded_from_file_and_never_given_to_envoy() {
     let expired_at = tokio::time::Instant::now() + Duration::from_secs(31);
     std::fs::write(&file, &short).unwrap();
     gateway.start().await.unwrap();
-    playground
+    deployment
         .apply_and_wait(&route_with_header("x-change", "one"))
         .await
         .unwrap();
-    wait_for_change_header(&playground, "the first change is served", "one").await;
-    let dump = playground.envoy_admin(ZONE, "/config_dump").await.unwrap();
+    wait_for_change_header(&deployment, "the first change is served", "one").await;
+    let dump = deployment.envoy_admin(ZONE, "/config_dump").await.unwrap();
     assert!(dump.contains("ads_cluster") && !dump.contains(short.trim()));
 
     let pid = gateway.id().await;
     std::fs::write(&file, token("720h").await).unwrap();
     tokio::time::sleep_until(expired_at).await;
     // Restart the zone, as in an upgrade, so that every proxy must authenticate again.
-    let zone = &playground.zone(ZONE).unwrap().control_plane;
+    let zone = &deployment.zone(ZONE).unwrap().control_plane;
     zone.restart().await.unwrap();
-    playground.wait_zone_ready(ZONE).await.unwrap();
-    playground
+    deployment.wait_zone_ready(ZONE).await.unwrap();
+    deployment
         .apply(&route_with_header("x-change", "two"))
         .await
         .unwrap();
     wait_for_change_header(
-        &playground,
+        &deployment,
         "a change is served after the old token expires",
         "two",
     )
     .await;
     assert_eq!(gateway.id().await, pid, "the gateway must not restart");
-    playground.stop().await;
+    deployment.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs Envoy"]
 async fn running_gateway_follows_zone_that_lost_its_disk() {
     let options = with_envoy().nodes(1).zones(&[ZONE]);
-    let playground = Playground::start(options).await.unwrap();
-    let (layout, zone) = (playground.layout(), playground.zone(ZONE).unwrap());
+    let deployment = LocalDeployment::start(options).await.unwrap();
+    let (layout, zone) = (deployment.layout(), deployment.zone(ZONE).unwrap());
     // This is the gateway's `--ca-cert-file`, which the zone replaces.
     let read_ca = || std::fs::read_to_string(layout.zone_ca(ZONE)).unwrap();
     let old_ca = read_ca();
@@ -217,7 +217,7 @@ async fn running_gateway_follows_zone_that_lost_its_disk() {
     zone.control_plane.stop().await;
     std::fs::remove_dir_all(layout.data_dir(ZONE)).unwrap();
     zone.control_plane.start().await.unwrap();
-    playground.wait_zone_ready(ZONE).await.unwrap();
+    deployment.wait_zone_ready(ZONE).await.unwrap();
     assert_ne!(read_ca(), old_ca);
     // The gateway's token was signed with a key that the zone has lost.
     let dataplane = layout.file("gateway-east.yaml").display().to_string();
@@ -227,25 +227,25 @@ async fn running_gateway_follows_zone_that_lost_its_disk() {
         "--dataplane-file",
         &dataplane,
     ];
-    let token = playground.torii(&generate, "").await.unwrap();
+    let token = deployment.torii(&generate, "").await.unwrap();
     std::fs::write(layout.file("gateway-east.token"), token).unwrap();
 
     let change = route_with_header("x-change", "new CA");
-    playground.apply(&change).await.unwrap();
-    wait_for_change_header(&playground, "the gateway trusts the new CA", "new CA").await;
-    playground.stop().await;
+    deployment.apply(&change).await.unwrap();
+    wait_for_change_header(&deployment, "the gateway trusts the new CA", "new CA").await;
+    deployment.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs Envoy"]
 async fn agent_uses_no_huge_pages_and_few_threads_and_envoy_may_use_huge_pages() {
-    let playground = Playground::start(with_envoy().nodes(1).zones(&[ZONE]));
-    let playground = playground.await.unwrap();
-    let gateway = playground.gateway(ZONE).unwrap();
+    let deployment = LocalDeployment::start(with_envoy().nodes(1).zones(&[ZONE]));
+    let deployment = deployment.await.unwrap();
+    let gateway = deployment.gateway(ZONE).unwrap();
     // Tokio takes this variable in place of the number of cores.
     gateway.set_variable("TOKIO_WORKER_THREADS", Some("64"));
     gateway.restart().await.unwrap();
-    let ready = || playground.request(ZONE, "/");
+    let ready = || deployment.request(ZONE, "/");
     wait_until("Envoy responds", DEADLINE, ready).await.unwrap();
 
     let status = |pid: &str, field: &str| {
@@ -265,5 +265,5 @@ async fn agent_uses_no_huge_pages_and_few_threads_and_envoy_may_use_huge_pages()
     let supported = std::path::Path::new("/sys/kernel/mm/transparent_hugepage").exists();
     let enabled = status(&envoy.unwrap(), "THP_enabled:").unwrap();
     assert_eq!(enabled == "1", supported);
-    playground.stop().await;
+    deployment.stop().await;
 }

@@ -7,7 +7,7 @@ use std::process::Stdio;
 use tokio::io::AsyncReadExt as _;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::process::{Child, Command};
-use torii_local::{Playground, gateway, route_with_header, wait_until};
+use torii_local::{LocalDeployment, gateway, route_with_header, wait_until};
 
 use crate::wait_status::expect_exit_code;
 use crate::{DEADLINE, with_envoy};
@@ -17,8 +17,8 @@ use torii_system_tests::support::binary;
 const SECOND_PORT: u16 = 5001;
 
 /// Starts a second instance of the demo application, which runs until the child is dropped.
-async fn start_second_instance(playground: &Playground) -> Child {
-    let address = playground.layout().zone_address(0);
+async fn start_second_instance(deployment: &LocalDeployment) -> Child {
+    let address = deployment.layout().zone_address(0);
     let dataplane = format!(
         "type: Dataplane\nmesh: default\nname: app-two\nnetworking:\n  address: {address}\n  inbound:\n  - port: {SECOND_PORT}\n    \
          tags: {{kuma.io/service: demo-app_kuma-demo_svc_5000, kuma.io/protocol: http}}\n"
@@ -32,7 +32,7 @@ async fn start_second_instance(playground: &Playground) -> Child {
         .spawn()
         .unwrap();
     crate::wait_for_port((address, SECOND_PORT).into()).await;
-    playground
+    deployment
         .torii_in("east", &["apply", "-f", "-"], &dataplane)
         .await
         .unwrap();
@@ -42,7 +42,7 @@ async fn start_second_instance(playground: &Playground) -> Child {
 /// Sends requests to the gateway in zone `east` until the output of `command` contains `expected`,
 /// and returns that output.
 pub(crate) async fn wait_for_output(
-    playground: &Playground,
+    deployment: &LocalDeployment,
     zone: Option<&str>,
     command: &[&str],
     expected: &str,
@@ -50,11 +50,11 @@ pub(crate) async fn wait_for_output(
     wait_until(expected, DEADLINE, || async {
         for _ in 0..6 {
             // The request may fail if it is routed to the unreachable endpoint.
-            let _ = playground.request("east", "/").await;
+            let _ = deployment.request("east", "/").await;
         }
         let output = match zone {
-            Some(zone) => playground.torii_in(zone, command, "").await,
-            None => playground.torii(command, "").await,
+            Some(zone) => deployment.torii_in(zone, command, "").await,
+            None => deployment.torii(command, "").await,
         };
         let output = output.map_err(|error| error.to_string())?;
         if output.contains(expected) {
@@ -71,13 +71,13 @@ pub(crate) async fn wait_for_output(
 #[ignore = "needs Envoy"]
 async fn killed_endpoint_is_reported_until_it_recovers() {
     let options = with_envoy();
-    let playground = Playground::start(options.nodes(1).zones(&["east"]))
+    let deployment = LocalDeployment::start(options.nodes(1).zones(&["east"]))
         .await
         .unwrap();
-    let _second = start_second_instance(&playground).await;
+    let _second = start_second_instance(&deployment).await;
     let explain = ["explain", "http://foo.example.com:8080/"];
     let explanation = wait_for_output(
-        &playground,
+        &deployment,
         Some("east"),
         &explain,
         " reachable; last report",
@@ -88,9 +88,9 @@ async fn killed_endpoint_is_reported_until_it_recovers() {
         "{explanation}"
     );
 
-    let app = playground.zone("east").unwrap().app.as_ref().unwrap();
+    let app = deployment.zone("east").unwrap().app.as_ref().unwrap();
     app.kill9().await;
-    let status = wait_for_output(&playground, None, &["status"], "is unreachable").await;
+    let status = wait_for_output(&deployment, None, &["status"], "is unreachable").await;
     let line = status.lines().find(|line| line.contains("is unreachable"));
     let line = line.unwrap();
     for fragment in [
@@ -100,20 +100,20 @@ async fn killed_endpoint_is_reported_until_it_recovers() {
     ] {
         assert!(line.contains(fragment), "{fragment}: {line}");
     }
-    wait_for_output(&playground, Some("east"), &explain, "unreachable since").await;
+    wait_for_output(&deployment, Some("east"), &explain, "unreachable since").await;
     // The other instance answers every request.
-    playground.torii(&["status", "--check"], "").await.unwrap();
+    deployment.torii(&["status", "--check"], "").await.unwrap();
 
     app.start().await.unwrap();
     wait_until("the endpoint recovers", DEADLINE, || async {
-        let status = wait_for_output(&playground, None, &["status"], "gateway-east").await;
+        let status = wait_for_output(&deployment, None, &["status"], "gateway-east").await;
         (!status.contains("is unreachable"))
             .then_some(())
             .ok_or(status)
     })
     .await
     .unwrap();
-    playground.stop().await;
+    deployment.stop().await;
 }
 
 /// Service name, gateway port and backend port. Client connections reveal that the first service is
@@ -154,11 +154,11 @@ fn tcp_dataplanes(address: Ipv4Addr) -> String {
 /// Connects to the first TCP service until the output of `command` on the global control plane
 /// matches, and returns that output.
 async fn wait_for_status(
-    playground: &Playground,
+    deployment: &LocalDeployment,
     command: &[&str],
     matches: impl Fn(&str) -> bool,
 ) -> String {
-    let address = playground.layout().zone_address(0);
+    let address = deployment.layout().zone_address(0);
     wait_until(
         "status reports the expected endpoint health",
         DEADLINE,
@@ -169,7 +169,7 @@ async fn wait_for_status(
                 // Wait for the gateway or the server to close the connection.
                 let _ = client.read(&mut [0; 16]).await;
             }
-            let output = playground.torii(command, "").await;
+            let output = deployment.torii(command, "").await;
             let output = output.map_err(|error| error.to_string())?;
             if matches(&output) {
                 Ok(output)
@@ -188,25 +188,25 @@ async fn wait_for_status(
 #[ignore = "needs Envoy"]
 async fn unreachable_tcp_endpoints_and_failed_health_checks_are_reported() {
     let options = with_envoy();
-    let playground = Playground::start(options.nodes(1).zones(&["east"]))
+    let deployment = LocalDeployment::start(options.nodes(1).zones(&["east"]))
         .await
         .unwrap();
-    let address = playground.layout().zone_address(0);
-    playground
+    let address = deployment.layout().zone_address(0);
+    deployment
         .torii_in("east", &["apply", "-f", "-"], &tcp_dataplanes(address))
         .await
         .unwrap();
-    playground.apply_and_wait(&tcp_resources()).await.unwrap();
+    deployment.apply_and_wait(&tcp_resources()).await.unwrap();
     let unhealthy = [
         format!("{address}:6379 of service redis is unreachable since"),
         format!("{address}:6380 of service cache is failing health checks since"),
     ];
     let reports_both = |output: &str| unhealthy.iter().all(|expected| output.contains(expected));
-    let output = wait_for_status(&playground, &["status"], reports_both).await;
+    let output = wait_for_status(&deployment, &["status"], reports_both).await;
     assert!(output.contains("(its only endpoint)"), "{output}");
     let other_route = route_with_header("x-change", "with unhealthy endpoints");
-    playground.apply_and_wait(&other_route).await.unwrap();
-    let waited = playground
+    deployment.apply_and_wait(&other_route).await.unwrap();
+    let waited = deployment
         .torii(&["apply", "-f", "-", "--wait=2s"], &tcp_resources())
         .await;
     let stderr = expect_exit_code(3, waited);
@@ -223,11 +223,11 @@ async fn unreachable_tcp_endpoints_and_failed_health_checks_are_reported() {
             while listener.accept().await.is_ok() {}
         })
     });
-    wait_for_status(&playground, &["status", "--check"], |_| true).await;
+    wait_for_status(&deployment, &["status", "--check"], |_| true).await;
     for server in servers {
         server.abort();
     }
-    playground.stop().await;
+    deployment.stop().await;
 }
 
 /// Envoy discards what a new cluster counted before its first load report, including the successful
@@ -236,15 +236,15 @@ async fn unreachable_tcp_endpoints_and_failed_health_checks_are_reported() {
 #[ignore = "needs Envoy"]
 async fn late_starting_endpoint_is_healthy_after_successful_connection() {
     let options = with_envoy();
-    let playground = Playground::start(options.nodes(1).zones(&["east"]))
+    let deployment = LocalDeployment::start(options.nodes(1).zones(&["east"]))
         .await
         .unwrap();
-    let address = playground.layout().zone_address(0);
-    playground
+    let address = deployment.layout().zone_address(0);
+    deployment
         .torii_in("east", &["apply", "-f", "-"], &tcp_dataplanes(address))
         .await
         .unwrap();
-    playground.apply_and_wait(&tcp_resources()).await.unwrap();
+    deployment.apply_and_wait(&tcp_resources()).await.unwrap();
     let [(_, gateway_port, backend_port), _] = TCP_SERVICES;
     for _ in 0..3 {
         let mut client = TcpStream::connect((address, gateway_port)).await.unwrap();
@@ -257,7 +257,7 @@ async fn late_starting_endpoint_is_healthy_after_successful_connection() {
     // No further connections are made. Once the other service is reported, a load report has been
     // processed.
     wait_until("a load report is processed", DEADLINE, || async {
-        let output = playground.torii(&["status"], "").await;
+        let output = deployment.torii(&["status"], "").await;
         let output = output.map_err(|error| error.to_string())?;
         let is_expected =
             output.contains("is failing health checks") && !output.contains("is unreachable");
@@ -265,5 +265,5 @@ async fn late_starting_endpoint_is_healthy_after_successful_connection() {
     })
     .await
     .unwrap();
-    playground.stop().await;
+    deployment.stop().await;
 }

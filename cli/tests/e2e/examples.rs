@@ -19,35 +19,35 @@ mod zones;
 use std::path::Path;
 
 use runner::{ExampleRunner, find_files, repository_root};
-use torii_local::Playground;
+use torii_local::LocalDeployment;
 
 use crate::{with_envoy, without_envoy};
 
 /// Starts a deployment with one zone, `east`, and the services that most examples use.
-async fn start_playground() -> (Playground, ExampleRunner) {
+async fn start_deployment() -> (LocalDeployment, ExampleRunner) {
     let options = with_envoy();
     let envoy = options.envoy.clone().unwrap();
-    let playground = Playground::start(options.nodes(1).zones(&["east"]))
+    let deployment = LocalDeployment::start(options.nodes(1).zones(&["east"]))
         .await
         .unwrap();
-    let mut runner = ExampleRunner::new(&playground, &envoy);
+    let mut runner = ExampleRunner::new(&deployment, &envoy);
     runner.run_example("services").await;
-    (playground, runner)
+    (deployment, runner)
 }
 
-pub(crate) async fn stop_playground(playground: Playground, runner: ExampleRunner) {
+pub(crate) async fn stop_deployment(deployment: LocalDeployment, runner: ExampleRunner) {
     runner.stop().await;
-    playground.stop().await;
+    deployment.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs curl"]
 async fn rest_api_docs_examples_match_output() {
-    let playground = Playground::start(without_envoy().nodes(1).zones(&[])).await;
-    let playground = playground.unwrap();
-    let mut runner = ExampleRunner::new(&playground, Path::new("envoy"));
+    let deployment = LocalDeployment::start(without_envoy().nodes(1).zones(&[])).await;
+    let deployment = deployment.unwrap();
+    let mut runner = ExampleRunner::new(&deployment, Path::new("envoy"));
     runner.run_page("docs/reference/rest-api.md").await;
-    stop_playground(playground, runner).await;
+    stop_deployment(deployment, runner).await;
 }
 
 #[test]

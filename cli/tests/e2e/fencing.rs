@@ -1,7 +1,7 @@
 //! Fencing: a zone ignores a different or rolled-back global control plane until an operator
 //! accepts it.
 
-use torii_local::{Playground, gateway, route, route_with_header, wait_until};
+use torii_local::{LocalDeployment, gateway, route, route_with_header, wait_until};
 
 use crate::{DEADLINE, wait_for_change_header, with_envoy};
 
@@ -9,18 +9,18 @@ use crate::{DEADLINE, wait_for_change_header, with_envoy};
 #[ignore = "needs Envoy"]
 async fn zone_fences_empty_global_until_accepted() {
     let options = with_envoy();
-    let playground = Playground::start(options.nodes(1).zones(&["east"]))
+    let deployment = LocalDeployment::start(options.nodes(1).zones(&["east"]))
         .await
         .unwrap();
-    let node = playground.global(0).unwrap();
+    let node = deployment.global(0).unwrap();
     // Advance the revision past that of an empty global control plane, so that the zone can detect
     // the rollback.
     for _ in 0..3 {
-        playground
+        deployment
             .apply_and_wait(&route_with_header("x-change", "one"))
             .await
             .unwrap();
-        playground.apply_and_wait(&route()).await.unwrap();
+        deployment.apply_and_wait(&route()).await.unwrap();
     }
     // The operator has a copy of the dataplane token signing key.
     let key = [
@@ -30,20 +30,20 @@ async fn zone_fences_empty_global_until_accepted() {
         "-o",
         "yaml",
     ];
-    let key = playground.torii(&key, "").await.unwrap();
+    let key = deployment.torii(&key, "").await.unwrap();
     node.stop().await;
-    reinitialize_cluster(&playground).await;
+    reinitialize_cluster(&deployment).await;
     node.start().await.unwrap();
-    playground.wait_global_ready(0).await.unwrap();
+    deployment.wait_global_ready(0).await.unwrap();
     // The zone token signing key was lost with the data, so the zone needs a new token.
-    let token = playground
+    let token = deployment
         .torii(&["generate", "zone-token", "--zone", "east"], "")
         .await
         .unwrap();
-    std::fs::write(playground.layout().file("east.token"), token).unwrap();
+    std::fs::write(deployment.layout().file("east.token"), token).unwrap();
 
     wait_until("the zone reports a fence reason", DEADLINE, || async {
-        let status = playground
+        let status = deployment
             .zone_client("east")
             .unwrap()
             .status()
@@ -55,23 +55,23 @@ async fn zone_fences_empty_global_until_accepted() {
     .await
     .unwrap();
     for _ in 0..20 {
-        let response = playground.request("east", "/").await.unwrap();
+        let response = deployment.request("east", "/").await.unwrap();
         assert_eq!(
             (response.status.as_u16(), response.body.as_str()),
             (200, "east")
         );
     }
     // Fencing survives a zone restart.
-    playground
+    deployment
         .zone("east")
         .unwrap()
         .control_plane
         .restart()
         .await
         .unwrap();
-    playground.wait_zone_ready("east").await.unwrap();
+    deployment.wait_zone_ready("east").await.unwrap();
     assert_eq!(
-        playground
+        deployment
             .request("east", "/")
             .await
             .unwrap()
@@ -82,13 +82,13 @@ async fn zone_fences_empty_global_until_accepted() {
 
     // The operator reapplies all resources and then accepts the new global control plane.
     let documents = [key, gateway(), route()].join("\n---\n");
-    playground.apply(&documents).await.unwrap();
-    playground
+    deployment.apply(&documents).await.unwrap();
+    deployment
         .torii_in("east", &["zone", "accept-global"], "")
         .await
         .unwrap();
     wait_until("the zone syncs again", DEADLINE, || async {
-        let status = playground
+        let status = deployment
             .zone_client("east")
             .unwrap()
             .status()
@@ -102,7 +102,7 @@ async fn zone_fences_empty_global_until_accepted() {
     .await
     .unwrap();
     assert_eq!(
-        playground
+        deployment
             .request("east", "/")
             .await
             .unwrap()
@@ -112,38 +112,38 @@ async fn zone_fences_empty_global_until_accepted() {
     );
     // The new revisions are lower than those that Envoy has acknowledged, so Envoy has to reconnect
     // to receive them.
-    playground
+    deployment
         .apply(&route_with_header("x-change", "after"))
         .await
         .unwrap();
     wait_for_change_header(
-        &playground,
+        &deployment,
         "a change from the new global control plane is served",
         "after",
     )
     .await;
-    playground
+    deployment
         .apply_and_wait(&route_with_header("x-change", "last"))
         .await
         .unwrap();
-    let response = playground.request("east", "/").await.unwrap();
+    let response = deployment.request("east", "/").await.unwrap();
     assert_eq!(
         response.header("x-change"),
         "last",
         "the change must be served when --wait returns"
     );
-    playground.stop().await;
+    deployment.stop().await;
 }
 
 /// Simulates losing the only node's disk: creates a new cluster in its place, with the same CA.
-async fn reinitialize_cluster(playground: &Playground) {
-    let (layout, name) = (playground.layout(), "global-1");
+async fn reinitialize_cluster(deployment: &LocalDeployment) {
+    let (layout, name) = (deployment.layout(), "global-1");
     std::fs::remove_dir_all(layout.data_dir(name).join("store")).unwrap();
     let out = layout.cluster_dir();
     std::fs::remove_dir_all(out.join(name)).unwrap();
     let node = format!("{name}={}", layout.node_address(0));
     let init = ["global", "init", "--context", "recreated", "--node", &node];
-    playground
+    deployment
         .torii(&[&init[..], &["--out", out.to_str().unwrap()]].concat(), "")
         .await
         .unwrap();

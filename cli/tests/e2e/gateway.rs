@@ -1,7 +1,7 @@
 //! Gateway lifecycle: serving, updating and deleting routes, and reporting errors.
 
 use torii_api_types::status::ProxyState;
-use torii_local::{Playground, gateway, route_with_header, wait_until};
+use torii_local::{LocalDeployment, gateway, route_with_header, wait_until};
 
 use crate::{DEADLINE, wait_for_change_header, with_envoy};
 
@@ -36,32 +36,32 @@ conf:
 #[ignore = "needs Envoy"]
 async fn route_is_served_updated_and_deleted() {
     let options = with_envoy();
-    let playground = Playground::start(options.nodes(1).zones(&["east"]))
+    let deployment = LocalDeployment::start(options.nodes(1).zones(&["east"]))
         .await
         .unwrap();
-    let response = playground.request("east", "/").await.unwrap();
+    let response = deployment.request("east", "/").await.unwrap();
     assert_eq!(
         (response.status.as_u16(), response.body.as_str()),
         (200, "east")
     );
 
-    playground
+    deployment
         .apply_and_wait(&route_with_header("x-change", "one"))
         .await
         .unwrap();
-    let response = playground.request("east", "/").await.unwrap();
+    let response = deployment.request("east", "/").await.unwrap();
     assert_eq!(
         response.header("x-change"),
         "one",
         "the change must be served when --wait returns"
     );
 
-    playground
+    deployment
         .torii(&["delete", "meshgatewayroute", "edge-gateway-route"], "")
         .await
         .unwrap();
     wait_until("the route returns 404", DEADLINE, || async {
-        let response = playground.request("east", "/").await?;
+        let response = deployment.request("east", "/").await?;
         (response.status.as_u16() == 404)
             .then_some(())
             .ok_or_else(|| format!("{}", response.status))
@@ -69,34 +69,34 @@ async fn route_is_served_updated_and_deleted() {
     .await
     .unwrap();
 
-    playground
+    deployment
         .torii(&["delete", "meshgateway", "edge-gateway"], "")
         .await
         .unwrap();
     wait_until("the listener is closed", DEADLINE, || async {
-        match playground.request("east", "/").await {
+        match deployment.request("east", "/").await {
             Err(_) => Ok(()),
             Ok(response) => Err(format!("{}", response.status)),
         }
     })
     .await
     .unwrap();
-    playground.stop().await;
+    deployment.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs Envoy"]
 async fn unknown_service_returns_503_and_is_reported_in_status() {
     let options = with_envoy();
-    let playground = Playground::start(options.nodes(1).zones(&["east"]))
+    let deployment = LocalDeployment::start(options.nodes(1).zones(&["east"]))
         .await
         .unwrap();
     let apply = ["apply", "-f", "-", "--wait=2s"];
-    let applied = playground.torii(&apply, UNKNOWN_SERVICE_ROUTE).await;
+    let applied = deployment.torii(&apply, UNKNOWN_SERVICE_ROUTE).await;
     crate::wait_status::expect_exit_code(3, applied);
-    playground.wait_for_proxies().await.unwrap();
+    deployment.wait_for_proxies().await.unwrap();
     assert_eq!(
-        playground
+        deployment
             .request("east", "/unknown")
             .await
             .unwrap()
@@ -105,7 +105,7 @@ async fn unknown_service_returns_503_and_is_reported_in_status() {
         503
     );
     assert_eq!(
-        playground
+        deployment
             .request("east", "/")
             .await
             .unwrap()
@@ -118,7 +118,7 @@ async fn unknown_service_returns_503_and_is_reported_in_status() {
         "status reports the route and the service",
         DEADLINE,
         || async {
-            let status = playground
+            let status = deployment
                 .status()
                 .await
                 .map_err(|error| error.to_string())?;
@@ -139,18 +139,18 @@ async fn unknown_service_returns_503_and_is_reported_in_status() {
     )
     .await
     .unwrap();
-    playground.stop().await;
+    deployment.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs Envoy"]
 async fn envoy_nack_is_reported_and_other_updates_still_apply() {
     let options = with_envoy();
-    let playground = Playground::start(options.nodes(1).zones(&["east"]))
+    let deployment = LocalDeployment::start(options.nodes(1).zones(&["east"]))
         .await
         .unwrap();
     let conflicting = format!("{}{}", gateway().trim_end(), CONFLICTING_LISTENER);
-    let error = playground
+    let error = deployment
         .torii(&["apply", "-f", "-", "--wait=30s"], &conflicting)
         .await
         .unwrap_err()
@@ -161,7 +161,7 @@ async fn envoy_nack_is_reported_and_other_updates_still_apply() {
     );
 
     assert_eq!(
-        playground
+        deployment
             .request("east", "/")
             .await
             .unwrap()
@@ -170,14 +170,14 @@ async fn envoy_nack_is_reported_and_other_updates_still_apply() {
         200,
         "the valid listener must keep serving"
     );
-    playground
+    deployment
         .apply(&route_with_header("x-change", "after"))
         .await
         .unwrap();
-    wait_for_change_header(&playground, "a route change is still served", "after").await;
+    wait_for_change_header(&deployment, "a route change is still served", "after").await;
     // The proxy is pending until its ACK of the route is reported.
     wait_until("status still reports the NACK", DEADLINE, || async {
-        let status = playground.status().await.unwrap();
+        let status = deployment.status().await.unwrap();
         let proxies: Vec<_> = status.zones.iter().flat_map(|zone| &zone.proxies).collect();
         proxies
             .iter()
@@ -188,8 +188,8 @@ async fn envoy_nack_is_reported_and_other_updates_still_apply() {
     .await
     .unwrap();
 
-    playground.apply_and_wait(&gateway()).await.unwrap();
-    let status = playground.status().await.unwrap();
+    deployment.apply_and_wait(&gateway()).await.unwrap();
+    let status = deployment.status().await.unwrap();
     assert!(
         status
             .zones
@@ -198,5 +198,5 @@ async fn envoy_nack_is_reported_and_other_updates_still_apply() {
             .all(|proxy| proxy.state == ProxyState::Acknowledged),
         "{status:?}"
     );
-    playground.stop().await;
+    deployment.stop().await;
 }

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::net::{TcpListener, TcpStream, UdpSocket};
-use torii_local::{Playground, Server, wait_until};
+use torii_local::{LocalDeployment, Server, wait_until};
 
 use crate::{DEADLINE, with_envoy};
 
@@ -15,7 +15,7 @@ const STREAM_PORT: u16 = 8153;
 const READINESS_PORT: u16 = 8199;
 
 struct Fixture {
-    playground: Playground,
+    deployment: LocalDeployment,
     address: Ipv4Addr,
     proxy: Server,
 }
@@ -25,16 +25,16 @@ impl Fixture {
     async fn start() -> Self {
         let mut options = with_envoy().nodes(1).zones(&["east"]);
         options.apps = false;
-        let playground = Playground::start(options).await.unwrap();
-        let address = playground.layout().zone_address(0);
+        let deployment = LocalDeployment::start(options).await.unwrap();
+        let address = deployment.layout().zone_address(0);
         let dataplane = format!(
             "type: Dataplane\nmesh: default\nname: api\nnetworking:\n  address: {address}\n  admin: {{port: 8198}}\n  \
              gateway: {{type: BUILTIN, tags: {{kuma.io/service: edge_ns_gateway, torii.io/gateway: ns/edge}}}}\n"
         );
-        let proxy = playground.stopped_proxy("east", "api", &dataplane).await;
+        let proxy = deployment.stopped_proxy("east", "api", &dataplane).await;
         let fixture = Self {
             proxy: proxy.unwrap(),
-            playground,
+            deployment,
             address,
         };
         let class =
@@ -53,12 +53,12 @@ impl Fixture {
 
     async fn stop(self) {
         self.proxy.kill9().await;
-        self.playground.stop().await;
+        self.deployment.stop().await;
     }
 
     async fn apply(&self, document: &str) {
         let applied = self
-            .playground
+            .deployment
             .torii_in("east", &["apply", "-f", "-"], document);
         applied.await.unwrap();
     }
@@ -111,7 +111,7 @@ impl Fixture {
     /// Returns the body of a successful response.
     async fn get(&self, port: u16, path: &str) -> Result<String, String> {
         let url = format!("http://{}:{port}{path}", self.address);
-        let response = self.playground.probe().get(&url, None).await?;
+        let response = self.deployment.probe().get(&url, None).await?;
         if response.status.is_success() {
             Ok(response.body)
         } else {
@@ -218,7 +218,7 @@ async fn rollouts_and_route_changes_lose_no_request() {
     fixture.set_service("a", &["7102", "7104"]).await;
     wait_until("status names the endpoint", DEADLINE, || async {
         let _ = get().await;
-        let status = fixture.playground.torii(&["status"], "").await;
+        let status = fixture.deployment.torii(&["status"], "").await;
         let status = status.map_err(|error| error.to_string())?;
         let is_named = status.contains(":7104 of service a_ns_svc_80") && status.contains("1 of 2");
         is_named.then_some(()).ok_or(status)

@@ -7,7 +7,7 @@ use std::sync::Mutex;
 
 use torii_api_types::gateway_api::StatusChange;
 use torii_client::RestClient;
-use torii_local::{Playground, Server, wait_until};
+use torii_local::{LocalDeployment, Server, wait_until};
 use torii_resource::gateway_api::status::{PROGRAMMED, SERVED, find};
 
 use crate::wait_status::expect_exit_code;
@@ -57,12 +57,12 @@ fn secret() -> String {
     format!("{secret}\n")
 }
 
-fn address(playground: &Playground, zone: &str) -> String {
-    let index = playground.zone(zone).unwrap().index;
-    playground.layout().zone_address(index).to_string()
+fn address(deployment: &LocalDeployment, zone: &str) -> String {
+    let index = deployment.zone(zone).unwrap().index;
+    deployment.layout().zone_address(index).to_string()
 }
 
-async fn start_proxy(playground: &Playground, zone: &str) -> Server {
+async fn start_proxy(deployment: &LocalDeployment, zone: &str) -> Server {
     let dataplane = format!(
         "\
 type: Dataplane
@@ -74,16 +74,16 @@ networking:
     type: BUILTIN
     tags: {{torii.io/gateway: kuma-demo/edge, kuma.io/service: edge_kuma-demo_gateway}}
 ",
-        address(playground, zone)
+        address(deployment, zone)
     );
     let name = format!("edge-{zone}");
-    playground.proxy(zone, &name, &dataplane).await.unwrap()
+    deployment.proxy(zone, &name, &dataplane).await.unwrap()
 }
 
 /// Returns the body of a 200 response, or else the status or the error.
-async fn get(playground: &Playground, zone: &str, path: &str) -> String {
-    let url = format!("http://{}:8081{path}", address(playground, zone));
-    match playground.probe().get(&url, None).await {
+async fn get(deployment: &LocalDeployment, zone: &str, path: &str) -> String {
+    let url = format!("http://{}:8081{path}", address(deployment, zone));
+    match deployment.probe().get(&url, None).await {
         Ok(response) if response.status == 200 => response.body.trim().to_owned(),
         Ok(response) => response.status.as_u16().to_string(),
         Err(error) => error,
@@ -126,17 +126,17 @@ fn verdict(change: &StatusChange) -> String {
 #[ignore = "needs Envoy"]
 async fn gateway_written_once_is_served_in_every_selected_zone() {
     let options = with_envoy().nodes(1).zones(&ZONES).without_gateways();
-    let playground = Playground::start(options).await.unwrap();
-    let global = playground.client().unwrap();
+    let deployment = LocalDeployment::start(options).await.unwrap();
+    let global = deployment.client().unwrap();
     let apply = async |yaml: &str, wait: &str| {
         let wait = format!("--wait={wait}");
-        playground.torii(&["apply", "-f", "-", &wait], yaml).await
+        deployment.torii(&["apply", "-f", "-", &wait], yaml).await
     };
     let shop = route("shop", "{name: edge}", "demo-app");
     let both = format!("{}---\n{shop}", gateway("east,west"));
 
     // A zone without a proxy fails the wait, although the other zone serves.
-    let _east = start_proxy(&playground, "east").await;
+    let _east = start_proxy(&deployment, "east").await;
     expect_exit_code(3, apply(&both, "1s").await);
     wait_for_status(&global, "west has no proxy", |change| {
         verdict(change) == "False NoProxy"
@@ -148,28 +148,28 @@ async fn gateway_written_once_is_served_in_every_selected_zone() {
         "{stderr}"
     );
 
-    let _west = start_proxy(&playground, "west").await;
+    let _west = start_proxy(&deployment, "west").await;
     let output = apply(&both, "100s").await.unwrap();
     for zone in ZONES {
         assert!(
             output.contains(&format!("{zone} default/edge-{zone}")),
             "{output}"
         );
-        assert_eq!(get(&playground, zone, "/shop").await, zone);
+        assert_eq!(get(&deployment, zone, "/shop").await, zone);
     }
-    let addresses = ZONES.map(|zone| address(&playground, zone));
+    let addresses = ZONES.map(|zone| address(&deployment, zone));
     wait_for_status(&global, "the Gateway has both addresses", |change| {
         let all = change.status.iter().flat_map(|status| &status.addresses);
         verdict(change) == "True Programmed" && all.map(|address| &address.value).eq(&addresses)
     })
     .await;
-    let status = playground.torii(&["status"], "").await.unwrap();
+    let status = deployment.torii(&["status"], "").await.unwrap();
     assert!(
         addresses.iter().all(|address| status.contains(address)),
         "{status}"
     );
     let explain = ["explain", "http://example.com:8081/shop", "--zone", "west"];
-    let explanation = playground.torii(&explain, "").await.unwrap();
+    let explanation = deployment.torii(&explain, "").await.unwrap();
     assert!(
         explanation.contains("demo-app_kuma-demo_svc_5000"),
         "{explanation}"
@@ -192,18 +192,18 @@ async fn gateway_written_once_is_served_in_every_selected_zone() {
     // A zone's route with the same name neither replaces the global one nor leaves its zone.
     let local = route("shop", "{name: edge}", "missing").replace("/shop", "/local");
     let arguments = ["apply", "-f", "-"];
-    playground
+    deployment
         .torii_in("east", &arguments, &local)
         .await
         .unwrap();
-    let east = playground.zone_client("east").unwrap();
+    let east = deployment.zone_client("east").unwrap();
     wait_for_status(&east, "the local route is served", |change| {
         !change.global && verdict(change) == "True Served"
     })
     .await;
-    assert_eq!(get(&playground, "east", "/local").await, "500");
-    assert_eq!(get(&playground, "east", "/shop").await, "east");
-    assert_eq!(get(&playground, "west", "/local").await, "404");
+    assert_eq!(get(&deployment, "east", "/local").await, "500");
+    assert_eq!(get(&deployment, "east", "/shop").await, "east");
+    assert_eq!(get(&deployment, "west", "/local").await, "404");
 
     // A zone that is no longer selected loses the Gateway and its routes.
     // It does not get the Gateway's certificate either, when that is written or renewed.
@@ -214,32 +214,32 @@ async fn gateway_written_once_is_served_in_every_selected_zone() {
         .unwrap();
     apply(&secret(), "100s").await.unwrap();
     for kind in ["gateways", "httproutes", "tlssecrets"] {
-        let list = playground.torii_in("east", &["get", kind], "").await;
+        let list = deployment.torii_in("east", &["get", kind], "").await;
         assert!(list.unwrap().contains("kuma-demo"), "{kind}");
-        let list = playground.torii_in("west", &["get", kind], "").await;
+        let list = deployment.torii_in("west", &["get", kind], "").await;
         assert!(!list.unwrap().contains("kuma-demo"), "{kind}");
     }
 
     // The zone restarts and confirms the route without the global control plane.
-    playground.global(0).unwrap().kill9().await;
-    let zone = &playground.zone("east").unwrap().control_plane;
+    deployment.global(0).unwrap().kill9().await;
+    let zone = &deployment.zone("east").unwrap().control_plane;
     zone.restart().await.unwrap();
     wait_for_status(&east, "the global route is served", |change| {
         change.global && verdict(change) == "True Served"
     })
     .await;
-    assert_eq!(get(&playground, "east", "/shop").await, "east");
-    playground.stop().await;
+    assert_eq!(get(&deployment, "east", "/shop").await, "east");
+    deployment.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs Envoy"]
 async fn rejected_listener_affects_only_the_status_of_its_own_routes() {
     let options = with_envoy().nodes(1).zones(&ZONES[..1]).without_gateways();
-    let playground = Playground::start(options).await.unwrap();
-    let global = playground.client().unwrap();
-    let _taken = std::net::TcpListener::bind((address(&playground, "east"), 8082)).unwrap();
-    let _proxy = start_proxy(&playground, "east").await;
+    let deployment = LocalDeployment::start(options).await.unwrap();
+    let global = deployment.client().unwrap();
+    let _taken = std::net::TcpListener::bind((address(&deployment, "east"), 8082)).unwrap();
+    let _proxy = start_proxy(&deployment, "east").await;
     let listeners = "HTTP}, {name: taken, port: 8082, protocol: HTTP}";
     let documents = [
         gateway("east").replace("HTTP}", listeners),
@@ -250,7 +250,7 @@ async fn rejected_listener_affects_only_the_status_of_its_own_routes() {
             "demo-app",
         ),
     ];
-    let apply = async |yaml: &str| playground.torii(&["apply", "-f", "-"], yaml).await.unwrap();
+    let apply = async |yaml: &str| deployment.torii(&["apply", "-f", "-"], yaml).await.unwrap();
     apply(&documents.join("---\n")).await;
     wait_for_status(&global, "the listener is rejected", |change| {
         change.name == "blocked" && verdict(change) == "False Invalid"
@@ -267,7 +267,7 @@ async fn rejected_listener_affects_only_the_status_of_its_own_routes() {
         change.name == "shop" && verdict(change) == "True Served"
     })
     .await;
-    assert_ne!(get(&playground, "east", "/shop").await, "404");
+    assert_ne!(get(&deployment, "east", "/shop").await, "404");
     wait_for_status(&global, "each parent has its own condition", |change| {
         let parents = change.status.iter().flat_map(|status| &status.parents);
         let served = parents.filter_map(|own| find(&own.conditions, SERVED));

@@ -7,7 +7,7 @@
 use std::process::Command;
 
 use tempfile::TempDir;
-use torii_local::{Playground, Server, wait_until};
+use torii_local::{LocalDeployment, Server, wait_until};
 
 use crate::reconnect::wait_for_reconnect;
 use crate::transparent_proxy::{
@@ -87,25 +87,27 @@ async fn all_client_types_reach_all_hostname_types() {
 
 /// Starts a proxy that stands in for a remote host. Local traffic is not redirected to it.
 async fn start_remote_proxy(
-    playground: &Playground,
+    deployment: &LocalDeployment,
     zone: &str,
     name: &str,
     document: &str,
 ) -> Server {
-    let index = playground.zone(zone).unwrap().index;
-    let address = playground.layout().zone_address(index).to_string();
+    let index = deployment.zone(zone).unwrap().index;
+    let address = deployment.layout().zone_address(index).to_string();
     let document = document.replace("LOCAL_IP", &address);
-    playground.proxy(zone, name, &document).await.unwrap()
+    deployment.proxy(zone, name, &document).await.unwrap()
 }
 
 /// The test body. Runs inside the network namespace.
 async fn run_matrix() {
     start_fake_resolver();
     let options = with_envoy().nodes(1).zones(&ZONES);
-    let playground = Playground::start(options.without_gateways()).await.unwrap();
-    let west = playground.layout().zone_address(1).to_string();
+    let deployment = LocalDeployment::start(options.without_gateways())
+        .await
+        .unwrap();
+    let west = deployment.layout().zone_address(1).to_string();
     let other = hostnames::OTHER_MESH.replace("APP", &west);
-    playground
+    deployment
         .apply(&format!("{MESH}---\n{other}---\n{CONFLICTING_GATEWAY}"))
         .await
         .unwrap();
@@ -115,24 +117,24 @@ async fn run_matrix() {
         let document = format!(
             "type: ZoneIngress\nname: {name}\nnetworking: {{address: LOCAL_IP, port: 10001, advertisedAddress: LOCAL_IP, advertisedPort: 10001}}\n"
         );
-        servers.push(start_remote_proxy(&playground, zone, &name, &document).await);
+        servers.push(start_remote_proxy(&deployment, zone, &name, &document).await);
     }
-    servers.push(start_remote_proxy(&playground, "north", "services", SERVICES).await);
+    servers.push(start_remote_proxy(&deployment, "north", "services", SERVICES).await);
     let gateway = "type: Dataplane\nmesh: other\nname: xgw\nnetworking: {address: LOCAL_IP, gateway: {type: BUILTIN, tags: {kuma.io/service: xgw}}}\n";
-    servers.push(start_remote_proxy(&playground, "west", "xgw", gateway).await);
+    servers.push(start_remote_proxy(&deployment, "west", "xgw", gateway).await);
 
     let mut install = Command::new(binary());
     install.args(["install", "transparent-proxy", "--user", "daemon"]);
     run_command(install).unwrap();
     let default_hostnames = MESH_HOSTNAMES.iter().chain(&CROSS_MESH_HOSTNAMES);
     let default_hostnames: Vec<_> = default_hostnames.copied().collect();
-    check_hostnames(&playground, "default", CLIENTS[1], &default_hostnames).await;
-    let output = playground.torii_in("east", &["get", "hostnames", "backend.mesh"], "");
+    check_hostnames(&deployment, "default", CLIENTS[1], &default_hostnames).await;
+    let output = deployment.torii_in("east", &["get", "hostnames", "backend.mesh"], "");
     let output = output.await.unwrap();
     let unassigned = output.split("UNASSIGNED").nth(1).unwrap_or_default();
     assert!(unassigned.contains("conflicting"), "{output}");
     let hostnames_in = async |mesh| {
-        playground
+        deployment
             .torii_in("east", &["get", "hostnames", "-m", mesh], "")
             .await
     };
@@ -152,39 +154,39 @@ async fn run_matrix() {
     assert!(error.contains("`torii get meshes`"), "{error}");
     // The gateway's own mesh also has the cross-mesh hostnames, but not those of the default mesh's
     // services.
-    check_hostnames(&playground, "other", CLIENTS[0], &CROSS_MESH_HOSTNAMES).await;
-    let proxy = check_hostnames(&playground, "default", CLIENTS[0], &default_hostnames).await;
-    check_without_control_planes(&playground, &default_hostnames).await;
+    check_hostnames(&deployment, "other", CLIENTS[0], &CROSS_MESH_HOSTNAMES).await;
+    let proxy = check_hostnames(&deployment, "default", CLIENTS[0], &default_hostnames).await;
+    check_without_control_planes(&deployment, &default_hostnames).await;
     drop(proxy);
     for server in &servers {
         server.kill9().await;
     }
-    playground.stop().await;
+    deployment.stop().await;
 }
 
 /// Stops the global control plane, the services' zone and the client's zone, then restarts the
 /// last. After each step, every hostname must work on the first attempt.
-async fn check_without_control_planes(playground: &Playground, names: &[(&str, &str)]) {
+async fn check_without_control_planes(deployment: &LocalDeployment, names: &[(&str, &str)]) {
     let assert_all_reachable = |when: &str| {
         for (name, zone) in names {
             let response = curl(&format!("http://{name}/"));
             assert_eq!(response.trim(), *zone, "{name} {when}");
         }
     };
-    let [east, north] = ["east", "north"].map(|zone| &playground.zone(zone).unwrap().control_plane);
-    for control_plane in [playground.global(0).unwrap(), north, east] {
+    let [east, north] = ["east", "north"].map(|zone| &deployment.zone(zone).unwrap().control_plane);
+    for control_plane in [deployment.global(0).unwrap(), north, east] {
         control_plane.stop().await;
         assert_all_reachable(&format!("without {}", control_plane.name()));
     }
     east.start().await.unwrap();
-    wait_for_reconnect(playground, "east", &["default/client"]).await;
+    wait_for_reconnect(deployment, "east", &["default/client"]).await;
     assert_all_reachable("after the zone restarted without the global control plane");
 }
 
 /// Starts a sidecar of type `client` and checks the hostnames through it. Returns the sidecar,
 /// which runs until dropped, and its directory.
 async fn check_hostnames(
-    playground: &Playground,
+    deployment: &LocalDeployment,
     mesh: &str,
     client: &str,
     names: &[(&str, &str)],
@@ -199,7 +201,7 @@ async fn check_hostnames(
         "type: Dataplane\nmesh: {mesh}\nname: {name}\nnetworking:\n  address: LOCAL_IP\n  {client}\n  transparentProxying: \
          {{redirectPortInbound: 15006, redirectPortOutbound: 15001}}\n"
     );
-    let proxy = start_proxy(playground, dir.path(), &document).await;
+    let proxy = start_proxy(deployment, dir.path(), &document).await;
     for (name, zone) in names {
         let description = format!("{name} is reachable from mesh {mesh} with {client}");
         wait_until(&description, DEADLINE, || async {

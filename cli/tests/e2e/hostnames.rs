@@ -8,7 +8,7 @@ use std::process::Stdio;
 use serde_json::Value;
 use tokio::net::{TcpListener, UdpSocket};
 use tokio::process::{Child, Command};
-use torii_local::{HttpProbe, Playground, ProbeResponse, wait_until};
+use torii_local::{HttpProbe, LocalDeployment, ProbeResponse, wait_until};
 
 use crate::{DEADLINE, binary, with_envoy};
 
@@ -81,17 +81,17 @@ async fn applications_reach_services_by_hostname() {
 }
 
 /// Starts an additional proxy in the deployment.
-async fn start_proxy(playground: &Playground, name: &str, document: &str) -> Child {
+async fn start_proxy(deployment: &LocalDeployment, name: &str, document: &str) -> Child {
     let (file, token) = (
-        playground.layout().file(name),
-        playground.layout().file(&format!("{name}.token")),
+        deployment.layout().file(name),
+        deployment.layout().file(&format!("{name}.token")),
     );
     std::fs::write(&file, document).unwrap();
     let [file, token_file] = [&file, &token].map(|path| path.display().to_string());
     let arguments = ["generate", "dataplane-token", "--dataplane-file", &file];
-    std::fs::write(&token, playground.torii(&arguments, "").await.unwrap()).unwrap();
-    let log = std::fs::File::create(playground.layout().log(name)).unwrap();
-    let zone = playground.layout().zone_address(0);
+    std::fs::write(&token, deployment.torii(&arguments, "").await.unwrap()).unwrap();
+    let log = std::fs::File::create(deployment.layout().log(name)).unwrap();
+    let zone = deployment.layout().zone_address(0);
     let mut command = Command::new(binary());
     command
         .args(["dp", "run", "--cp-address", &format!("https://{zone}:5678")])
@@ -104,9 +104,9 @@ async fn start_proxy(playground: &Playground, name: &str, document: &str) -> Chi
         // Do not forward queries for unknown `.mesh` hostnames to upstream resolvers.
         .args(["--dns-authoritative-suffix", "mesh"])
         .arg("--ca-cert-file")
-        .arg(playground.layout().zone_ca(ZONE))
+        .arg(deployment.layout().zone_ca(ZONE))
         .arg("--work-dir")
-        .arg(playground.layout().data_dir(name))
+        .arg(deployment.layout().data_dir(name))
         .stdout(Stdio::from(log.try_clone().unwrap()))
         .stderr(Stdio::from(log))
         .kill_on_drop(true);
@@ -116,14 +116,14 @@ async fn start_proxy(playground: &Playground, name: &str, document: &str) -> Chi
 /// Returns the VIP of `name` according to `zone`, or to the global control plane if `zone` is
 /// `None`.
 async fn lookup_vip(
-    playground: &Playground,
+    deployment: &LocalDeployment,
     zone: Option<&str>,
     name: &str,
 ) -> Result<Ipv4Addr, String> {
     let arguments = ["get", "hostnames", name, "-o", "json"];
     let output = match zone {
-        Some(zone) => playground.torii_in(zone, &arguments, "").await,
-        None => playground.torii(&arguments, "").await,
+        Some(zone) => deployment.torii_in(zone, &arguments, "").await,
+        None => deployment.torii(&arguments, "").await,
     };
     let output: Value = serde_json::from_str(&output.map_err(|error| error.to_string())?).unwrap();
     let address = output["names"][0]["addresses"][0].as_str();
@@ -133,11 +133,11 @@ async fn lookup_vip(
 
 /// Sends a request to the VIP of `name`, as an application would after a DNS lookup.
 async fn request_by_hostname(
-    playground: &Playground,
+    deployment: &LocalDeployment,
     name: &str,
     port: u16,
 ) -> Result<ProbeResponse, String> {
-    let address = lookup_vip(playground, Some(ZONE), name).await?;
+    let address = lookup_vip(deployment, Some(ZONE), name).await?;
     let host = format!("{name}:{port}");
     // Use a new connection each time, because an existing one may still go to the previous
     // destination.
@@ -149,10 +149,14 @@ async fn request_by_hostname(
         .ok_or(response.body)
 }
 
-async fn wait_until_reachable(playground: &Playground, name: &str, port: u16) -> ProbeResponse {
+async fn wait_until_reachable(
+    deployment: &LocalDeployment,
+    name: &str,
+    port: u16,
+) -> ProbeResponse {
     let description = format!("{name}:{port} is reachable");
     let reached = wait_until(&description, DEADLINE, || {
-        request_by_hostname(playground, name, port)
+        request_by_hostname(deployment, name, port)
     })
     .await;
     reached.unwrap()
@@ -181,20 +185,20 @@ async fn resolve(name: &str) -> Result<Ipv4Addr, String> {
 /// Uses a service whose cluster takes over a second to warm, because its endpoint does not respond
 /// to the first health check.
 async fn check_hostname_resolves_only_after_listener_is_ready(
-    playground: &Playground,
+    deployment: &LocalDeployment,
     zone: Ipv4Addr,
 ) {
     let check = "{type: HealthCheck, mesh: default, name: mute, sources: [{match: {kuma.io/service: '*'}}], \
                  destinations: [{match: {kuma.io/service: mute}}], conf: {interval: 10s, timeout: 1500ms, unhealthyThreshold: 1, \
                  healthyThreshold: 1, failTrafficOnPanic: true, http: {path: /}}}";
-    playground.apply_and_wait(check).await.unwrap();
+    deployment.apply_and_wait(check).await.unwrap();
     let instance = TcpListener::bind((zone, 0)).await.unwrap();
     let port = instance.local_addr().unwrap().port();
     let dataplane = format!(
         "{{type: Dataplane, mesh: default, name: mute, networking: {{address: {zone}, \
          inbound: [{{port: {port}, tags: {{kuma.io/service: mute, kuma.io/protocol: http}}}}]}}}}"
     );
-    let client = playground.zone_client(ZONE).unwrap();
+    let client = deployment.zone_client(ZONE).unwrap();
     client.apply(dataplane, |n, _| n.to_string()).await.unwrap();
     let vip = wait_until("mute.mesh resolves", DEADLINE, || resolve("mute.mesh")).await;
     let url = format!("http://{}/", vip.unwrap());
@@ -204,26 +208,26 @@ async fn check_hostname_resolves_only_after_listener_is_ready(
 
 async fn run_in_namespace() {
     let options = with_envoy();
-    let playground = Playground::start(options.nodes(1).zones(&[ZONE, "west"]))
+    let deployment = LocalDeployment::start(options.nodes(1).zones(&[ZONE, "west"]))
         .await
         .unwrap();
-    let zone = playground.layout().zone_address(0);
+    let zone = deployment.layout().zone_address(0);
     let client = format!(
         "type: Dataplane\nmesh: default\nname: client\nnetworking:\n  address: {zone}\n  \
          gateway: {{type: DELEGATED, tags: {{kuma.io/service: client}}}}\n  \
          transparentProxying: {{redirectPortInbound: 15006, redirectPortOutbound: 15001}}\n"
     );
-    let _client = start_proxy(&playground, "client", &client).await;
+    let _client = start_proxy(&deployment, "client", &client).await;
 
     // Both hostnames of a service work, and its VIP is the same in all zones.
     let service = "demo-app_kuma-demo_svc_5000.mesh";
-    wait_until_reachable(&playground, service, 80).await;
-    wait_until_reachable(&playground, "demo-app.kuma-demo.svc.5000.mesh", 80).await;
-    let vip = lookup_vip(&playground, None, service).await.unwrap();
+    wait_until_reachable(&deployment, service, 80).await;
+    wait_until_reachable(&deployment, "demo-app.kuma-demo.svc.5000.mesh", 80).await;
+    let vip = lookup_vip(&deployment, None, service).await.unwrap();
     assert_eq!(vip.octets()[0], 240);
     for zone in [ZONE, "west"] {
         let has_same_vip = async || {
-            lookup_vip(&playground, Some(zone), service)
+            lookup_vip(&deployment, Some(zone), service)
                 .await
                 .and_then(|zone_vip| {
                     (zone_vip == vip)
@@ -239,11 +243,11 @@ async fn run_in_namespace() {
     // A VirtualOutbound hostname works, and `torii explain` shows the request path.
     let outbound = "{type: VirtualOutbound, mesh: default, name: own, selectors: [{match: {kuma.io/service: '*'}}], conf: {host: \
                     '{{.name}}.virtual', port: '81', parameters: [{name: name, tagKey: kuma.io/service}]}}";
-    playground.apply(outbound).await.unwrap();
-    wait_until_reachable(&playground, "demo-app_kuma-demo_svc_5000.virtual", 81).await;
+    deployment.apply(outbound).await.unwrap();
+    wait_until_reachable(&deployment, "demo-app_kuma-demo_svc_5000.virtual", 81).await;
     let url = format!("http://{service}/");
     let explain = ["explain", &url, "--from", "client"];
-    let explanation = playground.torii_in(ZONE, &explain, "").await.unwrap();
+    let explanation = deployment.torii_in(ZONE, &explain, "").await.unwrap();
     assert!(
         explanation.contains(&format!("{vip}:80")) && explanation.contains("sent"),
         "{explanation}"
@@ -266,12 +270,12 @@ async fn run_in_namespace() {
             .unwrap();
     }
 
-    check_hostname_resolves_only_after_listener_is_ready(&playground, zone).await;
+    check_hostname_resolves_only_after_listener_is_ready(&deployment, zone).await;
 
     // A cross-mesh gateway is reachable by its configured hostname and by its generated one.
     let mtls = "type: Mesh\nname: default\nmtls: {enabledBackend: ca, backends: [{name: ca, type: builtin}]}\n";
     let other = OTHER_MESH.replace("APP", &zone.to_string());
-    playground
+    deployment
         .apply(&format!("{mtls}---\n{other}"))
         .await
         .unwrap();
@@ -280,7 +284,7 @@ async fn run_in_namespace() {
          {{kuma.io/service: xgw}}}}}}\n"
     );
     let has_mesh = async || {
-        let meshes = playground
+        let meshes = deployment
             .torii_in(ZONE, &["get", "mesh", "other"], "")
             .await;
         meshes.map_err(|error| error.to_string())
@@ -288,10 +292,10 @@ async fn run_in_namespace() {
     wait_until("the zone has the mesh", DEADLINE, has_mesh)
         .await
         .unwrap();
-    let _gateway = start_proxy(&playground, "xgw", &gateway).await;
+    let _gateway = start_proxy(&deployment, "xgw", &gateway).await;
     for (name, port) in [("default.mesh", 8090), ("internal.xgw.other.mesh", 8091)] {
-        let response = wait_until_reachable(&playground, name, port).await;
+        let response = wait_until_reachable(&deployment, name, port).await;
         assert_eq!(response.header("x-by"), "xgw", "{name}");
     }
-    playground.stop().await;
+    deployment.stop().await;
 }

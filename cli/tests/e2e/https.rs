@@ -15,7 +15,7 @@ use rustls::{ClientConfig, RootCertStore};
 use serde_json::Value;
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
-use torii_local::Playground;
+use torii_local::LocalDeployment;
 
 use crate::DEADLINE;
 
@@ -28,7 +28,7 @@ pub(crate) struct HttpsClient {
 }
 
 /// Returns a client for the global REST API with an admin token.
-pub(crate) async fn admin_client(playground: &Playground) -> HttpsClient {
+pub(crate) async fn admin_client(deployment: &LocalDeployment) -> HttpsClient {
     let arguments = [
         "generate",
         "user-token",
@@ -37,9 +37,9 @@ pub(crate) async fn admin_client(playground: &Playground) -> HttpsClient {
         "--group",
         "mesh-system:admin",
     ];
-    let token = playground.torii(&arguments, "").await.unwrap();
-    let address = (playground.layout().node_address(0), 5682);
-    HttpsClient::new(address, &playground.layout().global_ca()).bearer(&token)
+    let token = deployment.torii(&arguments, "").await.unwrap();
+    let address = (deployment.layout().node_address(0), 5682);
+    HttpsClient::new(address, &deployment.layout().global_ca()).bearer(&token)
 }
 
 /// A buffered HTTP response.

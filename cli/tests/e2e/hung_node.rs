@@ -6,7 +6,7 @@ use tokio::sync::mpsc;
 use torii_api_types::tokens::UserTokenRequest;
 use torii_api_types::watch::WatchChange;
 use torii_client::{ClientError, RestClient};
-use torii_local::{Playground, wait_until};
+use torii_local::{LocalDeployment, wait_until};
 use torii_resource::registry;
 
 use crate::leader::route_document;
@@ -24,24 +24,24 @@ async fn before_timeouts<T>(step: &str, future: impl Future<Output = T>) -> T {
 }
 
 /// Returns a new client with an open connection to the first node.
-async fn connected_client(playground: &Playground) -> RestClient {
+async fn connected_client(deployment: &LocalDeployment) -> RestClient {
     wait_until("the first node responds", DEADLINE, || async {
-        let client = playground.client().unwrap();
+        let client = deployment.client().unwrap();
         let status = client.status().await.map_err(|error| error.to_string())?;
-        let is_first = status.name == playground.global(0).unwrap().name();
+        let is_first = status.name == deployment.global(0).unwrap().name();
         is_first.then_some(client).ok_or(status.name)
     })
     .await
     .unwrap()
 }
 
-async fn make_leader(playground: &Playground, node: usize) {
-    let name = playground.global(node).unwrap().name();
+async fn make_leader(deployment: &LocalDeployment, node: usize) {
+    let name = deployment.global(node).unwrap().name();
     wait_until("leadership is transferred", DEADLINE, || async {
-        if playground.leader().await.unwrap() == node {
+        if deployment.leader().await.unwrap() == node {
             return Ok(());
         }
-        let transferred = playground.client().unwrap().transfer_leadership(name).await;
+        let transferred = deployment.client().unwrap().transfer_leadership(name).await;
         Err(format!("{transferred:?}"))
     })
     .await
@@ -50,13 +50,15 @@ async fn make_leader(playground: &Playground, node: usize) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn clients_leave_stopped_follower_and_stopped_leader() {
-    let playground = Playground::start(without_envoy().zones(&[])).await.unwrap();
+    let deployment = LocalDeployment::start(without_envoy().zones(&[]))
+        .await
+        .unwrap();
     let kind = &registry::by_name("MeshGatewayRoute").unwrap().descriptor;
-    let first = playground.global(0).unwrap();
-    let cache = playground.layout().global_context().with_file_name("cache");
+    let first = deployment.global(0).unwrap();
+    let cache = deployment.layout().global_context().with_file_name("cache");
     for (role, leader) in [("follower", 1), ("leader", 0)] {
-        make_leader(&playground, leader).await;
-        let [reader, writer, issuer, watcher] = [(); 4].map(|()| connected_client(&playground));
+        make_leader(&deployment, leader).await;
+        let [reader, writer, issuer, watcher] = [(); 4].map(|()| connected_client(&deployment));
         let (reader, writer, issuer, watcher) = tokio::join!(reader, writer, issuer, watcher);
         let (sender, mut changes) = mpsc::unbounded_channel();
         let after = watcher.revision().await.unwrap();
@@ -85,7 +87,7 @@ async fn clients_leave_stopped_follower_and_stopped_leader() {
             before_timeouts("apply", apply("after")),
             before_timeouts("list", reader.list(kind, None)),
             before_timeouts("token", issuer.issue_user_token(&user)),
-            before_timeouts("torii get", playground.torii(&["get", "meshes"], "")),
+            before_timeouts("torii get", deployment.torii(&["get", "meshes"], "")),
             before_timeouts("watch", changes.recv()),
         );
         assert!(!listed.unwrap().is_empty());
@@ -96,10 +98,10 @@ async fn clients_leave_stopped_follower_and_stopped_leader() {
         // The next command starts with the node that answered.
         let mut files = std::fs::read_dir(cache.join("torii/nodes")).unwrap();
         let cached = std::fs::read_to_string(files.next().unwrap().unwrap().path()).unwrap();
-        let url = |node| format!("https://{}:5682", playground.layout().node_address(node));
+        let url = |node| format!("https://{}:5682", deployment.layout().node_address(node));
         assert!([url(1), url(2)].contains(&cached), "{cached}");
         let document = route_document(&format!("{role}-cli"), 1);
-        let applied = before_timeouts("torii apply", playground.apply(&document)).await;
+        let applied = before_timeouts("torii apply", deployment.apply(&document)).await;
         applied.unwrap();
 
         watch.abort();

@@ -1,7 +1,7 @@
 //! `torii inspect proxy` shows the configuration of a running gateway.
 
 use serde_json::Value;
-use torii_local::{Playground, gateway, route_with_header, wait_until};
+use torii_local::{LocalDeployment, gateway, route_with_header, wait_until};
 
 use crate::{DEADLINE, with_envoy};
 
@@ -12,15 +12,15 @@ const INSPECT: [&str; 5] = ["inspect", "proxy", PROXY, "-o", "json"];
 #[ignore = "needs Envoy"]
 async fn inspected_config_matches_offline_translation() {
     let options = with_envoy();
-    let playground = Playground::start(options.nodes(1).zones(&["east"]))
+    let deployment = LocalDeployment::start(options.nodes(1).zones(&["east"]))
         .await
         .unwrap();
-    playground
+    deployment
         .apply_and_wait(&route_with_header("x-change", "one"))
         .await
         .unwrap();
 
-    let inspected = playground.torii_in("east", &INSPECT, "").await.unwrap();
+    let inspected = deployment.torii_in("east", &INSPECT, "").await.unwrap();
     assert!(inspected.contains("X-Change"), "{inspected}");
     let mut inspected: Value = serde_json::from_str(&inspected).unwrap();
     remove_rate_limit_filters(&mut inspected);
@@ -33,7 +33,7 @@ async fn inspected_config_matches_offline_translation() {
     let mut documents = String::new();
     for kind in ["meshes", "dataplanes", "meshgateways", "meshgatewayroutes"] {
         let get = ["get", kind, "-o", "yaml"];
-        documents += &playground.torii_in("east", &get, "").await.unwrap();
+        documents += &deployment.torii_in("east", &get, "").await.unwrap();
     }
     let translate = [
         "translate",
@@ -46,20 +46,20 @@ async fn inspected_config_matches_offline_translation() {
         "-o",
         "json",
     ];
-    let translated = playground.torii(&translate, &documents).await.unwrap();
+    let translated = deployment.torii(&translate, &documents).await.unwrap();
     let translated: Value = serde_json::from_str(&translated).unwrap();
     assert_eq!(inspected, translated);
 
     let absent = ["inspect", "proxy", "default/unknown"];
-    let error = playground.torii_in("east", &absent, "").await.unwrap_err();
+    let error = deployment.torii_in("east", &absent, "").await.unwrap_err();
     assert!(error.to_string().contains("default/unknown"), "{error}");
-    playground.stop().await;
+    deployment.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs Envoy"]
 async fn global_returns_live_stats_clusters_and_config_dump_without_keys() {
-    let playground = Playground::start(with_envoy().nodes(1).zones(&["east"]))
+    let deployment = LocalDeployment::start(with_envoy().nodes(1).zones(&["east"]))
         .await
         .unwrap();
     let now = jiff::Timestamp::now();
@@ -74,9 +74,9 @@ async fn global_returns_live_stats_clusters_and_config_dump_without_keys() {
          tls: {{mode: TERMINATE, certificates: [{{secret: site}}]}}}}\n",
         gateway()
     );
-    playground.apply(&https).await.unwrap();
+    deployment.apply(&https).await.unwrap();
     let generate = ["generate", "user-token", "--name", "viewer"];
-    let viewer = playground.torii(&generate, "").await.unwrap();
+    let viewer = deployment.torii(&generate, "").await.unwrap();
     let inspect = async |proxy: &str, arguments: &[&str]| {
         let command = [
             "inspect",
@@ -86,7 +86,7 @@ async fn global_returns_live_stats_clusters_and_config_dump_without_keys() {
             viewer.trim(),
             "--type",
         ];
-        let output = playground.torii(&[&command, arguments].concat(), "").await;
+        let output = deployment.torii(&[&command, arguments].concat(), "").await;
         output.map_err(|error| error.to_string())
     };
 
@@ -108,7 +108,7 @@ async fn global_returns_live_stats_clusters_and_config_dump_without_keys() {
     let stats = inspect(PROXY, &["stats", "-o", "json"]).await.unwrap();
     assert!(serde_json::from_str::<Value>(&stats).unwrap()["stats"].is_array());
     let clusters = inspect(PROXY, &["clusters"]).await.unwrap();
-    let (address, port) = playground.layout().app_address(0);
+    let (address, port) = deployment.layout().app_address(0);
     assert!(
         clusters.contains(&format!("{address}:{port}::rq_total")),
         "{clusters}"
@@ -120,7 +120,7 @@ async fn global_returns_live_stats_clusters_and_config_dump_without_keys() {
     assert!(invalid.contains("400 Bad Request"), "{invalid}");
     let absent = inspect("default/app-east", &["stats"]).await.unwrap_err();
     assert!(absent.contains("is not connected to zone east"), "{absent}");
-    playground.stop().await;
+    deployment.stop().await;
 }
 
 /// The client does not need to know the proxy's zone, or which global node that zone is connected
@@ -129,17 +129,17 @@ async fn global_returns_live_stats_clusters_and_config_dump_without_keys() {
 #[ignore = "needs Envoy"]
 async fn global_forwards_queries_to_proxy_zone() {
     let options = with_envoy();
-    let playground = Playground::start(options.nodes(3).zones(&["east", "west"]))
+    let deployment = LocalDeployment::start(options.nodes(3).zones(&["east", "west"]))
         .await
         .unwrap();
     // `--wait` skips a zone whose status has not reached the node yet.
-    playground.wait_for_proxies().await.unwrap();
-    playground
+    deployment.wait_for_proxies().await.unwrap();
+    deployment
         .apply_and_wait(&route_with_header("x-change", "one"))
         .await
         .unwrap();
     for node in 0..3 {
-        let address = format!("https://{}:5682", playground.layout().node_address(node));
+        let address = format!("https://{}:5682", deployment.layout().node_address(node));
         for zone in ["east", "west"] {
             let proxy = format!("default/gateway-{zone}");
             let inspect = [
@@ -151,18 +151,18 @@ async fn global_forwards_queries_to_proxy_zone() {
                 "--address",
                 &address,
             ];
-            let inspected = playground.torii(&inspect, "").await.unwrap();
+            let inspected = deployment.torii(&inspect, "").await.unwrap();
             assert!(inspected.contains("X-Change"), "{inspected}");
 
             let explain = ["explain", "http://foo.example.com/", "--zone", zone];
             let explain = [&explain[..], &["--address", &address]].concat();
-            let explained = playground.torii(&explain, "").await.unwrap();
+            let explained = deployment.torii(&explain, "").await.unwrap();
             assert!(explained.contains(&proxy), "{explained}");
             assert!(explained.contains("edge-gateway-route"), "{explained}");
         }
     }
 
-    let run = async |arguments: &[&str]| playground.torii(arguments, "").await;
+    let run = async |arguments: &[&str]| deployment.torii(arguments, "").await;
     let explanation = run(&["explain", "http://foo.example.com/"]).await.unwrap();
     assert!(
         explanation.contains("default/gateway-east"),
@@ -187,7 +187,7 @@ async fn global_forwards_queries_to_proxy_zone() {
         let error = run(arguments).await.unwrap_err().to_string();
         assert!(error.contains(expected), "{arguments:?}: {error}");
     }
-    playground.stop().await;
+    deployment.stop().await;
 }
 
 /// Removes the unused rate limit filters and their ECDS resources, which `torii translate` omits.
@@ -212,19 +212,19 @@ const SECRET: &str = include_str!("../translate/cases/common/secrets.yaml");
 #[ignore = "needs Envoy"]
 async fn inspect_masks_private_keys() {
     let options = with_envoy();
-    let playground = Playground::start(options.nodes(1).zones(&["east"]))
+    let deployment = LocalDeployment::start(options.nodes(1).zones(&["east"]))
         .await
         .unwrap();
     let listener = "    - port: 8443
       protocol: HTTPS
       tls: {mode: TERMINATE, certificates: [{secret: shop}]}
 ";
-    playground
+    deployment
         .apply_and_wait(&format!("{SECRET}---\n{}{listener}", gateway()))
         .await
         .unwrap();
 
-    let inspected = playground.torii_in("east", &INSPECT, "").await.unwrap();
+    let inspected = deployment.torii_in("east", &INSPECT, "").await.unwrap();
     assert!(!inspected.contains("PRIVATE KEY"), "{inspected}");
     let inspected: Value = serde_json::from_str(&inspected).unwrap();
     let certificate = &inspected["secrets"]["cert.rsa:secret:shop"]["tlsCertificate"];
@@ -232,5 +232,5 @@ async fn inspect_masks_private_keys() {
     let chain = certificate["certificateChain"]["inlineString"].to_string();
     assert!(chain.contains("BEGIN CERTIFICATE"), "{chain}");
     assert!(inspected["listeners"]["edge-gateway:HTTPS:8443"].is_object());
-    playground.stop().await;
+    deployment.stop().await;
 }

@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 use std::process::Stdio;
 
 use torii_chaos::{ConnectionFault, FaultProxy};
-use torii_local::{Playground, wait_until};
+use torii_local::{LocalDeployment, wait_until};
 use torii_resource::registry;
 
 use crate::{DEADLINE, binary, without_envoy};
@@ -30,11 +30,11 @@ fn all_routes(version: u64) -> String {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn kds_disconnect_never_deletes_existing_resources() {
-    let playground = Playground::start(without_envoy().nodes(1).zones(&[]))
+    let deployment = LocalDeployment::start(without_envoy().nodes(1).zones(&[]))
         .await
         .unwrap();
-    playground.apply(&all_routes(0)).await.unwrap();
-    let node = playground.layout().node_address(0);
+    deployment.apply(&all_routes(0)).await.unwrap();
+    let node = deployment.layout().node_address(0);
     // Use the node's IP address so that its certificate is valid for the proxy.
     let listen = SocketAddr::from((node, 15685));
     let proxy = FaultProxy::start(listen, SocketAddr::from((node, 5685)))
@@ -42,7 +42,7 @@ async fn kds_disconnect_never_deletes_existing_resources() {
         .unwrap();
 
     let dir = tempfile::tempdir().unwrap();
-    let token = playground
+    let token = deployment
         .torii(&["generate", "zone-token", "--zone", "cut"], "")
         .await
         .unwrap();
@@ -52,13 +52,13 @@ async fn kds_disconnect_never_deletes_existing_resources() {
     let context = data.join("context.yaml");
     let mut zone = tokio::process::Command::new(binary())
         .args(["zone", "run", "--name", "cut", "--address"])
-        .arg(playground.layout().zone_address(0).to_string())
+        .arg(deployment.layout().zone_address(0).to_string())
         .args([
             "--global-address",
             &format!("grpcs://{listen}"),
             "--global-ca-file",
         ])
-        .arg(playground.layout().global_ca())
+        .arg(deployment.layout().global_ca())
         .arg("--token-file")
         .arg(&token_file)
         .arg("--data-dir")
@@ -83,7 +83,7 @@ async fn kds_disconnect_never_deletes_existing_resources() {
         proxy.set(ConnectionFault::Cut);
         wait_for_new_connection(&proxy, proxy.accepted()).await;
         proxy.set(ConnectionFault::CutAfter(round * round * 1_237 % 11_987));
-        playground.apply(&all_routes(round)).await.unwrap();
+        deployment.apply(&all_routes(round)).await.unwrap();
         wait_for_new_connection(&proxy, proxy.accepted() + 1).await;
         let present = route_names(&context).await.unwrap();
         let missing: Vec<_> = expected.difference(&present).collect();
@@ -106,7 +106,7 @@ async fn kds_disconnect_never_deletes_existing_resources() {
         proxy.accepted()
     );
     zone.kill().await.unwrap();
-    playground.stop().await;
+    deployment.stop().await;
 }
 
 /// Waits until the proxy has accepted more than `connections` connections.

@@ -3,7 +3,7 @@
 
 use std::process::Command;
 
-use torii_local::{Playground, wait_until};
+use torii_local::{LocalDeployment, wait_until};
 
 use crate::transparent_proxy::{ChildGuard, curl, rerun_in_namespace, run_command, start_proxy};
 use crate::{DEADLINE, binary, with_envoy};
@@ -75,8 +75,10 @@ async fn wait_for_response(address: &str, expected: &str) {
 /// The test body. Runs inside the network namespace.
 async fn run_in_namespace() {
     let options = with_envoy().nodes(1).zones(&[ZONE]);
-    let playground = Playground::start(options.without_gateways()).await.unwrap();
-    playground.apply(MESH).await.unwrap();
+    let deployment = LocalDeployment::start(options.without_gateways())
+        .await
+        .unwrap();
+    deployment.apply(MESH).await.unwrap();
     let mut setup = Command::new("sh");
     setup.args(["-ec", NETWORK_SETUP]).env("TORII", binary());
     run_command(setup).unwrap();
@@ -88,9 +90,9 @@ async fn run_in_namespace() {
     let mut proxies = Vec::new();
     for document in [CLIENT, &pod(2, true), &pod(3, false)] {
         let dir = tempfile::tempdir().unwrap();
-        proxies.push((start_proxy(&playground, dir.path(), document).await, dir));
+        proxies.push((start_proxy(&deployment, dir.path(), document).await, dir));
     }
-    let applied = playground.torii_in(ZONE, &["apply", "-f", "-"], SERVICE);
+    let applied = deployment.torii_in(ZONE, &["apply", "-f", "-"], SERVICE);
     applied.await.unwrap();
 
     for (address, expected) in [
@@ -112,17 +114,17 @@ async fn run_in_namespace() {
         ("http://shop-3.shop.sales:8080/", "10.244.0.3:8080"),
     ] {
         let arguments = ["explain", url, "--from", "client.sales"];
-        let output = playground.torii_in(ZONE, &arguments, "").await.unwrap();
+        let output = deployment.torii_in(ZONE, &arguments, "").await.unwrap();
         assert!(
             output.contains("shop_sales_svc_80") && output.contains(expected),
             "{url}: {output}"
         );
     }
-    let hostnames = playground.torii(&["get", "hostnames"], "").await.unwrap();
+    let hostnames = deployment.torii(&["get", "hostnames"], "").await.unwrap();
     assert!(hostnames.contains("shop.sales.svc.80.mesh"), "{hostnames}");
 
-    playground.apply(ROUTE).await.unwrap();
+    deployment.apply(ROUTE).await.unwrap();
     wait_for_response("10.96.0.3", "external-host").await;
     drop(proxies);
-    playground.stop().await;
+    deployment.stop().await;
 }

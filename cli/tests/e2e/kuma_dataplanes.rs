@@ -12,7 +12,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::codec::CompressionEncoding;
 use tonic::transport::{Certificate, Channel, ClientTlsConfig, Endpoint};
 use tonic::{Request, Streaming};
-use torii_local::{Playground, wait_until};
+use torii_local::{LocalDeployment, wait_until};
 use torii_proto::envoy::service::discovery::v3::{DeltaDiscoveryRequest, DeltaDiscoveryResponse};
 use torii_proto::kuma::mesh::v1alpha1::sync::client::KDSSyncServiceClient;
 
@@ -139,9 +139,9 @@ fn assert_ack(request: &DeltaDiscoveryRequest, nonce: &str) {
     assert_eq!(request.response_nonce, nonce, "{}", request.type_url);
 }
 
-async fn connect(playground: &Playground) -> Channel {
-    let node = playground.layout().node_address(0);
-    let ca = std::fs::read(playground.layout().global_ca()).unwrap();
+async fn connect(deployment: &LocalDeployment) -> Channel {
+    let node = deployment.layout().node_address(0);
+    let ca = std::fs::read(deployment.layout().global_ca()).unwrap();
     let tls = ClientTlsConfig::new()
         .ca_certificate(Certificate::from_pem(ca))
         .domain_name(node.to_string());
@@ -191,9 +191,9 @@ async fn fixture_zone_dataplanes_sync_to_global_and_are_removed_on_restart() {
 async fn check_dataplanes(recording: &[Value], restart: &[Value]) {
     let mut options = without_envoy().nodes(1).zones(&[]);
     options.global_arguments = vec!["--kds-unauthenticated-zone".to_owned(), ZONE.to_owned()];
-    let playground = Playground::start(options).await.unwrap();
-    let global = admin_client(&playground).await;
-    let channel = connect(&playground).await;
+    let deployment = LocalDeployment::start(options).await.unwrap();
+    let global = admin_client(&deployment).await;
+    let channel = connect(&deployment).await;
 
     let initial_responses = first_responses(recording);
     let mut zone = FakeZone::open(&channel).await;
@@ -257,5 +257,5 @@ async fn check_dataplanes(recording: &[Value], restart: &[Value]) {
     let nonce = zone.respond(reregistered).await;
     assert_ack(&zone.next_request().await, &nonce);
     wait_for_dataplanes(&global, &[NAMES[2]]).await;
-    playground.stop().await;
+    deployment.stop().await;
 }

@@ -13,7 +13,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::Value;
 use tokio::process::{Child, Command};
-use torii_local::{Playground, gateway as mesh_gateway, route};
+use torii_local::{LocalDeployment, gateway as mesh_gateway, route};
 
 use crate::https::HttpsClient;
 use crate::recorded::text;
@@ -24,21 +24,21 @@ const ZONE: &str = "east";
 const PROXY: &str = "gw-east";
 
 /// Starts a deployment with a MeshGateway and a route, but no proxy.
-async fn start_playground() -> Playground {
-    let playground = Playground::start(without_envoy().nodes(1).zones(&[ZONE]))
+async fn start_deployment() -> LocalDeployment {
+    let deployment = LocalDeployment::start(without_envoy().nodes(1).zones(&[ZONE]))
         .await
         .unwrap();
-    playground
+    deployment
         .apply(&format!("{}---\n{}", mesh_gateway(), route()))
         .await
         .unwrap();
-    playground
+    deployment
 }
 
 /// Issues a token for the recorded proxy as `kumactl` would: with its name and tags, but without a
 /// proxy type.
-async fn issue_token(recording: &[Value], playground: &Playground) -> String {
-    let dataplane = recorded_dataplane(recording, playground);
+async fn issue_token(recording: &[Value], deployment: &LocalDeployment) -> String {
+    let dataplane = recorded_dataplane(recording, deployment);
     let dataplane: Value = serde_json::from_str(&dataplane).unwrap();
     let tags = &dataplane["networking"]["gateway"]["tags"];
     let tags = tags
@@ -55,15 +55,15 @@ async fn issue_token(recording: &[Value], playground: &Playground) -> String {
         "--tag",
         &tags,
     ];
-    let token = playground.torii_in(ZONE, &generate, "").await.unwrap();
+    let token = deployment.torii_in(ZONE, &generate, "").await.unwrap();
     token.trim().to_owned()
 }
 
 /// Returns a client for the zone's data plane port.
-fn xds_port_client(playground: &Playground) -> HttpsClient {
+fn xds_port_client(deployment: &LocalDeployment) -> HttpsClient {
     HttpsClient::new(
-        (playground.layout().zone_address(0), 5678),
-        &playground.layout().zone_ca(ZONE),
+        (deployment.layout().zone_address(0), 5678),
+        &deployment.layout().zone_ca(ZONE),
     )
 }
 
@@ -76,24 +76,24 @@ fn recorded_exchange(recording: &[Value]) -> &Value {
 }
 
 /// Returns the recorded Dataplane with this deployment's address and admin port.
-fn recorded_dataplane(recording: &[Value], playground: &Playground) -> String {
+fn recorded_dataplane(recording: &[Value], deployment: &LocalDeployment) -> String {
     let body = &recorded_exchange(recording)["request_body_json"];
     let mut dataplane: Value = serde_json::from_str(text(body, "dataplaneResource")).unwrap();
     let networking = &mut dataplane["networking"];
-    networking["address"] = playground.layout().zone_address(0).to_string().into();
-    networking["admin"]["port"] = playground.layout().admin_port(0).into();
+    networking["address"] = deployment.layout().zone_address(0).to_string().into();
+    networking["admin"]["port"] = deployment.layout().admin_port(0).into();
     dataplane.to_string()
 }
 
 /// Returns the recorded bootstrap request with this deployment's token, address and CA certificate.
-fn bootstrap_request(recording: &[Value], playground: &Playground, token: &str) -> Value {
+fn bootstrap_request(recording: &[Value], deployment: &LocalDeployment, token: &str) -> Value {
     let mut body = recorded_exchange(recording)["request_body_json"].clone();
     body["dataplaneToken"] = token.into();
-    body["dataplaneResource"] = recorded_dataplane(recording, playground).into();
-    body["caCert"] = std::fs::read_to_string(playground.layout().zone_ca(ZONE))
+    body["dataplaneResource"] = recorded_dataplane(recording, deployment).into();
+    body["caCert"] = std::fs::read_to_string(deployment.layout().zone_ca(ZONE))
         .unwrap()
         .into();
-    body["workdir"] = playground.layout().dir.display().to_string().into();
+    body["workdir"] = deployment.layout().dir.display().to_string().into();
     body
 }
 
@@ -101,13 +101,13 @@ fn bootstrap_request(recording: &[Value], playground: &Playground, token: &str) 
 /// contains.
 async fn fetch_bootstrap(
     recording: &[Value],
-    playground: &Playground,
+    deployment: &LocalDeployment,
     token: &str,
 ) -> (Value, Value) {
     fetch_bootstrap_with(
         recording,
-        playground,
-        &bootstrap_request(recording, playground, token),
+        deployment,
+        &bootstrap_request(recording, deployment, token),
     )
     .await
 }
@@ -115,7 +115,7 @@ async fn fetch_bootstrap(
 /// Like [`fetch_bootstrap`], but with a custom request.
 async fn fetch_bootstrap_with(
     recording: &[Value],
-    playground: &Playground,
+    deployment: &LocalDeployment,
     request: &Value,
 ) -> (Value, Value) {
     let recorded = recorded_exchange(recording);
@@ -123,7 +123,7 @@ async fn fetch_bootstrap_with(
         .map(|name| (name, recorded["request_headers"][name][0].as_str().unwrap()))
         .into();
     let body = serde_json::to_string_pretty(request).unwrap();
-    let response = xds_port_client(playground)
+    let response = xds_port_client(deployment)
         .send("POST", "/bootstrap", &headers, Some(&body))
         .await;
     assert_eq!(response.status, 200, "{}", response.body);
@@ -136,10 +136,10 @@ async fn fetch_bootstrap_with(
 }
 
 /// Starts Envoy as kuma-dp does. The process is killed when the child is dropped.
-fn start_envoy(envoy: &Path, playground: &Playground, name: &str, document: &Value) -> Child {
-    let file = playground.layout().file(&format!("{name}.yaml"));
+fn start_envoy(envoy: &Path, deployment: &LocalDeployment, name: &str, document: &Value) -> Child {
+    let file = deployment.layout().file(&format!("{name}.yaml"));
     std::fs::write(&file, document.to_string()).unwrap();
-    let log = std::fs::File::create(playground.layout().log(name)).unwrap();
+    let log = std::fs::File::create(deployment.layout().log(name)).unwrap();
     Command::new(envoy)
         .args(["--disable-hot-restart", "--concurrency", "1"])
         .args(["--log-level", "info", "--config-path"])

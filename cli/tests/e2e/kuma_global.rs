@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use prost::Message as _;
 use serde_json::Value;
 use tonic::Status;
-use torii_local::{Playground, wait_until};
+use torii_local::{LocalDeployment, wait_until};
 use torii_proto::envoy::service::discovery::v3::{DeltaDiscoveryResponse, Resource};
 use torii_proto::kuma::mesh::v1alpha1::{Dataplane, KumaResource};
 
@@ -30,15 +30,15 @@ const ROUTE: &str = "edge-gateway-route-cw479fw85vvw25cx";
 
 /// Starts the fake global control plane and a zone. The deployment only provides their addresses
 /// and directory.
-async fn start(recording: &[Value]) -> (Playground, FakeKumaGlobal, ZoneProcess) {
-    let playground = Playground::start(without_envoy().nodes(1).zones(&[]))
+async fn start(recording: &[Value]) -> (LocalDeployment, FakeKumaGlobal, ZoneProcess) {
+    let deployment = LocalDeployment::start(without_envoy().nodes(1).zones(&[]))
         .await
         .unwrap();
-    let mut address = playground.layout().node_address(0).octets();
+    let mut address = deployment.layout().node_address(0).octets();
     address[3] = 31;
-    let global = FakeKumaGlobal::start(address.into(), &playground.layout().dir, recording).await;
-    let zone = ZoneProcess::start(&playground, &global).await;
-    (playground, global, zone)
+    let global = FakeKumaGlobal::start(address.into(), &deployment.layout().dir, recording).await;
+    let zone = ZoneProcess::start(&deployment, &global).await;
+    (deployment, global, zone)
 }
 
 /// Checks that the zone has acknowledged every response on the latest stream, except those of the
@@ -76,7 +76,7 @@ async fn zone_syncs_resources_and_changes_from_fixture_global() {
 }
 
 async fn check_sync(recording: &[Value]) {
-    let (playground, global, zone) = start(recording).await;
+    let (deployment, global, zone) = start(recording).await;
     zone.wait_for_resources("meshgateways", &GATEWAYS).await;
     zone.wait_for_resources("meshgatewayroutes", &[ROUTE]).await;
     let gateways = zone.list("meshgateways").await.unwrap();
@@ -127,7 +127,7 @@ async fn check_sync(recording: &[Value]) {
         })
         .await;
     drop(zone);
-    playground.stop().await;
+    deployment.stop().await;
 }
 
 /// Asserts that the headers, node, subscriptions and ACKs on the zone's first stream are what Kuma
@@ -205,7 +205,7 @@ async fn deleting_all_gateways_from_fixture_global_requires_approval() {
 }
 
 async fn check_mass_deletion(recording: &[Value]) {
-    let (playground, global, zone) = start(recording).await;
+    let (deployment, global, zone) = start(recording).await;
     zone.wait_for_resources("meshgateways", &GATEWAYS).await;
     global.clear_resources("MeshGateway");
     global.close_stream(Some(Status::unavailable("the global restarts")));
@@ -254,7 +254,7 @@ async fn check_mass_deletion(recording: &[Value]) {
     .await
     .unwrap();
     drop(zone);
-    playground.stop().await;
+    deployment.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -270,7 +270,7 @@ async fn zone_reconnects_after_fixture_global_closes_stream() {
 }
 
 async fn check_reconnects(recording: &[Value]) {
-    let (playground, global, zone) = start(recording).await;
+    let (deployment, global, zone) = start(recording).await;
     // Kuma also closes streams with OK, for example on shutdown. Old versions do not implement the
     // service.
     let close_statuses = [
@@ -306,7 +306,7 @@ async fn check_reconnects(recording: &[Value]) {
     .unwrap();
     zone.wait_for_resources("meshgateways", &GATEWAYS).await;
     drop(zone);
-    playground.stop().await;
+    deployment.stop().await;
 }
 
 /// Returns the Dataplanes that the recorded Kuma zone sent, by display name.
@@ -349,7 +349,7 @@ networking:
         kuma.io/service: blue
         kuma.io/protocol: http
 ";
-    let (playground, global, zone) = start(recording).await;
+    let (deployment, global, zone) = start(recording).await;
     zone.wait_for_resources("meshgateways", &GATEWAYS).await;
     zone.torii(&["apply", "-f", "-"], BLUE).await;
     let sent_dataplanes = |state: &State| {
@@ -425,5 +425,5 @@ networking:
         );
     }
     drop(zone);
-    playground.stop().await;
+    deployment.stop().await;
 }

@@ -64,7 +64,7 @@ async fn kuma_dp(host: &SidecarHost, name: &str, document: &str) -> Command {
 
 /// Starts a Kuma zone under the Torii global control plane, on ports that no Torii process uses.
 async fn start_kuma_zone(host: &mut SidecarHost) {
-    let layout = host.playground.layout();
+    let layout = host.deployment.layout();
     let mut zone = Command::new(torii_testing::kuma_programs().join("kuma-cp"));
     zone.arg("run").envs([
         ("KUMA_MODE", "zone"),
@@ -172,14 +172,14 @@ async fn gateway_connects_to_zone_by_hostname() {
         let hosts = host.file("hosts");
         std::fs::write(&hosts, "127.0.0.1 localhost zone.test\nfd77::2 zone.test\n").unwrap();
         shell(&format!("mount --bind '{}' /etc/hosts", hosts.display()));
-        host.playground
+        host.deployment
             .apply(&gateway_resources(
                 "default",
                 "{port: 8080, protocol: HTTP}",
             ))
             .await
             .unwrap();
-        let zone = &host.playground.zone(ZONE).unwrap().control_plane;
+        let zone = &host.deployment.zone(ZONE).unwrap().control_plane;
         zone.set_flag("--address", "127.0.0.1");
         zone.set_flag("--san", "zone.test");
         zone.restart().await.unwrap();
@@ -212,13 +212,13 @@ async fn cross_mesh_listeners_are_reachable_by_names_of_both_products() {
             );
             gateway_resources("shop", &listeners)
         };
-        host.playground.apply(mesh).await.unwrap();
+        host.deployment.apply(mesh).await.unwrap();
         // Listeners with the same tags share their traffic, as in Kuma. The warning has the fix.
-        let (file, context) = (host.file("gateway.yaml"), host.playground.layout().global_context());
+        let (file, context) = (host.file("gateway.yaml"), host.deployment.layout().global_context());
         std::fs::write(&file, listeners("", "")).unwrap();
         let output = shell(&format!("TORII_CONFIG={context:?} $TORII apply -f {file:?}"));
         assert!(output.contains("such as port: \"8082\""), "{output}");
-        host.playground.apply(&listeners("port: '8081'", "port: '8082'")).await.unwrap();
+        host.deployment.apply(&listeners("port: '8081'", "port: '8082'")).await.unwrap();
         start_kuma_zone(host).await;
         let kuma_name = wait_until("the Kuma zone has the MeshGateway", DEADLINE, || async {
             let response = curl(&format!("{KUMA_API}/meshes/shop/meshgateways"));

@@ -14,7 +14,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::codec::CompressionEncoding;
 use tonic::transport::{Certificate, Channel, ClientTlsConfig, Endpoint};
 use tonic::{Request, Streaming};
-use torii_local::{Playground, gateway, route};
+use torii_local::{LocalDeployment, gateway, route};
 use torii_proto::envoy::config::core::v3::Node;
 use torii_proto::envoy::service::discovery::v3::{
     DeltaDiscoveryRequest, DeltaDiscoveryResponse, Resource,
@@ -68,11 +68,11 @@ fn read_subscriptions(file: &Path) -> Vec<DeltaDiscoveryRequest> {
 }
 
 /// Opens a KDS connection to the global control plane.
-async fn connect(playground: &Playground) -> KDSSyncServiceClient<Channel> {
-    let node = playground.layout().node_address(0);
+async fn connect(deployment: &LocalDeployment) -> KDSSyncServiceClient<Channel> {
+    let node = deployment.layout().node_address(0);
     let tls = ClientTlsConfig::new()
         .ca_certificate(Certificate::from_pem(
-            std::fs::read(playground.layout().global_ca()).unwrap(),
+            std::fs::read(deployment.layout().global_ca()).unwrap(),
         ))
         .domain_name(node.to_string());
     let endpoint =
@@ -114,11 +114,11 @@ pub(crate) struct FakeKumaZone {
 impl FakeKumaZone {
     /// Connects as a zone without proxies, which is not held.
     pub(crate) async fn join(
-        playground: &Playground,
+        deployment: &LocalDeployment,
         subscriptions: &[DeltaDiscoveryRequest],
     ) -> Self {
         let (responses, outgoing) = mpsc::channel(1);
-        let mut client = connect(playground).await;
+        let mut client = connect(deployment).await;
         let requests = client.zone_to_global_sync(stream_request(outgoing)).await;
         let mut requests = requests.unwrap().into_inner();
         let no_proxies = DeltaDiscoveryResponse {
@@ -130,12 +130,12 @@ impl FakeKumaZone {
         let acknowledged =
             async { while requests.message().await.unwrap().unwrap().response_nonce != "1" {} };
         tokio::time::timeout(DEADLINE, acknowledged).await.unwrap();
-        Self::subscribe(playground, subscriptions).await
+        Self::subscribe(deployment, subscriptions).await
     }
 
     /// Opens only the global-to-zone stream.
     pub(crate) async fn subscribe(
-        playground: &Playground,
+        deployment: &LocalDeployment,
         subscriptions: &[DeltaDiscoveryRequest],
     ) -> Self {
         // Like a Kuma zone, send all subscriptions before reading any response.
@@ -143,7 +143,7 @@ impl FakeKumaZone {
         for subscription in subscriptions {
             requests.send(subscription.clone()).await.unwrap();
         }
-        let response = connect(playground)
+        let response = connect(deployment)
             .await
             .global_to_zone_sync(stream_request(outgoing))
             .await
@@ -233,8 +233,8 @@ async fn check_responses(subscriptions: &[DeltaDiscoveryRequest]) {
     assert_eq!(subscriptions.len(), 43);
     let mut options = without_envoy().nodes(1).zones(&[]);
     options.global_arguments = vec!["--kds-unauthenticated-zone".to_owned(), ZONE.to_owned()];
-    let playground = Playground::start(options).await.unwrap();
-    playground
+    let deployment = LocalDeployment::start(options).await.unwrap();
+    deployment
         .apply(&format!("{}---\n{}", gateway(), route()))
         .await
         .unwrap();
@@ -247,10 +247,10 @@ async fn check_responses(subscriptions: &[DeltaDiscoveryRequest]) {
         expected_types.contains("TrafficPermission")
             && !expected_types.contains("MeshTrafficPermission")
     );
-    let mut zone = FakeKumaZone::join(&playground, subscriptions).await;
+    let mut zone = FakeKumaZone::join(&deployment, subscriptions).await;
     zone.initial_responses(&expected_types).await;
 
-    let output = playground
+    let output = deployment
         .torii(&["apply", "-f", "-"], MESH_TIMEOUT)
         .await
         .unwrap();
@@ -262,33 +262,33 @@ async fn check_responses(subscriptions: &[DeltaDiscoveryRequest]) {
         String::from_utf8(spec).unwrap(),
         r#"{"targetRef":{"kind":"Mesh"},"to":[{"targetRef":{"kind":"Mesh"},"default":{"idleTimeout":"1h","tomorrow":[1.5]}}]}"#
     );
-    playground
+    deployment
         .torii(&["delete", "meshtimeout", "slow"], "")
         .await
         .unwrap();
     let removal = zone.next("the removal").await;
     assert_eq!(removal.removed_resources.len(), 1, "{removal:?}");
-    check_service_insight(&playground, &mut zone).await;
+    check_service_insight(&deployment, &mut zone).await;
     drop(zone);
 
     // A zone that was disconnected must also see the deletion, so the kind now gets an empty
     // response.
     expected_types.insert("MeshTimeout".to_owned());
-    let mut zone = FakeKumaZone::join(&playground, subscriptions).await;
+    let mut zone = FakeKumaZone::join(&deployment, subscriptions).await;
     let responses = zone.initial_responses(&expected_types).await;
     let timeouts = responses
         .iter()
         .find(|response| response.type_url == "MeshTimeout");
     assert!(timeouts.unwrap().resources.is_empty());
-    playground.stop().await;
+    deployment.stop().await;
 }
 
 /// In a PERMISSIVE mesh, a Kuma zone uses TLS only for services listed in the ServiceInsight, which
 /// the global control plane generates (kds §6.3).
-async fn check_service_insight(playground: &Playground, zone: &mut FakeKumaZone) {
+async fn check_service_insight(deployment: &LocalDeployment, zone: &mut FakeKumaZone) {
     const EXTERNAL: &str = "{type: ExternalService, mesh: default, name: bank, tags: {kuma.io/service: payments}, networking: \
         {address: '192.0.2.1:443'}}";
-    playground.apply(EXTERNAL).await.unwrap();
+    deployment.apply(EXTERNAL).await.unwrap();
     let response = zone.next_of_kind("ServiceInsight").await;
     let [insight] = response.resources.as_slice() else {
         panic!("{response:?}");
@@ -300,7 +300,7 @@ async fn check_service_insight(playground: &Playground, zone: &mut FakeKumaZone)
     assert!(String::from_utf8_lossy(&spec).contains("payments"));
 
     let delete = ["delete", "externalservice", "bank"];
-    playground.torii(&delete, "").await.unwrap();
+    deployment.torii(&delete, "").await.unwrap();
     let removal = zone.next_of_kind("ServiceInsight").await;
     assert_eq!(removal.removed_resources, [insight.name.as_str()]);
 }

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use serde_json::Value;
-use torii_local::Playground;
+use torii_local::LocalDeployment;
 use torii_resource::{Access, registry};
 
 use crate::https::{HttpsClient, HttpsResponse, admin_client};
@@ -17,12 +17,12 @@ use crate::recorded::{load_recording, text};
 use crate::without_envoy;
 
 /// Starts a global control plane with one connected zone, and returns an admin client for it.
-async fn start_global() -> (Playground, HttpsClient) {
-    let playground = Playground::start(without_envoy().nodes(1).zones(&["east"]))
+async fn start_global() -> (LocalDeployment, HttpsClient) {
+    let deployment = LocalDeployment::start(without_envoy().nodes(1).zones(&["east"]))
         .await
         .unwrap();
-    let client = admin_client(&playground).await;
-    (playground, client)
+    let client = admin_client(&deployment).await;
+    (deployment, client)
 }
 
 /// Returns whether the exchange was with the global control plane and concerns a kind that Torii
@@ -113,7 +113,7 @@ async fn kumactl_gets_same_statuses_and_fields_as_from_kuma() {
         let recorded = load_recording(&format!("kumactl/{file}.jsonl"));
         commands.extend(recorded.into_iter().map(|command| (file, command)));
     }
-    let (playground, client) = start_global().await;
+    let (deployment, client) = start_global().await;
     // Create the gateways and routes that existed before the recording started.
     for (_, command) in &commands {
         for exchange in command["http"].as_array().unwrap() {
@@ -140,7 +140,7 @@ async fn kumactl_gets_same_statuses_and_fields_as_from_kuma() {
         }
     }
     assert!(replayed > 150, "only {replayed} exchanges were replayed");
-    playground.stop().await;
+    deployment.stop().await;
 }
 
 /// Replays the exchanges and compares entire responses, except for the values of timestamps and for
@@ -182,9 +182,9 @@ pub(crate) async fn replay_exactly(client: &HttpsClient, commands: &[Value]) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn kumactl_gets_same_responses_as_in_fixture() {
-    let (playground, client) = start_global().await;
+    let (deployment, client) = start_global().await;
     replay_exactly(&client, &load_fixture("kumactl", "resources")).await;
-    playground.stop().await;
+    deployment.stop().await;
 }
 
 /// Creates the items of a recorded list response that no recorded command creates.
@@ -228,7 +228,7 @@ async fn fixture_handshake_identifies_product_as_kuma() {
 }
 
 async fn check_handshake(commands: &[Value]) {
-    let (playground, client) = start_global().await;
+    let (deployment, client) = start_global().await;
     let exchange = commands
         .iter()
         .flat_map(|command| command["http"].as_array().unwrap())
@@ -247,15 +247,15 @@ async fn check_handshake(commands: &[Value]) {
     }
     assert!(index["gui"].is_string());
     // `control-planes add --auth-type tokens` sends this request without a token.
-    let address = (playground.layout().node_address(0), 5682);
-    let anonymous = HttpsClient::new(address, &playground.layout().global_ca());
+    let address = (deployment.layout().node_address(0), 5682);
+    let anonymous = HttpsClient::new(address, &deployment.layout().global_ca());
     let anonymous_index = anonymous.send("GET", "/", &[], None).await;
     assert_eq!(anonymous_index.status, 200);
     assert_eq!(text(&anonymous_index.json(), "product"), "Kuma");
     let rejected = anonymous.send("GET", "/meshes", &[], None).await;
     assert_eq!(rejected.status, 401);
     assert!(text(&rejected.json(), "detail").contains("torii generate user-token"));
-    playground.stop().await;
+    deployment.stop().await;
 }
 
 /// Decodes the header and claims of a JWT.
@@ -280,7 +280,7 @@ async fn tokens_have_same_claims_as_in_fixture() {
 }
 
 async fn check_tokens(commands: &[Value]) {
-    let (playground, client) = start_global().await;
+    let (deployment, client) = start_global().await;
     let mut issued = 0;
     for command in commands {
         for exchange in command["http"].as_array().unwrap() {
@@ -316,5 +316,5 @@ async fn check_tokens(commands: &[Value]) {
         }
     }
     assert!(issued > 5, "only {issued} tokens were issued");
-    playground.stop().await;
+    deployment.stop().await;
 }

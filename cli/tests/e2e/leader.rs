@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use serde_json::Value;
-use torii_local::{Playground, wait_until};
+use torii_local::{LocalDeployment, wait_until};
 use torii_resource::registry;
 
 use crate::{DEADLINE, without_envoy};
@@ -30,20 +30,24 @@ fn route_value(item: &Value) -> Option<u64> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn acknowledged_writes_survive_leader_kills() {
-    let playground = Arc::new(Playground::start(without_envoy().zones(&[])).await.unwrap());
+    let deployment = Arc::new(
+        LocalDeployment::start(without_envoy().zones(&[]))
+            .await
+            .unwrap(),
+    );
     let stop = Arc::new(AtomicBool::new(false));
     let writers: Vec<_> = (0..WRITERS)
         .map(|writer| {
-            let (playground, stop) = (Arc::clone(&playground), Arc::clone(&stop));
-            tokio::spawn(async move { run_writer(&playground, writer, &stop).await })
+            let (deployment, stop) = (Arc::clone(&deployment), Arc::clone(&stop));
+            tokio::spawn(async move { run_writer(&deployment, writer, &stop).await })
         })
         .collect();
     for _ in 0..KILLS {
-        let leader = playground.leader().await.unwrap();
+        let leader = deployment.leader().await.unwrap();
         // Let this leader commit some writes first.
-        let before = playground.status().await.unwrap().revision;
+        let before = deployment.status().await.unwrap().revision;
         wait_until("writes make progress", DEADLINE, || async {
-            let revision = playground
+            let revision = deployment
                 .status()
                 .await
                 .map_err(|error| error.to_string())?
@@ -54,11 +58,11 @@ async fn acknowledged_writes_survive_leader_kills() {
         })
         .await
         .unwrap();
-        let server = playground.global(leader).unwrap();
+        let server = deployment.global(leader).unwrap();
         server.kill9().await;
-        playground.leader().await.unwrap();
+        deployment.leader().await.unwrap();
         server.start().await.unwrap();
-        playground.wait_global_ready(leader).await.unwrap();
+        deployment.wait_global_ready(leader).await.unwrap();
     }
     stop.store(true, Ordering::Relaxed);
     let mut acknowledged = BTreeMap::new();
@@ -66,7 +70,7 @@ async fn acknowledged_writes_survive_leader_kills() {
         acknowledged.extend(writer.await.unwrap());
     }
     let kind = &registry::by_name("MeshGatewayRoute").unwrap().descriptor;
-    let stored = playground
+    let stored = deployment
         .client()
         .unwrap()
         .list(kind, Some("default"))
@@ -88,17 +92,17 @@ async fn acknowledged_writes_survive_leader_kills() {
             "{name}: acknowledged value {value}, but found {found}"
         );
     }
-    Arc::into_inner(playground).unwrap().stop().await;
+    Arc::into_inner(deployment).unwrap().stop().await;
 }
 
 /// Writes increasing values to this writer's resources until stopped. Returns the last acknowledged
 /// value for each name.
 async fn run_writer(
-    playground: &Playground,
+    deployment: &LocalDeployment,
     writer: usize,
     stop: &AtomicBool,
 ) -> BTreeMap<String, u64> {
-    let client = playground.client().unwrap();
+    let client = deployment.client().unwrap();
     let mut acknowledged = BTreeMap::new();
     let mut value = 0;
     while !stop.load(Ordering::Relaxed) {

@@ -18,7 +18,7 @@ use rustls::{ClientConfig, RootCertStore};
 use tokio::net::TcpStream;
 use tokio::time::MissedTickBehavior;
 use tokio_rustls::TlsConnector;
-use torii_local::{HttpProbe, Playground, wait_until};
+use torii_local::{HttpProbe, LocalDeployment, wait_until};
 
 use crate::{DEADLINE, binary, with_envoy};
 
@@ -244,8 +244,8 @@ async fn request_over_tls(
 struct App(Child);
 
 impl App {
-    async fn start(playground: &Playground, name: &str, port: u16) -> Self {
-        let address = playground.layout().zone_address(0);
+    async fn start(deployment: &LocalDeployment, name: &str, port: u16) -> Self {
+        let address = deployment.layout().zone_address(0);
         let child = Command::new(binary())
             .args([
                 "demo-app",
@@ -261,7 +261,7 @@ impl App {
         let app = Self(child);
         let url = format!("http://{address}:{port}/");
         wait_until("the application responds", DEADLINE, || {
-            playground.probe().get(&url, None)
+            deployment.probe().get(&url, None)
         })
         .await
         .unwrap();
@@ -269,7 +269,7 @@ impl App {
             "{{type: Dataplane, mesh: default, name: {name}, networking: {{address: {address}, inbound: [{{port: {port}, \
              tags: {{kuma.io/service: {name}, kuma.io/protocol: http}}}}]}}}}"
         );
-        playground
+        deployment
             .torii_in("east", &["apply", "-f", "-"], &dataplane)
             .await
             .unwrap();
@@ -304,12 +304,12 @@ async fn config_changes_under_load_fail_no_requests() {
     let options = with_envoy();
     let seconds = std::env::var("TORII_LOAD_SECONDS").ok();
     let seconds: usize = seconds.and_then(|text| text.parse().ok()).unwrap_or(8);
-    let playground = Playground::start(options.nodes(1).zones(&["east"]))
+    let deployment = LocalDeployment::start(options.nodes(1).zones(&["east"]))
         .await
         .unwrap();
     let _apps = [
-        App::start(&playground, "blue", 5101).await,
-        App::start(&playground, "green", 5102).await,
+        App::start(&deployment, "blue", 5101).await,
+        App::start(&deployment, "green", 5102).await,
     ];
     let (pems, certificates): (Vec<_>, Vec<_>) = (0..2).map(|_| certificate()).unzip();
     let (pems, certificates) = (
@@ -322,7 +322,7 @@ async fn config_changes_under_load_fail_no_requests() {
         certificate: 0,
         timeout_seconds: 5,
     };
-    playground
+    deployment
         .torii(&["delete", "meshgatewayroute", "edge-gateway-route"], "")
         .await
         .unwrap();
@@ -333,9 +333,9 @@ async fn config_changes_under_load_fail_no_requests() {
         state.timeout(),
     ]
     .join("---\n");
-    playground.apply_and_wait(&initial).await.unwrap();
+    deployment.apply_and_wait(&initial).await.unwrap();
     wait_until("the initial configuration is served", DEADLINE, || async {
-        let response = playground.request("east", "/").await?;
+        let response = deployment.request("east", "/").await?;
         (response.body == "blue").then_some(()).ok_or(response.body)
     })
     .await
@@ -348,7 +348,7 @@ async fn config_changes_under_load_fail_no_requests() {
         handshakes: AtomicUsize::new(0),
         stop: AtomicBool::new(false),
     });
-    let address = playground.layout().zone_address(0);
+    let address = deployment.layout().zone_address(0);
     let mut clients = tokio::task::JoinSet::new();
     for _ in 0..CONNECTIONS {
         clients.spawn(run_http_client(
@@ -373,7 +373,7 @@ async fn config_changes_under_load_fail_no_requests() {
         ticker.tick().await;
         let next = state.after(change);
         shared.allow([&state, &next]);
-        playground
+        deployment
             .apply_and_wait(&next.document(change, &pems))
             .await
             .unwrap();
@@ -405,5 +405,5 @@ async fn config_changes_under_load_fail_no_requests() {
         failures.len(),
         &failures[..failures.len().min(3)]
     );
-    playground.stop().await;
+    deployment.stop().await;
 }

@@ -71,14 +71,14 @@ mod wait_status;
 mod zone_ownership;
 mod zone_scope;
 
-use torii_local::{Playground, wait_until};
+use torii_local::{LocalDeployment, wait_until};
 
 use torii_system_tests::support::{DEADLINE, binary, with_envoy, without_envoy};
 
 /// Waits until the gateway of zone `east` sets the response header `x-change` to `value`.
-async fn wait_for_change_header(playground: &Playground, description: &str, value: &str) {
+async fn wait_for_change_header(deployment: &LocalDeployment, description: &str, value: &str) {
     wait_until(description, DEADLINE, || async {
-        let response = playground.request("east", "/").await?;
+        let response = deployment.request("east", "/").await?;
         (response.header("x-change") == value)
             .then_some(())
             .ok_or_else(|| response.header("x-change").to_owned())

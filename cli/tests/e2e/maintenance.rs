@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use torii_local::{Playground, route_with_header};
+use torii_local::{LocalDeployment, route_with_header};
 use torii_resource::Revision;
 
 use crate::{wait_for_change_header, with_envoy, without_envoy};
@@ -25,26 +25,28 @@ fn any_file_contains(dir: &Path, text: &str) -> bool {
     })
 }
 
-async fn apply_change(playground: &Playground, value: &str) {
+async fn apply_change(deployment: &LocalDeployment, value: &str) {
     let route = route_with_header("x-change", value);
-    playground.apply_and_wait(&route).await.unwrap();
-    wait_for_change_header(playground, "the change is served", value).await;
+    deployment.apply_and_wait(&route).await.unwrap();
+    wait_for_change_header(deployment, "the change is served", value).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs Envoy"]
 async fn restore_reaches_gateways_and_secrets_are_encrypted_at_rest() {
     let options = with_envoy();
-    let playground = Playground::start(options.zones(&["east"])).await.unwrap();
+    let deployment = LocalDeployment::start(options.zones(&["east"]))
+        .await
+        .unwrap();
     const SECRET: &str = "dmVyeS1wcml2YXRlLXRleHQ=";
     let secret = format!("type: Secret\nmesh: default\nname: hidden\ndata: {SECRET}\n");
-    playground.apply(&secret).await.unwrap();
-    apply_change(&playground, "before").await;
+    deployment.apply(&secret).await.unwrap();
+    apply_change(&deployment, "before").await;
 
     let dir = tempfile::tempdir().unwrap();
     let (file, keys) = (dir.path().join("a.backup"), dir.path().join("a.keys"));
     let (file, keys) = (file.to_str().unwrap(), keys.to_str().unwrap());
-    let torii = async |arguments: &[&str]| playground.torii(arguments, "").await;
+    let torii = async |arguments: &[&str]| deployment.torii(arguments, "").await;
     let snapshot = async |verb: &str, extra: &[&str]| {
         let with_key = ["global", "snapshot", verb, file, "--key-file", keys];
         torii(&[&with_key, extra].concat()).await
@@ -62,13 +64,13 @@ async fn restore_reaches_gateways_and_secrets_are_encrypted_at_rest() {
     );
     torii(&["global", "keys", "--rotate"]).await.unwrap();
 
-    apply_change(&playground, "after").await;
+    apply_change(&deployment, "after").await;
     assert!(
         snapshot("restore", &[]).await.is_err(),
         "restore must require --yes"
     );
     snapshot("restore", &["--yes"]).await.unwrap();
-    wait_for_change_header(&playground, "the restored route is served", "before").await;
+    wait_for_change_header(&deployment, "the restored route is served", "before").await;
     let stored = torii(&["get", "secret", "hidden", "-o", "json"])
         .await
         .unwrap();
@@ -86,7 +88,7 @@ async fn restore_reaches_gateways_and_secrets_are_encrypted_at_rest() {
     );
     // Writes made by a control plane itself also have an actor.
     let audit_json = ["audit", "-o", "json"];
-    let zone_audit = playground.torii_in("east", &audit_json, "").await.unwrap();
+    let zone_audit = deployment.torii_in("east", &audit_json, "").await.unwrap();
     for audit in [torii(&audit_json).await.unwrap(), zone_audit] {
         let records: Vec<Value> = serde_json::from_str(&audit).unwrap();
         let without_actor: Vec<_> = records.iter().filter(|record| record["by"] == "").collect();
@@ -95,10 +97,10 @@ async fn restore_reaches_gateways_and_secrets_are_encrypted_at_rest() {
             "{without_actor:#?}"
         );
     }
-    for node in playground.globals() {
-        let node_dir = playground.layout().cluster_dir().join(node.name());
+    for node in deployment.globals() {
+        let node_dir = deployment.layout().cluster_dir().join(node.name());
         assert!(node_dir.join("node.key").exists() && !node_dir.join("seed.yaml").exists());
-        let data = playground.layout().data_dir(node.name());
+        let data = deployment.layout().data_dir(node.name());
         for text in ["very-private-text", SECRET, "PRIVATE KEY"] {
             assert!(
                 !any_file_contains(&data, text),
@@ -108,18 +110,18 @@ async fn restore_reaches_gateways_and_secrets_are_encrypted_at_rest() {
         }
     }
     // Nodes restart from their own data, which is encrypted with the new key.
-    let epoch = playground.status().await.unwrap().epoch;
+    let epoch = deployment.status().await.unwrap().epoch;
     assert!(epoch > 1);
-    for (index, node) in playground.globals().iter().enumerate() {
+    for (index, node) in deployment.globals().iter().enumerate() {
         node.kill9().await;
         node.start().await.unwrap();
-        playground.wait_global_ready(index).await.unwrap();
+        deployment.wait_global_ready(index).await.unwrap();
     }
-    assert_eq!(playground.status().await.unwrap().epoch, epoch);
-    apply_change(&playground, "later").await;
+    assert_eq!(deployment.status().await.unwrap().epoch, epoch);
+    apply_change(&deployment, "later").await;
 
     // Without a quorum, one node's local state can still be read, and the error suggests `--stale`.
-    for node in &playground.globals()[1..] {
+    for node in &deployment.globals()[1..] {
         node.kill9().await;
     }
     let stale_backup = dir.path().join("rest.backup");
@@ -127,17 +129,17 @@ async fn restore_reaches_gateways_and_secrets_are_encrypted_at_rest() {
     for command in [&["get", "meshes"][..], &["audit"], &save] {
         torii(&[command, &["--stale"]].concat()).await.unwrap();
     }
-    let client = playground
+    let client = deployment
         .client()
         .unwrap()
         .with_retry_timeout(Duration::ZERO);
     let error = client.audit(Revision::ZERO).await.unwrap_err().to_string();
     assert!(error.contains("--stale"), "{error}");
-    playground.stop().await;
+    deployment.stop().await;
 
     // Disaster recovery: restore into a new cluster that has different keys. The context used for
     // the restore keeps working.
-    let new_cluster = Playground::start(without_envoy().nodes(1).zones(&[])).await;
+    let new_cluster = LocalDeployment::start(without_envoy().nodes(1).zones(&[])).await;
     let new_cluster = new_cluster.unwrap();
     let restore = ["global", "snapshot", "restore", file, "--yes", "--key-file"];
     new_cluster

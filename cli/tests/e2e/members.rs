@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use torii_global::members::api_types::MemberInfo;
-use torii_local::{Playground, wait_until};
+use torii_local::{LocalDeployment, wait_until};
 
 use crate::leader::route_document;
 use crate::{DEADLINE, without_envoy};
@@ -15,10 +15,13 @@ use crate::{DEADLINE, without_envoy};
 pub(crate) const REMOVED_MESSAGE: &str = "is not a member of this cluster";
 
 /// Waits until the cluster consists of exactly these voters, all reachable and caught up.
-pub(crate) async fn wait_for_members(playground: &Playground, names: &[&str]) -> Vec<MemberInfo> {
+pub(crate) async fn wait_for_members(
+    deployment: &LocalDeployment,
+    names: &[&str],
+) -> Vec<MemberInfo> {
     let description = format!("the members are {names:?}");
     wait_until(&description, DEADLINE, || async {
-        let client = playground.client().map_err(|error| error.to_string())?;
+        let client = deployment.client().map_err(|error| error.to_string())?;
         let list = client.members().await.map_err(|error| error.to_string())?;
         let found: Vec<&str> = list.members.iter().map(|node| node.name.as_str()).collect();
         let is_healthy = |node: &MemberInfo| node.voter && node.reachable && node.lag == Some(0);
@@ -33,9 +36,9 @@ pub(crate) async fn wait_for_members(playground: &Playground, names: &[&str]) ->
 }
 
 /// Waits until status names this node as the leader. A follower learns of a transfer late.
-pub(crate) async fn wait_for_leader(playground: &Playground, node: usize) {
+pub(crate) async fn wait_for_leader(deployment: &LocalDeployment, node: usize) {
     wait_until("status names the new leader", DEADLINE, || async {
-        let leader = playground.leader().await.unwrap();
+        let leader = deployment.leader().await.unwrap();
         (leader == node)
             .then_some(())
             .ok_or_else(|| format!("node {leader} is the leader"))
@@ -44,57 +47,57 @@ pub(crate) async fn wait_for_leader(playground: &Playground, node: usize) {
     .unwrap();
 }
 
-async fn members_error(playground: &Playground, arguments: &[&str]) -> String {
+async fn members_error(deployment: &LocalDeployment, arguments: &[&str]) -> String {
     let arguments = [&["global", "members"], arguments].concat();
-    let result = playground.torii(&arguments, "").await;
+    let result = deployment.torii(&arguments, "").await;
     result.expect_err("the command should fail").to_string()
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn cluster_grows_to_three_replaces_lost_node_and_removes_leader() {
     let options = without_envoy().nodes(1).zones(&[]);
-    let mut playground = Playground::start(options).await.unwrap();
-    playground
+    let mut deployment = LocalDeployment::start(options).await.unwrap();
+    deployment
         .apply(&route_document("before", 1))
         .await
         .unwrap();
     // Two concurrent joins must not undo each other's membership change.
-    playground.join_two().await.unwrap();
+    deployment.join_two().await.unwrap();
     let node_names = ["global-1", "global-2", "global-3"];
-    wait_for_members(&playground, &node_names).await;
+    wait_for_members(&deployment, &node_names).await;
     for (index, value) in [(1, 1), (2, 2)] {
         // The new node forwards the write to the leader, which must recognize it as a member.
-        let node = format!("https://{}:5682", playground.layout().node_address(index));
+        let node = format!("https://{}:5682", deployment.layout().node_address(index));
         let apply = ["apply", "--address", &node, "-f", "-"];
-        playground
+        deployment
             .torii(&apply, &route_document("through", value))
             .await
             .unwrap();
     }
-    let nodes = playground.status().await.unwrap().nodes;
+    let nodes = deployment.status().await.unwrap().nodes;
     assert_eq!(nodes.iter().filter(|node| node.voter).count(), 3);
 
     let transfer = ["global", "members", "transfer-leader", "global-3"];
-    playground.torii(&transfer, "").await.unwrap();
-    wait_for_leader(&playground, 2).await;
-    let duplicate_error = members_error(&playground, &["add", "global-2=127.0.0.99"]).await;
+    deployment.torii(&transfer, "").await.unwrap();
+    wait_for_leader(&deployment, 2).await;
+    let duplicate_error = members_error(&deployment, &["add", "global-2=127.0.0.99"]).await;
     assert!(
         duplicate_error.contains("is already running at"),
         "{duplicate_error}"
     );
 
-    let killed = playground.global(1).unwrap();
+    let killed = deployment.global(1).unwrap();
     killed.kill9().await;
-    let quorum_error = members_error(&playground, &["remove", "global-1"]).await;
+    let quorum_error = members_error(&deployment, &["remove", "global-1"]).await;
     assert!(
         quorum_error.contains("quorum") && quorum_error.contains("global-2"),
         "{quorum_error}"
     );
-    let rotate = playground.torii(&["global", "keys", "--rotate"], "").await;
+    let rotate = deployment.torii(&["global", "keys", "--rotate"], "").await;
     let error = rotate.unwrap_err().to_string();
     assert!(error.contains("global-2 is not responding"), "{error}");
     wait_until("status reports the unreachable voter", DEADLINE, || async {
-        let status = playground
+        let status = deployment
             .status()
             .await
             .map_err(|error| error.to_string())?;
@@ -108,19 +111,19 @@ async fn cluster_grows_to_three_replaces_lost_node_and_removes_leader() {
     })
     .await
     .unwrap();
-    std::fs::remove_dir_all(playground.layout().data_dir("global-2")).unwrap();
-    playground.start_joining(1).await.unwrap();
-    wait_for_members(&playground, &node_names).await;
+    std::fs::remove_dir_all(deployment.layout().data_dir("global-2")).unwrap();
+    deployment.start_joining(1).await.unwrap();
+    wait_for_members(&deployment, &node_names).await;
 
     let remove = ["global", "members", "remove", "global-3"];
-    playground.torii(&remove, "").await.unwrap();
-    wait_for_members(&playground, &node_names[..2]).await;
+    deployment.torii(&remove, "").await.unwrap();
+    wait_for_members(&deployment, &node_names[..2]).await;
     // The node writes its own audit record after it has joined.
     wait_until(
         "the audit log has all membership changes",
         DEADLINE,
         || async {
-            let audit = playground.torii(&["audit"], "").await.unwrap();
+            let audit = deployment.torii(&["audit"], "").await.unwrap();
             let expected = [
                 "Invitation global-2 created",
                 "GlobalNode global-2 created",
@@ -132,7 +135,7 @@ async fn cluster_grows_to_three_replaces_lost_node_and_removes_leader() {
     )
     .await
     .unwrap();
-    let removed = playground.global(2).unwrap();
+    let removed = deployment.global(2).unwrap();
     wait_until("the removed node exits", DEADLINE, || async {
         let exit_error = removed.check().await.err().map(|error| error.to_string());
         exit_error.ok_or_else(|| "still running".to_owned())
@@ -140,26 +143,28 @@ async fn cluster_grows_to_three_replaces_lost_node_and_removes_leader() {
     .await
     .unwrap();
     assert!(read_log(removed.log()).contains(REMOVED_MESSAGE));
-    playground.apply(&route_document("after", 1)).await.unwrap();
+    deployment.apply(&route_document("after", 1)).await.unwrap();
     // The node now starts from its own directory and has all earlier writes.
-    playground.global(1).unwrap().restart().await.unwrap();
-    playground.wait_global_ready(1).await.unwrap();
+    deployment.global(1).unwrap().restart().await.unwrap();
+    deployment.wait_global_ready(1).await.unwrap();
     for name in ["before", "after"] {
         let get = ["get", "meshgatewayroute", name];
-        playground.torii(&get, "").await.unwrap();
+        deployment.torii(&get, "").await.unwrap();
     }
-    playground.stop().await;
+    deployment.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn node_recovers_from_corrupt_or_stale_data_unless_removed() {
-    let playground = Playground::start(without_envoy().zones(&[])).await.unwrap();
+    let deployment = LocalDeployment::start(without_envoy().zones(&[]))
+        .await
+        .unwrap();
     let node_names = ["global-1", "global-2", "global-3"];
-    wait_for_members(&playground, &node_names).await;
-    let corrupt_index = (playground.leader().await.unwrap() + 1) % 3;
-    let node = playground.global(corrupt_index).unwrap();
+    wait_for_members(&deployment, &node_names).await;
+    let corrupt_index = (deployment.leader().await.unwrap() + 1) % 3;
+    let node = deployment.global(corrupt_index).unwrap();
     node.stop().await;
-    let dir = playground.layout().data_dir(node.name());
+    let dir = deployment.layout().data_dir(node.name());
     let backup = dir.with_extension("backup");
     copy_dir(&dir, &backup);
     let store = dir.join("store");
@@ -169,18 +174,18 @@ async fn node_recovers_from_corrupt_or_stale_data_unless_removed() {
         let bytes: Vec<u8> = bytes.iter().map(|byte| byte ^ 0x55).collect();
         std::fs::write(&file, bytes).unwrap();
     }
-    playground
+    deployment
         .apply(&route_document("meanwhile", 1))
         .await
         .unwrap();
     node.start().await.unwrap();
-    playground.wait_global_ready(corrupt_index).await.unwrap();
-    wait_for_members(&playground, &node_names).await;
+    deployment.wait_global_ready(corrupt_index).await.unwrap();
+    wait_for_members(&deployment, &node_names).await;
     assert!(store.with_extension("damaged-1").join("log/db").exists());
     // The node keeps its new ID across a restart.
     node.restart().await.unwrap();
-    playground.wait_global_ready(corrupt_index).await.unwrap();
-    wait_for_members(&playground, &node_names).await;
+    deployment.wait_global_ready(corrupt_index).await.unwrap();
+    wait_for_members(&deployment, &node_names).await;
     assert!(!store.with_extension("damaged-2").exists());
 
     // Restore a stale copy of the store. The first start fails the rollback check, and the next one
@@ -189,9 +194,9 @@ async fn node_recovers_from_corrupt_or_stale_data_unless_removed() {
     let stale = store.with_extension("copy");
     copy_dir(&store, &stale);
     node.start().await.unwrap();
-    playground.wait_global_ready(corrupt_index).await.unwrap();
-    playground.apply(&route_document("later", 1)).await.unwrap();
-    wait_for_members(&playground, &node_names).await;
+    deployment.wait_global_ready(corrupt_index).await.unwrap();
+    deployment.apply(&route_document("later", 1)).await.unwrap();
+    wait_for_members(&deployment, &node_names).await;
     node.stop().await;
     std::fs::remove_dir_all(&store).unwrap();
     std::fs::rename(&stale, &store).unwrap();
@@ -208,8 +213,8 @@ async fn node_recovers_from_corrupt_or_stale_data_unless_removed() {
     .unwrap();
     assert!(store.with_extension("damaged-2").exists());
     node.start().await.unwrap();
-    playground.wait_global_ready(corrupt_index).await.unwrap();
-    wait_for_members(&playground, &node_names).await;
+    deployment.wait_global_ready(corrupt_index).await.unwrap();
+    wait_for_members(&deployment, &node_names).await;
     let next_quarantine = store.with_extension("damaged-3");
     assert!(
         !next_quarantine.exists(),
@@ -222,12 +227,12 @@ async fn node_recovers_from_corrupt_or_stale_data_unless_removed() {
     std::fs::remove_dir_all(&dir).unwrap();
     std::fs::rename(&backup, &dir).unwrap();
     node.start().await.unwrap();
-    playground.wait_global_ready(corrupt_index).await.unwrap();
-    wait_for_members(&playground, &node_names).await;
+    deployment.wait_global_ready(corrupt_index).await.unwrap();
+    wait_for_members(&deployment, &node_names).await;
 
     // The removed node's local data still lists it as a member and names the leader.
     let rejections = || read_log(node.log()).matches(REMOVED_MESSAGE).count();
-    playground
+    deployment
         .torii(&["global", "members", "remove", node.name()], "")
         .await
         .unwrap();
@@ -244,7 +249,7 @@ async fn node_recovers_from_corrupt_or_stale_data_unless_removed() {
             node.start().await.unwrap();
         }
     }
-    playground.stop().await;
+    deployment.stop().await;
 }
 
 /// Copies a directory recursively.
@@ -258,20 +263,24 @@ pub(crate) fn copy_dir(from: &Path, to: &Path) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn rolling_restart_fails_no_writes() {
-    let playground = Arc::new(Playground::start(without_envoy().zones(&[])).await.unwrap());
+    let deployment = Arc::new(
+        LocalDeployment::start(without_envoy().zones(&[]))
+            .await
+            .unwrap(),
+    );
     let (stop, written) = (
         Arc::new(AtomicBool::new(false)),
         Arc::new(AtomicU64::new(0)),
     );
     let writers: Vec<_> = (0..2)
         .map(|writer| {
-            let (playground, stop, written) = (
-                Arc::clone(&playground),
+            let (deployment, stop, written) = (
+                Arc::clone(&deployment),
                 Arc::clone(&stop),
                 Arc::clone(&written),
             );
             tokio::spawn(async move {
-                let (client, name) = (playground.client().unwrap(), format!("w{writer}"));
+                let (client, name) = (deployment.client().unwrap(), format!("w{writer}"));
                 for value in 1.. {
                     if stop.load(Ordering::Relaxed) {
                         break;
@@ -285,10 +294,10 @@ async fn rolling_restart_fails_no_writes() {
         .collect();
     for node in 0..3 {
         let before = written.load(Ordering::Relaxed);
-        playground.global(node).unwrap().restart().await.unwrap();
-        playground.wait_global_ready(node).await.unwrap();
+        deployment.global(node).unwrap().restart().await.unwrap();
+        deployment.wait_global_ready(node).await.unwrap();
         // Shutdown must not wait for idle peer connections.
-        let node_log = read_log(playground.global(node).unwrap().log());
+        let node_log = read_log(deployment.global(node).unwrap().log());
         assert!(!node_log.contains("drain timed out"), "{node_log}");
         wait_until("writes make progress", DEADLINE, || async {
             let current = written.load(Ordering::Relaxed);
@@ -303,7 +312,7 @@ async fn rolling_restart_fails_no_writes() {
     for writer in writers {
         writer.await.unwrap();
     }
-    Arc::into_inner(playground).unwrap().stop().await;
+    Arc::into_inner(deployment).unwrap().stop().await;
 }
 
 pub(crate) fn read_log(path: &Path) -> String {

@@ -6,7 +6,7 @@ use std::net::TcpListener;
 use std::process::Command;
 use std::sync::{Arc, Mutex};
 
-use torii_local::{Playground, wait_until};
+use torii_local::{LocalDeployment, wait_until};
 
 use crate::transparent_proxy::{curl_with, rerun_in_namespace, run_command, start_proxy};
 use crate::{DEADLINE, binary, with_envoy};
@@ -67,8 +67,10 @@ fn send(url: &str, ip: &str) -> String {
 /// The test body. Runs inside the network namespace.
 async fn run_in_namespace() {
     let options = with_envoy().nodes(1).zones(&["east"]);
-    let playground = Playground::start(options.without_gateways()).await.unwrap();
-    playground.apply(PASSTHROUGH).await.unwrap();
+    let deployment = LocalDeployment::start(options.without_gateways())
+        .await
+        .unwrap();
+    deployment.apply(PASSTHROUGH).await.unwrap();
     let mut setup = Command::new("sh");
     setup.args(["-ec", NETWORK_SETUP]).env("TORII", binary());
     run_command(setup).unwrap();
@@ -77,7 +79,7 @@ async fn run_in_namespace() {
         start_server(port, &received);
     }
     let dir = tempfile::tempdir().unwrap();
-    let proxy = start_proxy(&playground, dir.path(), CLIENT).await;
+    let proxy = start_proxy(&deployment, dir.path(), CLIENT).await;
 
     wait_until("the proxy rejects another host", DEADLINE, || async {
         let response = send("http://other.example:8001/", "192.0.2.1");
@@ -105,8 +107,8 @@ async fn run_in_namespace() {
     assert!(!received.lock().unwrap().contains("denied.example"));
 
     // The mesh has no mTLS.
-    let error = playground.apply_and_wait(DENY).await.unwrap_err();
+    let error = deployment.apply_and_wait(DENY).await.unwrap_err();
     assert!(error.to_string().contains("has no mTLS"), "{error}");
     drop(proxy);
-    playground.stop().await;
+    deployment.stop().await;
 }

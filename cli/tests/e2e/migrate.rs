@@ -8,10 +8,10 @@ use base64::engine::general_purpose::STANDARD;
 use serde_json::Value;
 use torii_auth::keys::SigningKey;
 use torii_auth::token::{UserClaims, issue};
-use torii_local::{Playground, wait_until};
+use torii_local::{LocalDeployment, wait_until};
 
 use crate::examples::runner::ExampleRunner;
-use crate::examples::stop_playground;
+use crate::examples::stop_deployment;
 use crate::{DEADLINE, without_envoy};
 
 const ROUTES: usize = 1_100;
@@ -49,8 +49,8 @@ fn export() -> String {
 #[tokio::test(flavor = "multi_thread")]
 async fn import_is_atomic_and_keeps_tokens_of_both_products() {
     let options = without_envoy().nodes(1).zones(&["east"]);
-    let playground = Playground::start(options).await.unwrap();
-    let runner = ExampleRunner::new(&playground, Path::new("envoy"));
+    let deployment = LocalDeployment::start(options).await.unwrap();
+    let runner = ExampleRunner::new(&deployment, Path::new("envoy"));
     std::fs::write(runner.file("e.yaml"), export()).unwrap();
     let claims = UserClaims {
         name: "jo".to_owned(),
@@ -68,7 +68,7 @@ async fn import_is_atomic_and_keeps_tokens_of_both_products() {
     runner
         .run("torii generate user-token --name old > torii.token")
         .await;
-    let client = playground.client().unwrap();
+    let client = deployment.client().unwrap();
     let count = async |kind| {
         let kind = &torii_resource::registry::by_name(kind).unwrap().descriptor;
         client.list(kind, None).await.unwrap().len()
@@ -101,10 +101,10 @@ async fn import_is_atomic_and_keeps_tokens_of_both_products() {
     assert_eq!(count("TrafficPermission").await + count("Timeout").await, 0);
 
     let service = "{type: MeshMultiZoneService, name: a, spec: {selector: {meshService: {matchLabels: {a: b}}}, ports: [{port: 80}]}}";
-    playground.apply(service).await.unwrap();
+    deployment.apply(service).await.unwrap();
     assert_eq!(count("TrafficRoute").await, 1);
 
-    let zone = playground.layout().zone_context("east");
+    let zone = deployment.layout().zone_context("east");
     let zone = format!("--config-file {}", zone.display());
     // The zone gets the keys over a stream that Torii's previous zone key authenticates.
     let in_zone = format!("torii get meshes {zone} --token-file kuma.token 2>&1 || true");
@@ -120,7 +120,7 @@ async fn import_is_atomic_and_keeps_tokens_of_both_products() {
             runner.run(&command).await;
         }
     }
-    stop_playground(playground, runner).await;
+    stop_deployment(deployment, runner).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -7,7 +7,7 @@ use std::net::Ipv4Addr;
 use std::process::Stdio;
 
 use tokio::process::{Child, Command};
-use torii_local::{Playground, route_with_header, wait_until};
+use torii_local::{LocalDeployment, route_with_header, wait_until};
 
 use crate::{DEADLINE, binary, wait_for_change_header, with_envoy};
 
@@ -19,12 +19,12 @@ fn spawn_torii(arguments: &[&str]) -> Child {
 }
 
 /// Waits until a line of the global `torii status` contains all `fragments`.
-async fn wait_for_status_line(playground: &Playground, fragments: &[&str]) {
+async fn wait_for_status_line(deployment: &LocalDeployment, fragments: &[&str]) {
     wait_until(
         &format!("status contains {fragments:?}"),
         DEADLINE,
         || async {
-            let status = playground.torii(&["status"], "").await;
+            let status = deployment.torii(&["status"], "").await;
             let status = status.map_err(|error| error.to_string())?;
             let matches = |line: &str| fragments.iter().all(|fragment| line.contains(fragment));
             status.lines().any(matches).then_some(()).ok_or(status)
@@ -39,21 +39,21 @@ async fn wait_for_status_line(playground: &Playground, fragments: &[&str]) {
 async fn duplicate_zone_and_gateway_are_rejected_and_originals_keep_serving() {
     let options = with_envoy();
     let envoy = options.envoy.clone().unwrap();
-    let playground = Playground::start(options.nodes(1).zones(&["east"]))
+    let deployment = LocalDeployment::start(options.nodes(1).zones(&["east"]))
         .await
         .unwrap();
-    let layout = playground.layout();
+    let layout = deployment.layout();
     let original = layout.zone_address(0);
     let [a, b, c, last] = original.octets();
     let (original, duplicate) = (original.to_string(), Ipv4Addr::new(a, b, c, last + 100));
     let duplicate = duplicate.to_string();
     let file = |name: &str| layout.file(name).display().to_string();
     let change = async |value: &str| {
-        playground
+        deployment
             .apply_and_wait(&route_with_header("x-change", value))
             .await
             .unwrap();
-        wait_for_change_header(&playground, "the change is served", value).await;
+        wait_for_change_header(&deployment, "the change is served", value).await;
     };
 
     let dataplane = std::fs::read_to_string(file("gateway-east.yaml")).unwrap();
@@ -79,7 +79,7 @@ async fn duplicate_zone_and_gateway_are_rejected_and_originals_keep_serving() {
         ])
     };
     let mut copied = gateway("copy.yaml");
-    wait_for_status_line(&playground, &["gateway-east", &original, &duplicate]).await;
+    wait_for_status_line(&deployment, &["gateway-east", &original, &duplicate]).await;
     change("duplicate gateway").await;
     copied.kill().await.unwrap();
     // Start the same Dataplane on the same host, where both processes would listen on the same
@@ -87,10 +87,10 @@ async fn duplicate_zone_and_gateway_are_rejected_and_originals_keep_serving() {
     let mut same_host = gateway("gateway-east.yaml");
     let first = format!(
         "process {} on",
-        playground.gateway("east").unwrap().id().await.unwrap()
+        deployment.gateway("east").unwrap().id().await.unwrap()
     );
     let second = format!("process {} on", same_host.id().unwrap());
-    wait_for_status_line(&playground, &["gateway-east", &first, &second]).await;
+    wait_for_status_line(&deployment, &["gateway-east", &first, &second]).await;
     change("duplicate process").await;
     same_host.kill().await.unwrap();
 
@@ -112,8 +112,8 @@ async fn duplicate_zone_and_gateway_are_rejected_and_originals_keep_serving() {
         "--context-file",
         &file("copied-context.yaml"),
     ]);
-    wait_for_status_line(&playground, &["zone east", &original, &duplicate]).await;
+    wait_for_status_line(&deployment, &["zone east", &original, &duplicate]).await;
     change("duplicate zone").await;
     zone.kill().await.unwrap();
-    playground.stop().await;
+    deployment.stop().await;
 }

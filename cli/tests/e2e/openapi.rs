@@ -13,7 +13,7 @@ use std::{env, fs};
 
 use serde_json::Value;
 use tokio::process::Command;
-use torii_local::{Playground, PlaygroundError, wait_until};
+use torii_local::{LocalDeployment, LocalError, wait_until};
 use torii_resource::registry::KINDS;
 
 use crate::examples::runner::repository_root;
@@ -57,9 +57,11 @@ const NEVER_SUCCEED_ON_GLOBAL: [&str; 3] =
 async fn control_planes_conform_to_their_documents() {
     let options = with_envoy();
     let program = install().await;
-    let playground = Playground::start(options.zones(&["east"])).await.unwrap();
-    seed(&playground).await;
-    let layout = playground.layout();
+    let deployment = LocalDeployment::start(options.zones(&["east"]))
+        .await
+        .unwrap();
+    seed(&deployment).await;
+    let layout = deployment.layout();
     let target = async |context: &str, address| {
         let arguments = [
             "generate",
@@ -69,7 +71,7 @@ async fn control_planes_conform_to_their_documents() {
             "--group",
             "mesh-system:admin",
         ];
-        let token = torii(&playground, context, &arguments).await.unwrap();
+        let token = torii(&deployment, context, &arguments).await.unwrap();
         Target {
             program: program.clone(),
             url: format!("https://{address}:5682"),
@@ -93,7 +95,7 @@ async fn control_planes_conform_to_their_documents() {
     );
     let mut passed = Vec::from(<[bool; 2]>::from(passed));
     passed.push(zone.run(only, DISRUPTIVE_ON_GLOBAL[0], &phases).await);
-    playground.check().await.unwrap();
+    deployment.check().await.unwrap();
     passed.push(zone.run(only, ACCEPT_GLOBAL, &phases).await);
     passed.push(zone.run(only, HAND_OVER, "examples").await);
     for operations in DISRUPTIVE_ON_GLOBAL {
@@ -104,7 +106,7 @@ async fn control_planes_conform_to_their_documents() {
         global.operations_without_success(&torii_global::openapi()),
         zone.operations_without_success(&torii_zone::openapi()),
     ];
-    playground.stop().await;
+    deployment.stop().await;
     assert!(
         !passed.contains(&false),
         "schemathesis failed; see its output above. Never succeeded: {untested:?}"
@@ -189,13 +191,13 @@ impl Target {
 
 /// Runs the CLI against the global control plane or a zone.
 async fn torii(
-    playground: &Playground,
+    deployment: &LocalDeployment,
     context: &str,
     arguments: &[&str],
-) -> Result<String, PlaygroundError> {
+) -> Result<String, LocalError> {
     match context {
-        "global" => playground.torii(arguments, "").await,
-        zone => playground.torii_in(zone, arguments, "").await,
+        "global" => deployment.torii(arguments, "").await,
+        zone => deployment.torii_in(zone, arguments, "").await,
     }
 }
 
@@ -230,9 +232,9 @@ async fn install() -> PathBuf {
 }
 
 /// Creates at least one resource of every kind, and waits until both control planes have them.
-async fn seed(playground: &Playground) {
+async fn seed(deployment: &LocalDeployment) {
     let examples = repository_root().join("deploy/examples/policies");
-    playground
+    deployment
         .torii(&["apply", "-f", examples.to_str().unwrap()], "")
         .await
         .unwrap();
@@ -250,15 +252,15 @@ async fn seed(playground: &Playground) {
         "---\n{}",
         fs::read_to_string(file("gateway-api.yaml")).unwrap()
     );
-    playground.apply(&(on_global + &on_both)).await.unwrap();
+    deployment.apply(&(on_global + &on_both)).await.unwrap();
     let on_zone = fs::read_to_string(file("zone.yaml")).unwrap() + &on_both;
-    playground
+    deployment
         .torii_in("east", &["apply", "-f", "-"], &on_zone)
         .await
         .unwrap();
     for (context, kind) in [("east", "meshtraces"), ("global", "workloads")] {
         wait_until("the resources are synced", DEADLINE, || async {
-            let listed = torii(playground, context, &["get", kind]).await;
+            let listed = torii(deployment, context, &["get", kind]).await;
             let listed = listed.map_err(|error| error.to_string())?;
             listed.contains("example").then_some(()).ok_or(listed)
         })

@@ -14,7 +14,7 @@ use torii_auth::tls::{
 use torii_client::RestClient;
 use torii_client::context::{ControlPlaneTarget, RedactedString};
 use torii_global::members::join::JoiningNode;
-use torii_local::{Playground, wait_until};
+use torii_local::{LocalDeployment, wait_until};
 use torii_proto::torii::members::v1::MemberRequest;
 use torii_proto::torii::members::v1::member_peer_client::MemberPeerClient;
 use torii_proto::torii::peer::v1::RaftRequest;
@@ -29,13 +29,13 @@ use crate::{DEADLINE, without_envoy};
 const DAY: Duration = Duration::from_secs(24 * 3600);
 
 /// Connects to a node's peer port with the client certificate in `dir`.
-async fn connect(playground: &Playground, node: usize, dir: &Path) -> Channel {
+async fn connect(deployment: &LocalDeployment, node: usize, dir: &Path) -> Channel {
     let read = |name: &str| std::fs::read(dir.join(name)).unwrap();
     let tls = ClientTlsConfig::new()
         .ca_certificate(Certificate::from_pem(read("ca.crt")))
         .identity(Identity::from_pem(read("node.crt"), read("node.key")))
-        .domain_name(playground.layout().node_name(node));
-    let address = format!("https://{}:5686", playground.layout().node_address(node));
+        .domain_name(deployment.layout().node_name(node));
+    let address = format!("https://{}:5686", deployment.layout().node_address(node));
     let endpoint = Endpoint::from_shared(address).unwrap();
     endpoint.tls_config(tls).unwrap().connect().await.unwrap()
 }
@@ -48,11 +48,13 @@ fn member_request(json: &str) -> MemberRequest {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn removed_node_certificate_is_rejected() {
-    let playground = Playground::start(without_envoy().zones(&[])).await.unwrap();
+    let deployment = LocalDeployment::start(without_envoy().zones(&[]))
+        .await
+        .unwrap();
     let node_names = ["global-1", "global-2", "global-3"];
-    wait_for_members(&playground, &node_names).await;
-    let dir = playground.layout().cluster_dir().join("global-3");
-    let channel = connect(&playground, 0, &dir).await;
+    wait_for_members(&deployment, &node_names).await;
+    let dir = deployment.layout().cluster_dir().join("global-3");
+    let channel = connect(&deployment, 0, &dir).await;
     let watch_status = || {
         let mut client = StatusPeerClient::new(channel.clone());
         let request = WatchStatusRequest {
@@ -64,7 +66,7 @@ async fn removed_node_certificate_is_rejected() {
     assert!(updates.message().await.unwrap().is_some());
 
     let remove = ["global", "members", "remove", "global-3"];
-    playground.torii(&remove, "").await.unwrap();
+    deployment.torii(&remove, "").await.unwrap();
     // Updates from before the removal may still be unread.
     let closed = async { while let Ok(Some(_)) = updates.message().await {} };
     let closed = tokio::time::timeout(DEADLINE, closed).await;
@@ -89,20 +91,20 @@ async fn removed_node_certificate_is_rejected() {
         let response = String::from_utf8(response).unwrap();
         assert!(response.contains("Err"), "{command}: {response}");
     }
-    wait_for_members(&playground, &node_names[..2]).await;
-    let audit = playground.torii(&["audit"], "").await.unwrap();
+    wait_for_members(&deployment, &node_names[..2]).await;
+    let audit = deployment.torii(&["audit"], "").await.unwrap();
     assert!(audit.contains("GlobalNode global-3 deleted"), "{audit}");
-    playground.stop().await;
+    deployment.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn join_token_issues_only_one_certificate() {
-    let playground = Playground::start(without_envoy().nodes(1).zones(&[]))
+    let deployment = LocalDeployment::start(without_envoy().nodes(1).zones(&[]))
         .await
         .unwrap();
     let add = ["global", "members", "add", "d=127.0.0.99"];
-    let token = playground.torii(&add, "").await.unwrap();
-    let node = playground.layout().node_address(0);
+    let token = deployment.torii(&add, "").await.unwrap();
+    let node = deployment.layout().node_address(0);
     let new_host = || {
         let joining_node = JoiningNode::new(&token).unwrap();
         let client = RestClient::new(&ControlPlaneTarget {
@@ -127,37 +129,39 @@ async fn join_token_issues_only_one_certificate() {
         .unwrap_err()
         .to_string();
     assert!(error.contains("already used by another host"), "{error}");
-    let audit = playground.torii(&["audit"], "").await.unwrap();
+    let audit = deployment.torii(&["audit"], "").await.unwrap();
     assert!(audit.contains("NodeCertificate d created"), "{audit}");
-    playground.stop().await;
+    deployment.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn member_can_change_address_and_duplicate_is_rejected() {
-    let playground = Playground::start(without_envoy().zones(&[])).await.unwrap();
+    let deployment = LocalDeployment::start(without_envoy().zones(&[]))
+        .await
+        .unwrap();
     let node_names = ["global-1", "global-2", "global-3"];
-    wait_for_members(&playground, &node_names).await;
-    let moving_index = (playground.leader().await.unwrap() + 1) % 3;
-    let node = playground.global(moving_index).unwrap();
-    let [a, b, c, last] = playground.layout().node_address(moving_index).octets();
+    wait_for_members(&deployment, &node_names).await;
+    let moving_index = (deployment.leader().await.unwrap() + 1) % 3;
+    let node = deployment.global(moving_index).unwrap();
+    let [a, b, c, last] = deployment.layout().node_address(moving_index).octets();
     let offset_address = |offset: u8| Ipv4Addr::new(a, b, c, last + offset).to_string();
     let new_address = offset_address(100);
     node.stop().await;
-    let copy = playground.layout().file("copy");
-    crate::members::copy_dir(&playground.layout().cluster_dir().join(node.name()), &copy);
+    let copy = deployment.layout().file("copy");
+    crate::members::copy_dir(&deployment.layout().cluster_dir().join(node.name()), &copy);
     node.set_flag("--address", &new_address);
     node.start().await.unwrap();
     wait_until("the member has its new address", DEADLINE, || async {
-        let listed = wait_for_members(&playground, &node_names).await;
+        let listed = wait_for_members(&deployment, &node_names).await;
         let peer_address = format!("{new_address}:5686");
         let has_moved = listed.iter().any(|node| node.address == peer_address);
         has_moved.then_some(()).ok_or_else(|| format!("{listed:?}"))
     })
     .await
     .unwrap();
-    playground.apply(&route_document("after", 1)).await.unwrap();
-    wait_for_members(&playground, &node_names).await;
-    let ca = std::fs::read(playground.layout().global_ca()).unwrap();
+    deployment.apply(&route_document("after", 1)).await.unwrap();
+    wait_for_members(&deployment, &node_names).await;
+    let ca = std::fs::read(deployment.layout().global_ca()).unwrap();
     let address: IpAddr = new_address.parse().unwrap();
     wait_until(
         "the node certificate has the new address",
@@ -177,7 +181,7 @@ async fn member_can_change_address_and_duplicate_is_rejected() {
     let duplicate_address = offset_address(110);
     let (copy, data) = (
         copy.to_str().unwrap(),
-        playground.layout().file("copied-data"),
+        deployment.layout().file("copied-data"),
     );
     let run = [
         "global",
@@ -188,35 +192,37 @@ async fn member_can_change_address_and_duplicate_is_rejected() {
         &duplicate_address,
     ];
     let run = [&run[..], &["--data-dir", data.to_str().unwrap()]].concat();
-    let error = playground.torii(&run, "").await.unwrap_err().to_string();
+    let error = deployment.torii(&run, "").await.unwrap_err().to_string();
     assert!(
         error.contains(&new_address) && error.contains(&duplicate_address),
         "{error}"
     );
-    wait_for_members(&playground, &node_names).await;
-    playground.stop().await;
+    wait_for_members(&deployment, &node_names).await;
+    deployment.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn restarted_node_follows_leader_that_joined_while_it_was_down() {
-    let mut playground = Playground::start(without_envoy().zones(&[])).await.unwrap();
-    wait_for_members(&playground, &["global-1", "global-2", "global-3"]).await;
-    playground.global(2).unwrap().stop().await;
-    let new_node = playground.join().await.unwrap();
+    let mut deployment = LocalDeployment::start(without_envoy().zones(&[]))
+        .await
+        .unwrap();
+    wait_for_members(&deployment, &["global-1", "global-2", "global-3"]).await;
+    deployment.global(2).unwrap().stop().await;
+    let new_node = deployment.join().await.unwrap();
     let transfer = ["global", "members", "transfer-leader", "global-4"];
-    playground.torii(&transfer, "").await.unwrap();
-    crate::members::wait_for_leader(&playground, new_node).await;
-    playground
+    deployment.torii(&transfer, "").await.unwrap();
+    crate::members::wait_for_leader(&deployment, new_node).await;
+    deployment
         .apply(&route_document("meanwhile", 1))
         .await
         .unwrap();
-    playground.global(2).unwrap().start().await.unwrap();
+    deployment.global(2).unwrap().start().await.unwrap();
     wait_for_members(
-        &playground,
+        &deployment,
         &["global-1", "global-2", "global-3", "global-4"],
     )
     .await;
-    playground.stop().await;
+    deployment.stop().await;
 }
 
 /// Returns the certificate that a node's REST API presents.
@@ -236,10 +242,12 @@ pub(super) async fn served_certificate(
 
 #[tokio::test(flavor = "multi_thread")]
 async fn expired_and_long_lived_node_certificates_are_replaced() {
-    let playground = Playground::start(without_envoy().zones(&[])).await.unwrap();
+    let deployment = LocalDeployment::start(without_envoy().zones(&[]))
+        .await
+        .unwrap();
     let node_names = ["global-1", "global-2", "global-3"];
-    wait_for_members(&playground, &node_names).await;
-    let cluster = playground.layout().cluster_dir();
+    wait_for_members(&deployment, &node_names).await;
+    let cluster = deployment.layout().cluster_dir();
     let read = |path: &str| std::fs::read_to_string(cluster.join(path)).unwrap();
     let ca = Ca::from_pem(&read("ca/ca.crt"), &read("ca/ca.key")).unwrap();
     let now = torii_runtime::clock::now();
@@ -248,22 +256,22 @@ async fn expired_and_long_lived_node_certificates_are_replaced() {
         CertificateInfo::parse(&certificates_from_pem(pem.as_bytes()).unwrap()[0]).unwrap()
     };
     for (not_before, lifetime) in [(now, 3650 * DAY), (now - 60 * DAY, 30 * DAY)] {
-        for node in playground.globals() {
+        for node in deployment.globals() {
             node.stop().await;
         }
         let mut before = Vec::new();
         for (index, name) in node_names.into_iter().enumerate() {
             let request = CertificateRequest::for_key(&read(&format!("{name}/node.key"))).unwrap();
-            let address = playground.layout().node_address(index).to_string();
+            let address = deployment.layout().node_address(index).to_string();
             let names = [name, &address];
             let signed = ca.sign_request(&request.request_pem, name, names, lifetime, not_before);
             std::fs::write(cluster.join(name).join("node.crt"), signed.unwrap()).unwrap();
             before.push(certificate_of(name));
         }
-        for node in playground.globals() {
+        for node in deployment.globals() {
             node.start().await.unwrap();
         }
-        wait_for_members(&playground, &node_names).await;
+        wait_for_members(&deployment, &node_names).await;
         for (index, name) in node_names.into_iter().enumerate() {
             wait_until(
                 "the node has a new certificate with a normal lifetime",
@@ -273,7 +281,7 @@ async fn expired_and_long_lived_node_certificates_are_replaced() {
                     let remaining = info.not_after - now.as_second();
                     let has_normal_lifetime = (20 * 24 * 3600..40 * 24 * 3600).contains(&remaining);
                     let renewed = info.key_fingerprint() != before[index].key_fingerprint();
-                    let address = playground.layout().node_address(index).into();
+                    let address = deployment.layout().node_address(index).into();
                     let presented =
                         served_certificate(address, ca.certificate_pem().as_bytes()).await?;
                     let done = has_normal_lifetime
@@ -285,13 +293,13 @@ async fn expired_and_long_lived_node_certificates_are_replaced() {
             .await
             .unwrap();
         }
-        playground.apply(&route_document("after", 1)).await.unwrap();
-        wait_for_members(&playground, &node_names).await;
+        deployment.apply(&route_document("after", 1)).await.unwrap();
+        wait_for_members(&deployment, &node_names).await;
     }
-    let log = read_log(playground.global(0).unwrap().log());
+    let log = read_log(deployment.global(0).unwrap().log());
     assert!(
         !log.contains("non-member") && !log.contains("caller is not a member"),
         "{log}"
     );
-    playground.stop().await;
+    deployment.stop().await;
 }

@@ -4,16 +4,16 @@
 //! fault only after it has reconnected.
 
 use torii_api_types::status::{ProxyState, ReportedZone};
-use torii_local::{Playground, wait_until};
+use torii_local::{LocalDeployment, wait_until};
 
 use crate::DEADLINE;
 
 /// Waits until the zone reports that the proxies are connected and have acknowledged their
 /// configuration. `/ready` is not enough, because it succeeds before any proxy has reconnected.
-pub(crate) async fn wait_for_reconnect(playground: &Playground, zone: &str, names: &[&str]) {
+pub(crate) async fn wait_for_reconnect(deployment: &LocalDeployment, zone: &str, names: &[&str]) {
     let description = format!("{names:?} reconnect to zone {zone}");
     wait_until(&description, DEADLINE, || async {
-        let client = playground
+        let client = deployment
             .zone_client(zone)
             .map_err(|error| error.to_string())?;
         let status = client.status().await.map_err(|error| error.to_string())?;

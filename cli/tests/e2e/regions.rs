@@ -5,30 +5,30 @@ use std::time::Duration;
 
 use torii_api_types::status::Status;
 use torii_global::config::PEER_PORT;
-use torii_local::{Playground, wait_until};
+use torii_local::{LocalDeployment, wait_until};
 use torii_testing::delay_relay::DelayRelay;
 
 use crate::{DEADLINE, without_envoy};
 
 /// Restarts the nodes so that they reach each other only through relays.
 async fn separate(
-    playground: &Playground,
+    deployment: &LocalDeployment,
     round_trip: Duration,
     flags: &[(&str, &str)],
 ) -> Vec<DelayRelay> {
     let (mut relays, mut redirects) = (Vec::new(), Vec::new());
-    for node in 0..playground.globals().len() {
-        let address = playground.layout().node_address(node);
+    for node in 0..deployment.globals().len() {
+        let address = deployment.layout().node_address(node);
         let target = SocketAddr::from((address, PEER_PORT));
         let relay = DelayRelay::start((address, 0).into(), target, round_trip);
         let relay = relay.await.unwrap();
         redirects.push(format!("{target}=return({})", relay.address));
         relays.push(relay);
     }
-    for node in playground.globals() {
+    for node in deployment.globals() {
         node.kill9().await;
     }
-    for node in playground.globals() {
+    for node in deployment.globals() {
         node.set_variable("FAILPOINTS", Some(&redirects.join(";")));
         for (flag, value) in flags {
             node.set_flag(flag, value);
@@ -39,12 +39,12 @@ async fn separate(
 }
 
 async fn wait_for_status(
-    playground: &Playground,
+    deployment: &LocalDeployment,
     description: &str,
     condition: impl Fn(&Status) -> bool + Sync,
 ) {
     wait_until(description, DEADLINE, || async {
-        let status = playground.status().await;
+        let status = deployment.status().await;
         let status = status.map_err(|error| error.to_string())?;
         condition(&status)
             .then_some(())
@@ -54,9 +54,14 @@ async fn wait_for_status(
     .unwrap();
 }
 
-async fn wait_for_output(playground: &Playground, arguments: &[&str], input: &str, text: &str) {
+async fn wait_for_output(
+    deployment: &LocalDeployment,
+    arguments: &[&str],
+    input: &str,
+    text: &str,
+) {
     wait_until(&arguments.join(" "), DEADLINE, || async {
-        let output = playground.torii(arguments, input).await;
+        let output = deployment.torii(arguments, input).await;
         let output = output.map_err(|error| error.to_string())?;
         output.contains(text).then_some(()).ok_or(output)
     })
@@ -66,29 +71,33 @@ async fn wait_for_output(playground: &Playground, arguments: &[&str], input: &st
 
 #[tokio::test(flavor = "multi_thread")]
 async fn nodes_300_ms_apart_serve_writes_and_reads_with_default_settings() {
-    let playground = Playground::start(without_envoy().zones(&[])).await.unwrap();
-    let _relays = separate(&playground, Duration::from_millis(300), &[]).await;
+    let deployment = LocalDeployment::start(without_envoy().zones(&[]))
+        .await
+        .unwrap();
+    let _relays = separate(&deployment, Duration::from_millis(300), &[]).await;
     let mesh = "type: Mesh\nname: distant\n";
-    wait_for_output(&playground, &["apply", "-f", "-"], mesh, "distant").await;
-    wait_for_output(&playground, &["get", "meshes"], "", "distant").await;
-    wait_for_status(&playground, "status is healthy", |status| {
+    wait_for_output(&deployment, &["apply", "-f", "-"], mesh, "distant").await;
+    wait_for_output(&deployment, &["get", "meshes"], "", "distant").await;
+    wait_for_status(&deployment, "status is healthy", |status| {
         let raft = status.raft.clone().unwrap_or_default();
         let distant = raft.round_trip_ms.values().filter(|millis| **millis >= 300);
         distant.count() == 2 && raft.elections > 0 && status.problems.is_empty()
     })
     .await;
-    wait_for_output(&playground, &["global", "members"], "", " ms").await;
-    playground.stop().await;
+    wait_for_output(&deployment, &["global", "members"], "", " ms").await;
+    deployment.stop().await;
 }
 
 /// Entries are still replicated, so the cluster keeps its leader, but no heartbeat returns in time.
 #[tokio::test(flavor = "multi_thread")]
 async fn status_reports_a_network_that_is_too_slow_for_the_settings() {
-    let playground = Playground::start(without_envoy().zones(&[])).await.unwrap();
+    let deployment = LocalDeployment::start(without_envoy().zones(&[]))
+        .await
+        .unwrap();
     let flags = [("--heartbeat-interval", "100ms")];
-    let _relays = separate(&playground, Duration::from_millis(120), &flags).await;
+    let _relays = separate(&deployment, Duration::from_millis(120), &flags).await;
     for text in ["set --heartbeat-interval", "reads are unavailable"] {
-        wait_for_status(&playground, text, |status| {
+        wait_for_status(&deployment, text, |status| {
             status
                 .problems
                 .iter()
@@ -96,5 +105,5 @@ async fn status_reports_a_network_that_is_too_slow_for_the_settings() {
         })
         .await;
     }
-    playground.stop().await;
+    deployment.stop().await;
 }

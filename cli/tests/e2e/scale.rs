@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use torii_local::{Playground, wait_until};
+use torii_local::{LocalDeployment, wait_until};
 
 use crate::with_envoy;
 
@@ -37,11 +37,11 @@ fn route(number: usize) -> String {
 }
 
 /// Waits until the first and last route and the first and last extra listener respond.
-async fn wait_until_served(playground: &Playground) {
-    let address = playground.layout().zone_address(0);
+async fn wait_until_served(deployment: &LocalDeployment) {
+    let address = deployment.layout().zone_address(0);
     for number in [0, ROUTES - 1] {
         wait_until("the route responds", TIMEOUT, || async {
-            let response = playground
+            let response = deployment
                 .request("east", &format!("/many/{number}"))
                 .await?;
             let location = response.header("location").to_owned();
@@ -56,7 +56,7 @@ async fn wait_until_served(playground: &Playground) {
     for port in [FIRST_PORT, FIRST_PORT + LISTENERS - 2] {
         let url = format!("http://{address}:{port}/");
         wait_until("the listener responds", TIMEOUT, || {
-            playground.probe().get(&url, None)
+            deployment.probe().get(&url, None)
         })
         .await
         .unwrap();
@@ -67,10 +67,10 @@ async fn wait_until_served(playground: &Playground) {
 #[ignore = "needs Envoy"]
 async fn gateway_serves_500_listeners_and_5000_routes_after_cold_start() {
     let options = with_envoy();
-    let playground = Playground::start(options.nodes(1).zones(&["east"]))
+    let deployment = LocalDeployment::start(options.nodes(1).zones(&["east"]))
         .await
         .unwrap();
-    let client = playground.client().unwrap();
+    let client = deployment.client().unwrap();
     client
         .apply(gateway(), |number, _| number.to_string())
         .await
@@ -82,10 +82,10 @@ async fn gateway_serves_500_listeners_and_5000_routes_after_cold_start() {
             .await
             .unwrap();
     }
-    wait_until_served(&playground).await;
+    wait_until_served(&deployment).await;
 
-    let gateway = playground.gateway("east").unwrap();
+    let gateway = deployment.gateway("east").unwrap();
     gateway.restart().await.unwrap();
-    wait_until_served(&playground).await;
-    playground.stop().await;
+    wait_until_served(&deployment).await;
+    deployment.stop().await;
 }

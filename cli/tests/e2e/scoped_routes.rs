@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use tokio::task::JoinHandle;
-use torii_local::{HttpProbe, Playground, wait_until};
+use torii_local::{HttpProbe, LocalDeployment, wait_until};
 
 use crate::{DEADLINE, with_envoy};
 
@@ -58,18 +58,18 @@ pub(crate) fn many_hosts() -> String {
 }
 
 /// Returns the marker in the response for `host`, or the status code if it is not 200.
-async fn request_marker(playground: &Playground, host: &str) -> Result<String, String> {
-    marker_at(playground, playground.probe(), (host, "")).await
+async fn request_marker(deployment: &LocalDeployment, host: &str) -> Result<String, String> {
+    marker_at(deployment, deployment.probe(), (host, "")).await
 }
 
 /// Like [`request_marker`], for a path without its leading slash. The request also tries to select
 /// the route configuration of another host.
 async fn marker_at(
-    playground: &Playground,
+    deployment: &LocalDeployment,
     probe: &HttpProbe,
     (host, path): (&str, &str),
 ) -> Result<String, String> {
-    let request = http::Request::get(playground.layout().gateway_url(0) + "/" + path)
+    let request = http::Request::get(deployment.layout().gateway_url(0) + "/" + path)
         .header("host", host)
         .header("x-torii-table", "edge-gateway/HTTP/8080/host-1.test");
     let response = probe.send(request.body(()).unwrap()).await?;
@@ -81,7 +81,7 @@ async fn marker_at(
 
 /// Waits until each host is served by its expected route, in mixed case and with or without a
 /// trailing dot or port.
-async fn wait_for_markers(playground: &Playground, phase: &str, hosts: &[(&str, &str)]) {
+async fn wait_for_markers(deployment: &LocalDeployment, phase: &str, hosts: &[(&str, &str)]) {
     let port_suffixes = ["", ":8080"];
     let mixed_case = |host: &str| host[..1].to_uppercase() + &host[1..].replace(".e", ".E");
     for (host, marker) in hosts {
@@ -94,7 +94,7 @@ async fn wait_for_markers(playground: &Playground, phase: &str, hosts: &[(&str, 
                     &format!("{phase}: {host} returns {marker}"),
                     DEADLINE,
                     || async {
-                        let actual = request_marker(playground, &host).await?;
+                        let actual = request_marker(deployment, &host).await?;
                         (actual == *marker).then_some(()).ok_or(actual)
                     },
                 )
@@ -114,18 +114,18 @@ struct BackgroundClient {
 
 impl BackgroundClient {
     fn start(
-        playground: &Arc<Playground>,
+        deployment: &Arc<LocalDeployment>,
         target: (&'static str, &'static str),
         marker: &'static str,
     ) -> Self {
         let stop = Arc::<AtomicBool>::default();
-        let (playground, stopped) = (playground.clone(), stop.clone());
+        let (deployment, stopped) = (deployment.clone(), stop.clone());
         let task = tokio::spawn(async move {
             let (mut total, mut failures) = (0, Vec::new());
             let probe = HttpProbe::new();
             while !stopped.load(Ordering::Relaxed) {
                 total += 1;
-                match marker_at(&playground, &probe, target).await {
+                match marker_at(&deployment, &probe, target).await {
                     Ok(actual) if actual == marker => {}
                     Ok(other) | Err(other) => failures.push(other),
                 }
@@ -151,14 +151,14 @@ impl BackgroundClient {
 #[ignore = "needs Envoy"]
 async fn scoped_routes_are_added_updated_and_removed() {
     let options = with_envoy();
-    let playground = Arc::new(
-        Playground::start(options.nodes(1).zones(&["east"]))
+    let deployment = Arc::new(
+        LocalDeployment::start(options.nodes(1).zones(&["east"]))
             .await
             .unwrap(),
     );
     let delete = async |name: &str| {
         let command = ["delete", "meshgatewayroute", name, "--wait=60s"];
-        playground.torii(&command, "").await.unwrap();
+        deployment.torii(&command, "").await.unwrap();
     };
     delete("edge-gateway-route").await;
     let initial_resources = [
@@ -168,7 +168,7 @@ async fn scoped_routes_are_added_updated_and_removed() {
         route("wild", "'*.example.com'", "wild"),
         route("many", "two.example.org, three.example.org", "many"),
     ];
-    playground
+    deployment
         .apply_and_wait(&initial_resources.concat())
         .await
         .unwrap();
@@ -181,8 +181,8 @@ async fn scoped_routes_are_added_updated_and_removed() {
         ("four.example.org", NO_ROUTE),
         ("example.com", NO_ROUTE),
     ];
-    wait_for_markers(&playground, "initially", &expected).await;
-    let config_dump = playground
+    wait_for_markers(&deployment, "initially", &expected).await;
+    let config_dump = deployment
         .envoy_admin("east", "/config_dump")
         .await
         .unwrap();
@@ -192,26 +192,26 @@ async fn scoped_routes_are_added_updated_and_removed() {
     }
 
     let clients = [
-        BackgroundClient::start(&playground, ("other.example.com", ""), "wild"),
-        BackgroundClient::start(&playground, ("Three.Example.org:8080", ""), "many"),
+        BackgroundClient::start(&deployment, ("other.example.com", ""), "wild"),
+        BackgroundClient::start(&deployment, ("Three.Example.org:8080", ""), "many"),
     ];
     let changed = route("one", "one.example.com", "second");
-    playground.apply_and_wait(&changed).await.unwrap();
-    wait_for_markers(&playground, "changed", &[("one.example.com", "second")]).await;
+    deployment.apply_and_wait(&changed).await.unwrap();
+    wait_for_markers(&deployment, "changed", &[("one.example.com", "second")]).await;
     delete("one").await;
-    wait_for_markers(&playground, "removed", &[("one.example.com", "wild")]).await;
+    wait_for_markers(&deployment, "removed", &[("one.example.com", "wild")]).await;
 
     // After a restart, the zone does not know which route configurations its gateways have, so it
     // resends all of them.
-    let zone = &playground.zone("east").unwrap().control_plane;
+    let zone = &deployment.zone("east").unwrap().control_plane;
     zone.kill9().await;
     zone.start().await.unwrap();
-    playground.wait_zone_ready("east").await.unwrap();
+    deployment.wait_zone_ready("east").await.unwrap();
     let new_routes = [
         route("one", "one.example.com", "third"),
         route("four", "four.example.org", "fourth"),
     ];
-    playground
+    deployment
         .apply_and_wait(&new_routes.concat())
         .await
         .unwrap();
@@ -223,7 +223,7 @@ async fn scoped_routes_are_added_updated_and_removed() {
         ("five.example.org", NO_ROUTE),
     ];
     wait_for_markers(
-        &playground,
+        &deployment,
         "after the zone restart",
         &expected_after_restart,
     )
@@ -232,17 +232,17 @@ async fn scoped_routes_are_added_updated_and_removed() {
         client.finish().await;
     }
 
-    playground.gateway("east").unwrap().restart().await.unwrap();
+    deployment.gateway("east").unwrap().restart().await.unwrap();
     wait_for_markers(
-        &playground,
+        &deployment,
         "after the gateway restart",
         &expected_after_restart,
     )
     .await;
 
     // Envoy prints the whole listener before the reason for this kind of error.
-    let error = playground.apply_and_wait(INVALID_PATCH).await.unwrap_err();
+    let error = deployment.apply_and_wait(INVALID_PATCH).await.unwrap_err();
     assert!(error.to_string().contains("MaxRequestHeadersKb"), "{error}");
-    let playground = Arc::into_inner(playground).unwrap();
-    playground.stop().await;
+    let deployment = Arc::into_inner(deployment).unwrap();
+    deployment.stop().await;
 }

@@ -9,7 +9,7 @@ pub(crate) async fn set_services_mode(host: &SidecarHost, mode: &str) {
     let mesh = format!(
         "{{type: Mesh, name: default, meshServices: {{mode: {mode}}}, mtls: {{enabledBackend: ca, backends: [{{name: ca, type: builtin}}]}}}}"
     );
-    host.playground.apply(&mesh).await.unwrap();
+    host.deployment.apply(&mesh).await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -30,10 +30,10 @@ async fn hostnames_follow_mode_and_generators() {
 ---
 {type: MeshMultiZoneService, mesh: default, name: safe,
   spec: {selector: {meshService: {matchLabels: {kuma.io/display-name: vault}}}, ports: [{port: 7001, appProtocol: http}]}}";
-        host.playground.apply(resources).await.unwrap();
+        host.deployment.apply(resources).await.unwrap();
         wait_for_response(curl, &[&GENERATED[..], &[TAGGED]].concat(), "secret").await;
 
-        let context = host.playground.layout().zone_context(ZONE);
+        let context = host.deployment.layout().zone_context(ZONE);
         let service = shell(&format!("TORII_CONFIG={context:?} $TORII get meshservice vault -o json"));
         let service: Value = serde_json::from_str(&service).unwrap();
         let status = &service["status"];
@@ -50,7 +50,7 @@ async fn hostnames_follow_mode_and_generators() {
         set_services_mode(host, "Everywhere").await;
         wait_for_response(curl, &[TAGGED], "secret").await;
         let generator = "{type: HostnameGenerator, name: old, spec: {selector: {meshService: {}}, template: '{{ .Name }}.mesh'}}";
-        host.playground.apply(generator).await.unwrap();
+        host.deployment.apply(generator).await.unwrap();
         wait_for_response(curl, &["http://vault.mesh:7001/"], "secret").await;
     })
     .await;

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use std::process::Command;
 
 use tempfile::TempDir;
-use torii_local::{Playground, wait_until};
+use torii_local::{LocalDeployment, wait_until};
 
 use crate::transparent_proxy::{
     ChildGuard, PROXY_UID, curl, proxy_command, rerun_in_namespace, run_command,
@@ -42,7 +42,7 @@ ip -n neighbor link set eth1 up";
 
 pub(crate) struct SidecarHost {
     processes: Vec<ChildGuard>,
-    pub(crate) playground: Playground,
+    pub(crate) deployment: LocalDeployment,
     /// Holds the files of the processes, and `NAME.log` for each.
     dir: LogDir,
 }
@@ -64,7 +64,7 @@ pub(crate) async fn on_host(test: &str, body: impl AsyncFnOnce(&mut SidecarHost)
     ));
     let mut host = SidecarHost {
         processes: Vec::new(),
-        playground: Playground::start(options).await.unwrap(),
+        deployment: LocalDeployment::start(options).await.unwrap(),
         dir: LogDir(tempfile::tempdir().unwrap()),
     };
     std::os::unix::fs::chown(host.dir.0.path(), Some(PROXY_UID), Some(PROXY_UID)).unwrap();
@@ -79,7 +79,7 @@ pub(crate) async fn on_host(test: &str, body: impl AsyncFnOnce(&mut SidecarHost)
     wait_for_response(curl_from_neighbor, &UNDECLARED, "admin").await;
     body(&mut host).await;
     host.processes.clear();
-    host.playground.stop().await;
+    host.deployment.stop().await;
 }
 
 impl SidecarHost {
@@ -112,7 +112,7 @@ impl SidecarHost {
         ];
         fs::write(
             &token_file,
-            self.playground.torii(&arguments, "").await.unwrap(),
+            self.deployment.torii(&arguments, "").await.unwrap(),
         )
         .unwrap();
         [
@@ -121,7 +121,7 @@ impl SidecarHost {
             format!("--work-dir={}", work_dir.display()),
             format!(
                 "--ca-cert-file={}",
-                self.playground.layout().zone_ca(ZONE).display()
+                self.deployment.layout().zone_ca(ZONE).display()
             ),
         ]
     }
@@ -130,7 +130,7 @@ impl SidecarHost {
     pub(crate) fn zone_flag(&self) -> String {
         format!(
             "--cp-address=https://{}:5678",
-            self.playground.layout().zone_address(0)
+            self.deployment.layout().zone_address(0)
         )
     }
 
@@ -147,7 +147,7 @@ impl SidecarHost {
         let mesh = format!(
             "{{type: Mesh, name: default, mtls: {{enabledBackend: ca, backends: [{{name: ca, type: builtin, mode: {mode}}}]}}}}"
         );
-        self.playground.apply(&mesh).await.unwrap();
+        self.deployment.apply(&mesh).await.unwrap();
     }
 
     pub(crate) async fn wait_for_log(&self, name: &str, expected: &str) {
@@ -160,7 +160,7 @@ impl SidecarHost {
 
     pub(crate) async fn wait_for_status(&self, expected: &str) {
         let reported = wait_until(expected, DEADLINE, || async {
-            let status = self.playground.torii(&["status", "-o", "json"], "").await;
+            let status = self.deployment.torii(&["status", "-o", "json"], "").await;
             let status = status.unwrap_or_else(|error| error.to_string());
             status.contains(expected).then_some(()).ok_or(status)
         });

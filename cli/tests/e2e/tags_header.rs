@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
-use torii_local::{Playground, wait_until};
+use torii_local::{LocalDeployment, wait_until};
 
 use crate::{DEADLINE, with_envoy};
 
@@ -55,10 +55,10 @@ async fn send_forged_request(gateway: SocketAddr) -> Result<String, String> {
 #[ignore = "needs Envoy"]
 async fn service_receives_gateway_tags_instead_of_client_supplied_tags() {
     let options = with_envoy();
-    let playground = Playground::start(options.nodes(1).zones(&["east"]))
+    let deployment = LocalDeployment::start(options.nodes(1).zones(&["east"]))
         .await
         .unwrap();
-    let address = playground.layout().zone_address(0);
+    let address = deployment.layout().zone_address(0);
     let listener = TcpListener::bind(SocketAddr::from((address, PORT)))
         .await
         .unwrap();
@@ -67,14 +67,14 @@ async fn service_receives_gateway_tags_instead_of_client_supplied_tags() {
         "type: Dataplane\nmesh: default\nname: mirror\nnetworking:\n  address: {address}\n  inbound:\n  - port: {PORT}\n    tags:\n      \
          kuma.io/service: mirror\n      kuma.io/protocol: http\n"
     );
-    playground
+    deployment
         .torii_in("east", &["apply", "-f", "-"], &dataplane)
         .await
         .unwrap();
     let route = "type: MeshGatewayRoute\nmesh: default\nname: mirror\nselectors:\n- match:\n    kuma.io/service: edge-gateway\nconf:\n  http:\n    \
                  rules:\n    - matches:\n      - path:\n          match: EXACT\n          value: /mirror\n      backends:\n      - destination:\n          \
                  kuma.io/service: mirror\n";
-    playground.apply_and_wait(route).await.unwrap();
+    deployment.apply_and_wait(route).await.unwrap();
     let gateway = SocketAddr::from((address, 8080));
     let echoed = wait_until("the echo service responds", DEADLINE, || {
         send_forged_request(gateway)
@@ -90,5 +90,5 @@ async fn service_receives_gateway_tags_instead_of_client_supplied_tags() {
         ["x-kuma-tags: &kuma.io/service=edge-gateway&&kuma.io/zone=east&"],
         "{echoed}"
     );
-    playground.stop().await;
+    deployment.stop().await;
 }

@@ -3,18 +3,18 @@
 use torii_api_types::status::Status;
 use torii_auth::tls::Ca;
 use torii_auth::{Validity, token};
-use torii_local::{Playground, wait_until};
+use torii_local::{LocalDeployment, wait_until};
 
 use crate::wait_status::expect_exit_code;
 use crate::{DEADLINE, with_envoy, without_envoy};
 
 async fn wait_for_status(
-    playground: &Playground,
+    deployment: &LocalDeployment,
     description: &str,
     matches: impl Fn(&Status) -> bool,
 ) {
     wait_until(description, DEADLINE, || async {
-        let status = playground
+        let status = deployment
             .status()
             .await
             .map_err(|error| error.to_string())?;
@@ -28,11 +28,11 @@ async fn wait_for_status(
 
 #[tokio::test(flavor = "multi_thread")]
 async fn key_rotation_and_deletion_never_lock_out_admin() {
-    let playground = Playground::start(without_envoy().nodes(1).zones(&["east"]))
+    let deployment = LocalDeployment::start(without_envoy().nodes(1).zones(&["east"]))
         .await
         .unwrap();
     let delete_first_key = ["delete", "GlobalSecret", "user-token-signing-key-1"];
-    let error = playground
+    let error = deployment
         .torii(&delete_first_key, "")
         .await
         .unwrap_err()
@@ -42,19 +42,19 @@ async fn key_rotation_and_deletion_never_lock_out_admin() {
         "{error}"
     );
 
-    let output = playground
+    let output = deployment
         .torii(&["tokens", "rotate", "user"], "")
         .await
         .unwrap();
     assert!(output.contains("user-token-signing-key-2"), "{output}");
     // The rotation saved a token signed with the new key in the context.
-    playground.torii(&delete_first_key, "").await.unwrap();
-    playground.status().await.unwrap();
+    deployment.torii(&delete_first_key, "").await.unwrap();
+    deployment.status().await.unwrap();
 
     // The admin socket issues a token to a local user without requiring one.
-    let dir = playground
+    let dir = deployment
         .layout()
-        .data_dir(&playground.layout().node_name(0));
+        .data_dir(&deployment.layout().node_name(0));
     let dir = dir.display().to_string();
     let admin_token = [
         "global",
@@ -64,14 +64,14 @@ async fn key_rotation_and_deletion_never_lock_out_admin() {
         "--valid-for",
         "1h",
     ];
-    let token = playground.torii(&admin_token, "").await.unwrap();
-    playground
+    let token = deployment.torii(&admin_token, "").await.unwrap();
+    deployment
         .torii(&["status", "--token", token.trim()], "")
         .await
         .unwrap();
     // `--save` recreates a lost context file, and gives each control plane its own context.
-    let lost = playground.layout().file("lost.yaml").display().to_string();
-    let zone_dir = playground.layout().data_dir("east").display().to_string();
+    let lost = deployment.layout().file("lost.yaml").display().to_string();
+    let zone_dir = deployment.layout().data_dir("east").display().to_string();
     for command in [
         &["global", "admin-token", "--data-dir", &dir][..],
         &[
@@ -85,7 +85,7 @@ async fn key_rotation_and_deletion_never_lock_out_admin() {
         &["global", "admin-token", "--data-dir", &dir],
     ] {
         let save = [command, &["--save", "--config-file", &lost]].concat();
-        playground.torii(&save, "").await.unwrap();
+        deployment.torii(&save, "").await.unwrap();
     }
     for context in ["global", "east"] {
         let get = [
@@ -96,27 +96,27 @@ async fn key_rotation_and_deletion_never_lock_out_admin() {
             "--context",
             context,
         ];
-        playground.torii(&get, "").await.unwrap();
+        deployment.torii(&get, "").await.unwrap();
     }
-    let audit = playground.torii(&["audit"], "").await.unwrap();
+    let audit = deployment.torii(&["audit"], "").await.unwrap();
     assert!(audit.contains("on the host of node"), "{audit}");
     let id = token::id(token.trim()).unwrap();
-    let listed = playground.torii(&["tokens", "list"], "").await.unwrap();
+    let listed = deployment.torii(&["tokens", "list"], "").await.unwrap();
     assert!(
         listed.contains(&id) && !listed.contains(token.trim()),
         "{listed}"
     );
-    playground
+    deployment
         .torii(&["tokens", "revoke", &id], "")
         .await
         .unwrap();
-    let result = playground
+    let result = deployment
         .torii(&["status", "--token", token.trim()], "")
         .await;
     assert!(result.unwrap_err().to_string().contains("revoked"));
 
     // A zone issues tokens for its own proxies without having the mesh's private signing key.
-    let secrets = playground
+    let secrets = deployment
         .torii_in("east", &["get", "secrets", "-o", "yaml"], "")
         .await
         .unwrap();
@@ -129,17 +129,17 @@ async fn key_rotation_and_deletion_never_lock_out_admin() {
         "{secrets}"
     );
     let generate = ["generate", "dataplane-token", "--name", "gw"];
-    playground.torii_in("east", &generate, "").await.unwrap();
-    playground.stop().await;
+    deployment.torii_in("east", &generate, "").await.unwrap();
+    deployment.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn status_reports_expiring_revoked_and_expired_credentials() {
-    let playground = Playground::start(without_envoy().nodes(1).zones(&["east"]))
+    let deployment = LocalDeployment::start(without_envoy().nodes(1).zones(&["east"]))
         .await
         .unwrap();
     wait_for_status(
-        &playground,
+        &deployment,
         "status lists the zone token's expiration",
         |status| {
             status
@@ -150,9 +150,9 @@ async fn status_reports_expiring_revoked_and_expired_credentials() {
     )
     .await;
     let revoke = ["tokens", "revoke", "--name", "east"];
-    playground.torii(&revoke, "").await.unwrap();
+    deployment.torii(&revoke, "").await.unwrap();
     wait_for_status(
-        &playground,
+        &deployment,
         "status reports that the zone token was revoked",
         |status| {
             status
@@ -180,7 +180,7 @@ async fn status_reports_expiring_revoked_and_expired_credentials() {
          selectors: [{{match: {{kuma.io/service: shop}}}}]\nconf:\n  listeners:\n  - port: 8443\n    protocol: HTTPS\n    \
          hostname: a.test\n    tls: {{mode: TERMINATE, certificates: [{{secret: site}}]}}\n"
     );
-    let waited = playground
+    let waited = deployment
         .torii(&["apply", "-f", "-", "--wait=3s"], &yaml)
         .await;
     let stderr = expect_exit_code(3, waited);
@@ -189,7 +189,7 @@ async fn status_reports_expiring_revoked_and_expired_credentials() {
         "{stderr}"
     );
     wait_for_status(
-        &playground,
+        &deployment,
         "status reports the expired certificate",
         |status| {
             status.problems.iter().any(|problem| {
@@ -199,31 +199,31 @@ async fn status_reports_expiring_revoked_and_expired_credentials() {
         },
     )
     .await;
-    let secrets = playground.torii(&["get", "secrets"], "").await.unwrap();
+    let secrets = deployment.torii(&["get", "secrets"], "").await.unwrap();
     assert!(secrets.contains("expired"), "{secrets}");
-    playground.stop().await;
+    deployment.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs Envoy"]
 async fn deleting_signing_key_in_use_names_proxies_and_status_names_key() {
     const KEY: &str = "dataplane-token-signing-key-default-1";
-    let playground = Playground::start(with_envoy().nodes(1).zones(&["east"]))
+    let deployment = LocalDeployment::start(with_envoy().nodes(1).zones(&["east"]))
         .await
         .unwrap();
-    let document = playground.layout().file("gateway-east.yaml");
+    let document = deployment.layout().file("gateway-east.yaml");
     let document = std::fs::read_to_string(document).unwrap();
     let document = document
         .replace("gateway-east", "idle")
         .replace("edge-gateway", "idle");
-    let _idle = playground.proxy("east", "idle", &document).await.unwrap();
-    wait_for_status(&playground, "the proxy connects", |status| {
+    let _idle = deployment.proxy("east", "idle", &document).await.unwrap();
+    wait_for_status(&deployment, "the proxy connects", |status| {
         let mut proxies = status.zones.iter().flat_map(|zone| &zone.proxies);
         proxies.any(|proxy| proxy.id == "default/idle" && proxy.connected_since_unix_ms > 0)
     })
     .await;
 
-    let refused = playground.torii(&["delete", "secret", KEY], "").await;
+    let refused = deployment.torii(&["delete", "secret", KEY], "").await;
     let refused = refused.unwrap_err().to_string();
     // The zone signed the token of its other gateway with its own key.
     assert!(
@@ -235,7 +235,7 @@ async fn deleting_signing_key_in_use_names_proxies_and_status_names_key() {
         "secret",
         "dataplane-token-signing-key-default-1000000",
     ];
-    let refused = playground
+    let refused = deployment
         .torii_in("east", &zone_key, "")
         .await
         .unwrap_err();
@@ -244,15 +244,15 @@ async fn deleting_signing_key_in_use_names_proxies_and_status_names_key() {
         "{refused}"
     );
     let zone_key = ["delete", "globalsecret", "zone-token-signing-key-1"];
-    let refused = playground.torii(&zone_key, "").await.unwrap_err();
+    let refused = deployment.torii(&zone_key, "").await.unwrap_err();
     assert!(
         refused.to_string().contains("tokens of zone east"),
         "{refused}"
     );
 
     let rotate = ["tokens", "rotate", "dataplane"];
-    playground.torii(&rotate, "").await.unwrap();
-    let client = playground.client().unwrap();
+    deployment.torii(&rotate, "").await.unwrap();
+    let client = deployment.client().unwrap();
     let secret = &torii_resource::registry::by_name("Secret")
         .unwrap()
         .descriptor;
@@ -261,10 +261,10 @@ async fn deleting_signing_key_in_use_names_proxies_and_status_names_key() {
         warnings.concat().contains("default/idle in zone east"),
         "{warnings:?}"
     );
-    wait_for_status(&playground, "status names the key", |status| {
+    wait_for_status(&deployment, "status names the key", |status| {
         let mut proxies = status.zones.iter().flat_map(|zone| &zone.proxies);
         proxies.any(|proxy| proxy.id == "default/idle" && proxy.reason.contains(KEY))
     })
     .await;
-    playground.stop().await;
+    deployment.stop().await;
 }

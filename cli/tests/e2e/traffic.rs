@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use torii_api_types::traffic::{OutcomeCounts, TrafficLevel, TrafficQuery, TrafficReport};
 use torii_client::RestClient;
-use torii_local::{HttpProbe, Playground, route_with_header, wait_until};
+use torii_local::{HttpProbe, LocalDeployment, route_with_header, wait_until};
 
 use crate::{DEADLINE, with_envoy};
 
@@ -44,8 +44,8 @@ struct ClientCounts(Cell<OutcomeCounts>);
 
 impl ClientCounts {
     /// Sends a request to the zone's gateway, and returns the status if there is a response.
-    async fn send(&self, playground: &Playground, zone: &str, path: &str) -> Option<u16> {
-        let status = playground.request(zone, path).await.ok()?.status.as_u16();
+    async fn send(&self, deployment: &LocalDeployment, zone: &str, path: &str) -> Option<u16> {
+        let status = deployment.request(zone, path).await.ok()?.status.as_u16();
         let mut counts = self.0.get();
         *match status {
             200 => &mut counts.success,
@@ -60,10 +60,16 @@ impl ClientCounts {
     }
 
     /// Sends requests until `count` more have had this status.
-    async fn send_until(&self, playground: &Playground, path: &str, status: u16, count: usize) {
+    async fn send_until(
+        &self,
+        deployment: &LocalDeployment,
+        path: &str,
+        status: u16,
+        count: usize,
+    ) {
         for _ in 0..count {
             let sending = async {
-                while self.send(playground, "east", path).await != Some(status) {
+                while self.send(deployment, "east", path).await != Some(status) {
                     tokio::time::sleep(Duration::from_millis(10)).await;
                 }
             };
@@ -107,13 +113,13 @@ fn total(report: &TrafficReport, count: fn(&OutcomeCounts) -> u64) -> u64 {
 
 /// Returns the totals once they include every request so far. A request that Envoy rejects marks
 /// that point. `mark` counts these calls from 1.
-async fn settled_totals(playground: &Playground, mark: u64) -> OutcomeCounts {
-    let request = http::Request::get(playground.layout().gateway_url(0));
+async fn settled_totals(deployment: &LocalDeployment, mark: u64) -> OutcomeCounts {
+    let request = http::Request::get(deployment.layout().gateway_url(0));
     let request = request.header("name_with_underscores", "1").body(());
     let response = HttpProbe::new().send(request.unwrap()).await;
     assert_eq!(response.unwrap().status, 400);
     let has_mark = |report: &TrafficReport| total(report, |counts| counts.rejected) == mark;
-    let (client, query) = (playground.client().unwrap(), level(TrafficLevel::Gateway));
+    let (client, query) = (deployment.client().unwrap(), level(TrafficLevel::Gateway));
     let report = wait_for_report(&client, &query, "the mark is counted", has_mark).await;
     report.rows[0].total
 }
@@ -122,69 +128,69 @@ async fn settled_totals(playground: &Playground, mark: u64) -> OutcomeCounts {
 #[ignore = "needs Envoy"]
 async fn counters_match_client_across_change_and_restart() {
     let options = with_envoy().nodes(1).zones(&["east"]);
-    let playground = Playground::start(options).await.unwrap();
-    let before = settled_totals(&playground, 1).await;
+    let deployment = LocalDeployment::start(options).await.unwrap();
+    let before = settled_totals(&deployment, 1).await;
     let (sent, is_done) = (ClientCounts::default(), Cell::new(false));
     let load = || async {
         while !is_done.get() {
-            sent.send(&playground, "east", "/").await;
+            sent.send(&deployment, "east", "/").await;
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
     };
     let changes = async {
-        sent.send_until(&playground, "/", 200, 300).await;
+        sent.send_until(&deployment, "/", 200, 300).await;
         let route = route_with_header("x-change", "1");
-        playground.apply_and_wait(&route).await.unwrap();
-        sent.send_until(&playground, "/", 200, 300).await;
-        let gateway = playground.gateway("east").unwrap();
+        deployment.apply_and_wait(&route).await.unwrap();
+        sent.send_until(&deployment, "/", 200, 300).await;
+        let gateway = deployment.gateway("east").unwrap();
         gateway.stop().await;
         gateway.start().await.unwrap();
-        sent.send_until(&playground, "/", 200, 300).await;
+        sent.send_until(&deployment, "/", 200, 300).await;
         is_done.set(true);
     };
     tokio::join!(load(), load(), changes);
 
     let sent = sent.0.get();
-    let after = settled_totals(&playground, 2).await;
+    let after = settled_totals(&deployment, 2).await;
     let counted = after.success - before.success;
     println!("the client got {sent:?}; the counters have {counted} successes");
     assert!(
         counted.abs_diff(sent.success) * 100 <= sent.success,
         "sent {sent:?}, counted {after:?} after {before:?}"
     );
-    playground.stop().await;
+    deployment.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs Envoy"]
 async fn responses_of_envoy_are_counted_apart_by_route_and_backend() {
     let options = with_envoy().nodes(1).zones(&["east"]);
-    let playground = Playground::start(options).await.unwrap();
-    let before = settled_totals(&playground, 1).await;
+    let deployment = LocalDeployment::start(options).await.unwrap();
+    let before = settled_totals(&deployment, 1).await;
     let sent = ClientCounts::default();
-    playground.apply_and_wait(RATE_LIMIT).await.unwrap();
-    sent.send_until(&playground, "/", 429, 3).await;
+    deployment.apply_and_wait(RATE_LIMIT).await.unwrap();
+    sent.send_until(&deployment, "/", 429, 3).await;
     for resource in [
         ["ratelimit", "one-per-hour"],
         ["meshgatewayroute", "edge-gateway-route"],
     ] {
         let delete = ["delete", resource[0], resource[1]];
-        playground.torii(&delete, "").await.unwrap();
+        deployment.torii(&delete, "").await.unwrap();
     }
-    playground.apply_and_wait(MESH_ROUTE).await.unwrap();
-    sent.send_until(&playground, "/old", 301, 4).await;
-    sent.send_until(&playground, "/cart", 200, 5).await;
-    sent.send_until(&playground, "/", 404, 6).await;
-    let app = playground.zone("east").unwrap().app.as_ref().unwrap();
+    deployment.apply_and_wait(MESH_ROUTE).await.unwrap();
+    sent.send_until(&deployment, "/old", 301, 4).await;
+    sent.send_until(&deployment, "/cart", 200, 5).await;
+    sent.send_until(&deployment, "/", 404, 6).await;
+    let app = deployment.zone("east").unwrap().app.as_ref().unwrap();
     app.kill9().await;
-    sent.send_until(&playground, "/cart", 503, 2).await;
+    sent.send_until(&deployment, "/cart", 503, 2).await;
 
     let mut expected = sent.0.get();
     expected.success += before.success;
     expected.no_route += before.no_route;
     expected.failed += before.failed;
     expected.rejected += before.rejected;
-    let client = playground.client().unwrap();
+    let client = deployment.client().unwrap();
     let is_exact = |report: &TrafficReport| report.rows[0].total == expected;
     let condition = format!("the totals are {expected:?}");
     wait_for_report(&client, &level(TrafficLevel::Gateway), &condition, is_exact).await;
@@ -204,30 +210,30 @@ async fn responses_of_envoy_are_counted_apart_by_route_and_backend() {
     );
     assert!(of_route("MeshHTTPRoute/default/shop/rule/1/match/0").failed >= 2);
     let top = ["top", "backends", "--route", "shop"];
-    let top = playground.torii_in("east", &top, "").await.unwrap();
+    let top = deployment.torii_in("east", &top, "").await.unwrap();
     assert!(
         top.contains("edge-gateway") && top.contains(SERVICE),
         "{top}"
     );
-    playground.stop().await;
+    deployment.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs Envoy"]
 async fn hung_zone_is_stale_on_every_node_and_loses_no_requests() {
-    let playground = Playground::start(with_envoy().zones(&["east"]))
+    let deployment = LocalDeployment::start(with_envoy().zones(&["east"]))
         .await
         .unwrap();
-    let before = settled_totals(&playground, 1).await;
-    let zone = &playground.zone("east").unwrap().control_plane;
+    let before = settled_totals(&deployment, 1).await;
+    let zone = &deployment.zone("east").unwrap().control_plane;
     zone.freeze(true).await;
     // The report with this request is never acknowledged, and may be lost. Later ones wait for it.
     let sent = ClientCounts::default();
-    sent.send_until(&playground, "/", 200, 1).await;
+    sent.send_until(&deployment, "/", 200, 1).await;
     for node in 0..3 {
-        let address = format!("https://{}:5682", playground.layout().node_address(node));
+        let address = format!("https://{}:5682", deployment.layout().node_address(node));
         wait_until("the zone is stale", DEADLINE, || async {
-            let top = playground.torii(&["top", "--address", &address], "").await;
+            let top = deployment.torii(&["top", "--address", &address], "").await;
             let top = top.map_err(|error| error.to_string())?;
             let is_stale = top.contains(" stale\n") && top.contains("zone east last reported");
             is_stale.then_some(()).ok_or(top)
@@ -236,11 +242,11 @@ async fn hung_zone_is_stale_on_every_node_and_loses_no_requests() {
         .unwrap();
     }
     // More lines than the pipe holds.
-    sent.send_until(&playground, "/", 200, 1000).await;
+    sent.send_until(&deployment, "/", 200, 1000).await;
     zone.freeze(false).await;
 
     // The watch gets there without another request to the control plane.
-    let client = playground.client().unwrap();
+    let client = deployment.client().unwrap();
     let query = level(TrafficLevel::Gateway);
     let watch = client.watch_traffic(&query, |report| {
         let is_complete = total(&report, |counts| counts.success) >= before.success + 1000;
@@ -252,7 +258,7 @@ async fn hung_zone_is_stale_on_every_node_and_loses_no_requests() {
     });
     let ended = tokio::time::timeout(DEADLINE, watch).await.unwrap();
     assert_eq!(ended.unwrap_err().to_string(), "complete");
-    playground.stop().await;
+    deployment.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -277,14 +283,14 @@ metadata: {name: raw, namespace: kuma-demo}
 spec: {parentRefs: [{name: edge}], rules: [{backendRefs: [{name: demo-app, port: 5000}]}]}
 ";
     let options = with_envoy().nodes(1).zones(&["east"]).without_gateways();
-    let playground = Playground::start(options).await.unwrap();
-    let address = playground.layout().zone_address(0);
+    let deployment = LocalDeployment::start(options).await.unwrap();
+    let address = deployment.layout().zone_address(0);
     let dataplane = torii_local::gateway_dataplane("edge", address).replace(
         "edge-gateway",
         "edge_kuma-demo_gateway\n      torii.io/gateway: kuma-demo/edge",
     );
-    playground.apply(RESOURCES).await.unwrap();
-    let _proxy = playground.proxy("east", "edge", &dataplane).await.unwrap();
+    deployment.apply(RESOURCES).await.unwrap();
+    let _proxy = deployment.proxy("east", "edge", &dataplane).await.unwrap();
     for port in [8081, 8082] {
         let url = format!("http://{address}:{port}/");
         wait_until(&url, DEADLINE, || async {
@@ -297,7 +303,7 @@ spec: {parentRefs: [{name: edge}], rules: [{backendRefs: [{name: demo-app, port:
         .await
         .unwrap();
     }
-    let client = playground.client().unwrap();
+    let client = deployment.client().unwrap();
     let mut query = level(TrafficLevel::Backend);
     query.gateway = Some("edge.kuma-demo".to_owned());
     for (route, requests) in [(None, 2), (Some("shop.kuma-demo"), 1)] {
@@ -310,5 +316,5 @@ spec: {parentRefs: [{name: edge}], rules: [{backendRefs: [{name: demo-app, port:
         })
         .await;
     }
-    playground.stop().await;
+    deployment.stop().await;
 }

@@ -9,7 +9,7 @@ use std::process::{Child, Command, Stdio};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::{Value, json};
-use torii_local::{Playground, wait_until};
+use torii_local::{LocalDeployment, wait_until};
 
 use crate::{DEADLINE, binary};
 use torii_testing::stub_server::{StubReply, StubServer};
@@ -170,15 +170,19 @@ pub(crate) fn proxy_command() -> Command {
 
 /// Starts a sidecar in the first zone as the proxy user, with its files in `dir`. `LOCAL_IP` in
 /// `document` is replaced with the zone's address.
-pub(crate) async fn start_proxy(playground: &Playground, dir: &Path, document: &str) -> ChildGuard {
+pub(crate) async fn start_proxy(
+    deployment: &LocalDeployment,
+    dir: &Path,
+    document: &str,
+) -> ChildGuard {
     std::os::unix::fs::chown(dir, Some(PROXY_UID), Some(PROXY_UID)).unwrap();
     let [file, token_file] = ["proxy.yaml", "token"].map(|name| dir.join(name));
-    let layout = playground.layout();
+    let layout = deployment.layout();
     let zone = layout.zone_address(0);
     std::fs::write(&file, document.replace("LOCAL_IP", &zone.to_string())).unwrap();
     let file_name = file.to_str().unwrap();
     let arguments = ["generate", "dataplane-token", "--dataplane-file", file_name];
-    std::fs::write(&token_file, playground.torii(&arguments, "").await.unwrap()).unwrap();
+    std::fs::write(&token_file, deployment.torii(&arguments, "").await.unwrap()).unwrap();
     let mut proxy = proxy_command();
     proxy.args(["--cp-address", &format!("https://{zone}:5678")]);
     let ca = layout.zone_ca(&layout.zones[0]);

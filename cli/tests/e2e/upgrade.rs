@@ -9,7 +9,7 @@ use std::process::Command;
 
 use serde_json::Value;
 
-use torii_local::{Playground, wait_until};
+use torii_local::{LocalDeployment, wait_until};
 use torii_store::ClusterVersion;
 
 use crate::{DEADLINE, without_envoy};
@@ -34,14 +34,14 @@ fn unpack(archive: &Path, dir: &Path) {
 }
 
 /// Returns a stopped deployment whose files are those of the fixture.
-async fn deployment_from_fixture(archive: &Path) -> Playground {
+async fn deployment_from_fixture(archive: &Path) -> LocalDeployment {
     let mut options = without_envoy().nodes(1).zones(&["east"]);
     options.apps = false;
-    let playground = Playground::start(options).await.unwrap();
-    for server in playground.servers() {
+    let local = LocalDeployment::start(options).await.unwrap();
+    for server in local.servers() {
         server.kill9().await;
     }
-    let layout = playground.layout();
+    let layout = local.layout();
     for dir in [layout.cluster_dir(), layout.file("data")] {
         fs::remove_dir_all(dir).unwrap();
     }
@@ -52,19 +52,19 @@ async fn deployment_from_fixture(archive: &Path) -> Playground {
         let prefix = format!("//127.0.{}.", layout.net);
         fs::write(path, context.replace("//127.0.1.", &prefix)).unwrap();
     }
-    playground
+    local
 }
 
 /// Runs a command against the global control plane. Arguments are separated by spaces.
-async fn in_global(playground: &Playground, command: &str) -> String {
+async fn in_global(local: &LocalDeployment, command: &str) -> String {
     let arguments: Vec<&str> = command.split(' ').collect();
-    playground.torii(&arguments, "").await.unwrap()
+    local.torii(&arguments, "").await.unwrap()
 }
 
 /// Like [`in_global`], against zone `east`.
-async fn in_zone(playground: &Playground, command: &str) -> String {
+async fn in_zone(local: &LocalDeployment, command: &str) -> String {
     let arguments: Vec<&str> = command.split(' ').collect();
-    playground.torii_in("east", &arguments, "").await.unwrap()
+    local.torii_in("east", &arguments, "").await.unwrap()
 }
 
 fn json(text: &str) -> Value {
@@ -77,14 +77,14 @@ fn assert_contains(text: &str, expected: &str) {
 }
 
 /// Checks the resources that both the global data directory and the backup contain.
-async fn assert_global_resources(playground: &Playground) {
+async fn assert_global_resources(local: &LocalDeployment) {
     for (resource, expected) in [
         ("mesh default", "enabledBackend: builtin"),
         ("secret password", PASSWORD),
         ("meshgateway edge", "secret: shop-cert"),
         ("meshgatewayroute shop", "kuma.io/service: shop"),
     ] {
-        let stored = in_global(playground, &format!("get {resource} -o yaml")).await;
+        let stored = in_global(local, &format!("get {resource} -o yaml")).await;
         assert_contains(&stored, expected);
     }
 }
@@ -131,43 +131,40 @@ fn backup_of_format_1_is_refused_and_left_unchanged() {
 }
 
 async fn check_data_directories(archive: &Path) {
-    let playground = deployment_from_fixture(archive).await;
-    let file = |name| playground.layout().file(name);
+    let local = deployment_from_fixture(archive).await;
+    let file = |name| local.layout().file(name);
     let recorded = |name| json(&fs::read_to_string(file(name)).unwrap());
 
     // The zone serves its stored state while the global control plane is down.
-    let zone = &playground.zone("east").unwrap().control_plane;
+    let zone = &local.zone("east").unwrap().control_plane;
     zone.start().await.unwrap();
-    playground.wait_zone_ready("east").await.unwrap();
+    local.wait_zone_ready("east").await.unwrap();
     // The command exits with 3, because the gateway is not running.
     let explained = tokio::process::Command::new(crate::binary())
         .args(["explain", "https://shop.example.com:8443/"])
-        .env("TORII_CONFIG", playground.layout().zone_context("east"))
+        .env("TORII_CONFIG", local.layout().zone_context("east"))
         .output();
     let explanation = String::from_utf8(explained.await.unwrap().stdout).unwrap();
     assert_contains(&explanation, "MeshGatewayRoute default/shop");
     assert_contains(&explanation, "serving the last known good version");
-    let hostnames = json(&in_zone(&playground, "get hostnames -o json").await);
+    let hostnames = json(&in_zone(&local, "get hostnames -o json").await);
     assert_eq!(hostnames, recorded("hostnames.json"));
-    let ingress = json(&in_zone(&playground, "get zoneingress ingress-1 -o json").await);
+    let ingress = json(&in_zone(&local, "get zoneingress ingress-1 -o json").await);
     assert_eq!(ingress["networking"]["advertisedAddress"], "192.0.2.3");
     // `torii audit` fails if the hash chain is broken.
-    assert_contains(
-        &in_zone(&playground, "audit").await,
-        "default/shop-1 created",
-    );
+    assert_contains(&in_zone(&local, "audit").await, "default/shop-1 created");
 
-    playground.global(0).unwrap().start().await.unwrap();
-    playground.wait_global_ready(0).await.unwrap();
+    local.global(0).unwrap().start().await.unwrap();
+    local.wait_global_ready(0).await.unwrap();
     // The node certificate has expired and lacks the new address, so the node must renew it first.
     wait_until("the REST API is reachable", DEADLINE, || async {
-        playground.status().await.map_err(|error| error.to_string())
+        local.status().await.map_err(|error| error.to_string())
     })
     .await
     .unwrap();
-    assert_global_resources(&playground).await;
+    assert_global_resources(&local).await;
 
-    let audit = json(&in_global(&playground, "audit -o json").await);
+    let audit = json(&in_global(&local, "audit -o json").await);
     let old_audit = recorded("audit.json");
     let old_records = old_audit.as_array().unwrap();
     assert_eq!(audit.as_array().unwrap()[..old_records.len()], *old_records);
@@ -175,34 +172,34 @@ async fn check_data_directories(archive: &Path) {
     let with_token = async |name| {
         let path = file(name).display().to_string();
         let arguments = ["get", "meshes", "--token-file", &path];
-        playground.torii(&arguments, "").await
+        local.torii(&arguments, "").await
     };
     with_token("operator.token").await.unwrap();
     let rejection = with_token("revoked.token").await.unwrap_err();
     assert_contains(&rejection.to_string(), "is revoked");
 
     // The CA rotation resumes where it stopped.
-    assert_contains(&in_global(&playground, "global ca").await, "user operator");
-    in_global(&playground, "global ca --rotate --assume-trusted operator").await;
+    assert_contains(&in_global(&local, "global ca").await, "user operator");
+    in_global(&local, "global ca --rotate --assume-trusted operator").await;
 
-    in_global(&playground, "global finalize-upgrade").await;
+    in_global(&local, "global finalize-upgrade").await;
 
     // A new write survives a restart and reaches the zone, which still uses its old token.
     let secret = "type: Secret\nmesh: default\nname: password\ndata: Y2hhbmdlZA==\n";
-    playground.apply(secret).await.unwrap();
-    playground.global(0).unwrap().restart().await.unwrap();
-    playground.wait_global_ready(0).await.unwrap();
-    let version = playground.status().await.unwrap().cluster_version;
+    local.apply(secret).await.unwrap();
+    local.global(0).unwrap().restart().await.unwrap();
+    local.wait_global_ready(0).await.unwrap();
+    let version = local.status().await.unwrap().cluster_version;
     assert_eq!(version, ClusterVersion::supported().number());
     let get_secret = "get secret password -o yaml";
-    assert_contains(&in_global(&playground, get_secret).await, "Y2hhbmdlZA==");
+    assert_contains(&in_global(&local, get_secret).await, "Y2hhbmdlZA==");
     wait_until("the zone has the new Secret", DEADLINE, || async {
-        let stored = in_zone(&playground, get_secret).await;
+        let stored = in_zone(&local, get_secret).await;
         stored.contains("Y2hhbmdlZA==").then_some(()).ok_or(stored)
     })
     .await
     .unwrap();
-    playground.stop().await;
+    local.stop().await;
 }
 
 async fn check_backup(archive: &Path) {
@@ -210,24 +207,18 @@ async fn check_backup(archive: &Path) {
     unpack(archive, dir.path());
     let path = |name| dir.path().join(name).display().to_string();
     let (backup, keys) = (path("global.backup"), path("backup.keys"));
-    let playground = Playground::start(without_envoy().nodes(1).zones(&[])).await;
-    let playground = playground.unwrap();
+    let local = LocalDeployment::start(without_envoy().nodes(1).zones(&[])).await;
+    let local = local.unwrap();
 
     let verify = ["global", "snapshot", "verify", &backup, "--key-file", &keys];
-    assert_contains(
-        &playground.torii(&verify, "").await.unwrap(),
-        "33 resources",
-    );
+    assert_contains(&local.torii(&verify, "").await.unwrap(), "33 resources");
     let mut restore = verify.to_vec();
     restore[2] = "restore";
     restore.push("--yes");
-    playground.torii(&restore, "").await.unwrap();
+    local.torii(&restore, "").await.unwrap();
 
-    assert_global_resources(&playground).await;
-    assert_contains(
-        &in_global(&playground, "audit").await,
-        "restored from a backup",
-    );
-    playground.apply("type: Mesh\nname: added\n").await.unwrap();
-    playground.stop().await;
+    assert_global_resources(&local).await;
+    assert_contains(&in_global(&local, "audit").await, "restored from a backup");
+    local.apply("type: Mesh\nname: added\n").await.unwrap();
+    local.stop().await;
 }

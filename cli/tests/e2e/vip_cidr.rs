@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use torii_local::{Playground, Server, wait_until};
+use torii_local::{LocalDeployment, Server, wait_until};
 
 use crate::transparent_proxy::{
     curl, curl_with, rerun_in_namespace, resolve_v4, resolve_v6, run_command, start_proxy,
@@ -88,14 +88,14 @@ async fn check_ipv6(control_plane: &Server) {
 async fn run_in_namespace() {
     shell(IPV6_SETUP);
     let options = with_envoy();
-    let playground = Playground::start(options.nodes(1).zones(&[ZONE]))
+    let deployment = LocalDeployment::start(options.nodes(1).zones(&[ZONE]))
         .await
         .unwrap();
     let mut install = Command::new(binary());
     install.args(["install", "transparent-proxy", "--user", "daemon"]);
     run_command(install).unwrap();
     let dir = tempfile::tempdir().unwrap();
-    let _client = start_proxy(&playground, dir.path(), CLIENT).await;
+    let _client = start_proxy(&deployment, dir.path(), CLIENT).await;
 
     let wait_for_vip = async |network: &str| {
         let description = format!("the hostname is reachable at a VIP starting with {network}");
@@ -108,7 +108,7 @@ async fn run_in_namespace() {
         reached.await.unwrap()
     };
     let global_vip = wait_for_vip("240.").await;
-    let control_plane = &playground.zone(ZONE).unwrap().control_plane;
+    let control_plane = &deployment.zone(ZONE).unwrap().control_plane;
     control_plane.set_flag("--vip-cidr", "198.18.0.0/15");
     control_plane.restart().await.unwrap();
     let zone_vip = wait_for_vip("198.1").await;
@@ -142,5 +142,5 @@ async fn run_in_namespace() {
         warnings == 1 && error.contains("\"2001:4860::/64\""),
         "{error}"
     );
-    playground.stop().await;
+    deployment.stop().await;
 }

@@ -3,15 +3,15 @@
 
 use std::collections::BTreeSet;
 
-use torii_local::{HttpProbe, Playground, PlaygroundError, gateway, route_with_header, wait_until};
+use torii_local::{HttpProbe, LocalDeployment, LocalError, gateway, route_with_header, wait_until};
 
 use crate::{DEADLINE, wait_for_change_header, with_envoy};
 
 /// Asserts that a command exited with `code` and returns its standard error.
 #[track_caller]
-pub(crate) fn expect_exit_code(code: u8, result: Result<String, PlaygroundError>) -> String {
+pub(crate) fn expect_exit_code(code: u8, result: Result<String, LocalError>) -> String {
     match result {
-        Err(PlaygroundError::Command { status, stderr, .. })
+        Err(LocalError::Command { status, stderr, .. })
             if status.ends_with(&format!(" {code}")) =>
         {
             stderr
@@ -20,14 +20,14 @@ pub(crate) fn expect_exit_code(code: u8, result: Result<String, PlaygroundError>
     }
 }
 
-async fn check_status(playground: &Playground) -> Result<String, PlaygroundError> {
-    playground.torii(&["status", "--check"], "").await
+async fn check_status(deployment: &LocalDeployment) -> Result<String, LocalError> {
+    deployment.torii(&["status", "--check"], "").await
 }
 
 /// Waits until the output of `torii status` contains `expected`.
-async fn wait_for_status(playground: &Playground, expected: &str) {
+async fn wait_for_status(deployment: &LocalDeployment, expected: &str) {
     wait_until(expected, DEADLINE, || async {
-        let status = playground.torii(&["status"], "").await;
+        let status = deployment.torii(&["status"], "").await;
         let status = status.map_err(|error| error.to_string())?;
         status.contains(expected).then_some(()).ok_or(status)
     })
@@ -37,97 +37,97 @@ async fn wait_for_status(playground: &Playground, expected: &str) {
 
 /// Applies a route change with `--wait`.
 async fn apply_change(
-    playground: &Playground,
+    deployment: &LocalDeployment,
     value: &str,
     wait: &str,
-) -> Result<String, PlaygroundError> {
+) -> Result<String, LocalError> {
     let wait = format!("--wait={wait}");
     let route = route_with_header("x-change", value);
-    playground.torii(&["apply", "-f", "-", &wait], &route).await
+    deployment.torii(&["apply", "-f", "-", &wait], &route).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs Envoy"]
 async fn killed_gateway_is_disconnected_until_its_dataplane_is_deleted() {
     let options = with_envoy();
-    let playground = Playground::start(options.nodes(1).zones(&["east", "west"]))
+    let deployment = LocalDeployment::start(options.nodes(1).zones(&["east", "west"]))
         .await
         .unwrap();
-    let output = apply_change(&playground, "before", "60s").await.unwrap();
+    let output = apply_change(&deployment, "before", "60s").await.unwrap();
     assert!(output.contains("east default/gateway-east"), "{output}");
-    check_status(&playground).await.unwrap();
+    check_status(&deployment).await.unwrap();
 
-    playground.gateway("west").unwrap().kill9().await;
-    let stderr = expect_exit_code(3, apply_change(&playground, "one", "15s").await);
+    deployment.gateway("west").unwrap().kill9().await;
+    let stderr = expect_exit_code(3, apply_change(&deployment, "one", "15s").await);
     assert!(
         stderr.contains("zone west, default/gateway-west: disconnected"),
         "{stderr}"
     );
-    expect_exit_code(3, check_status(&playground).await);
+    expect_exit_code(3, check_status(&deployment).await);
 
     // The state survives a restart of both the zone and the global control plane.
-    playground
+    deployment
         .zone("west")
         .unwrap()
         .control_plane
         .restart()
         .await
         .unwrap();
-    playground.global(0).unwrap().restart().await.unwrap();
-    playground.wait_zone_ready("west").await.unwrap();
-    playground.wait_global_ready(0).await.unwrap();
+    deployment.global(0).unwrap().restart().await.unwrap();
+    deployment.wait_zone_ready("west").await.unwrap();
+    deployment.wait_global_ready(0).await.unwrap();
     // `--wait` skips a zone that has not reconnected yet.
-    wait_for_status(&playground, "zone west, default/gateway-west: disconnected").await;
-    let stderr = expect_exit_code(3, apply_change(&playground, "two", "15s").await);
+    wait_for_status(&deployment, "zone west, default/gateway-west: disconnected").await;
+    let stderr = expect_exit_code(3, apply_change(&deployment, "two", "15s").await);
     assert!(
         stderr.contains("zone west, default/gateway-west: disconnected"),
         "{stderr}"
     );
 
     let delete = ["delete", "dataplane", "gateway-west"];
-    playground.torii_in("west", &delete, "").await.unwrap();
-    let output = apply_change(&playground, "three", "60s").await.unwrap();
+    deployment.torii_in("west", &delete, "").await.unwrap();
+    let output = apply_change(&deployment, "three", "60s").await.unwrap();
     assert!(!output.contains("gateway-west"), "{output}");
-    check_status(&playground).await.unwrap();
-    playground.stop().await;
+    check_status(&deployment).await.unwrap();
+    deployment.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs Envoy"]
 async fn gracefully_stopped_gateway_is_not_expected() {
     let options = with_envoy();
-    let playground = Playground::start(options.nodes(1).zones(&["east", "west"]))
+    let deployment = LocalDeployment::start(options.nodes(1).zones(&["east", "west"]))
         .await
         .unwrap();
-    playground.gateway("west").unwrap().stop().await;
-    let output = apply_change(&playground, "one", "60s").await.unwrap();
+    deployment.gateway("west").unwrap().stop().await;
+    let output = apply_change(&deployment, "one", "60s").await.unwrap();
     assert!(!output.contains("gateway-west"), "{output}");
-    check_status(&playground).await.unwrap();
-    playground.gateway("east").unwrap().stop().await;
+    check_status(&deployment).await.unwrap();
+    deployment.gateway("east").unwrap().stop().await;
     // The zone deregisters the gateway after a delay.
-    wait_for_status(&playground, "no gateway serves").await;
-    let stderr = expect_exit_code(3, apply_change(&playground, "two", "5s").await);
+    wait_for_status(&deployment, "no gateway serves").await;
+    let stderr = expect_exit_code(3, apply_change(&deployment, "two", "5s").await);
     assert!(stderr.contains("no gateway serves"), "{stderr}");
-    expect_exit_code(3, check_status(&playground).await);
-    playground.stop().await;
+    expect_exit_code(3, check_status(&deployment).await);
+    deployment.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs Envoy"]
 async fn hung_envoy_fails_wait_until_it_resumes() {
     let options = with_envoy();
-    let playground = Playground::start(options.nodes(1).zones(&["east"]))
+    let deployment = LocalDeployment::start(options.nodes(1).zones(&["east"]))
         .await
         .unwrap();
-    let gateway = playground.gateway("east").unwrap();
+    let gateway = deployment.gateway("east").unwrap();
     gateway.freeze(true).await;
-    let stderr = expect_exit_code(3, apply_change(&playground, "one", "12s").await);
+    let stderr = expect_exit_code(3, apply_change(&deployment, "one", "12s").await);
     assert!(stderr.contains("has not responded"), "{stderr}");
-    expect_exit_code(3, check_status(&playground).await);
+    expect_exit_code(3, check_status(&deployment).await);
     gateway.freeze(false).await;
-    apply_change(&playground, "two", "60s").await.unwrap();
-    wait_for_change_header(&playground, "the resumed gateway serves the change", "two").await;
-    playground.stop().await;
+    apply_change(&deployment, "two", "60s").await.unwrap();
+    wait_for_change_header(&deployment, "the resumed gateway serves the change", "two").await;
+    deployment.stop().await;
 }
 
 /// Regression test: an Envoy crash was treated as a graceful stop, so the gateway was not reported.
@@ -135,10 +135,10 @@ async fn hung_envoy_fails_wait_until_it_resumes() {
 #[ignore = "needs Envoy"]
 async fn crashed_envoy_is_reported_as_disconnected() {
     let options = with_envoy();
-    let playground = Playground::start(options.nodes(1).zones(&["east"]))
+    let deployment = LocalDeployment::start(options.nodes(1).zones(&["east"]))
         .await
         .unwrap();
-    let log = std::fs::read_to_string(playground.gateway("east").unwrap().log()).unwrap();
+    let log = std::fs::read_to_string(deployment.gateway("east").unwrap().log()).unwrap();
     let started = log.lines().find(|line| line.contains("started Envoy"));
     let digits = |text: &str| {
         text.chars()
@@ -152,21 +152,21 @@ async fn crashed_envoy_is_reported_as_disconnected() {
         .status();
     assert!(killed.unwrap().success());
     wait_until("status reports the lost connection", DEADLINE, || async {
-        let status = playground.torii(&["status"], "").await;
+        let status = deployment.torii(&["status"], "").await;
         let status = status.map_err(|error| error.to_string())?;
         let is_reported = status.contains("connection lost: ");
         is_reported.then_some(()).ok_or(status)
     })
     .await
     .unwrap();
-    playground.stop().await;
+    deployment.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs Envoy"]
 async fn unserved_listener_fails_every_wait() {
     let options = with_envoy();
-    let playground = Playground::start(options.nodes(1).zones(&["east"]))
+    let deployment = LocalDeployment::start(options.nodes(1).zones(&["east"]))
         .await
         .unwrap();
     let secure = format!(
@@ -174,7 +174,7 @@ async fn unserved_listener_fails_every_wait() {
         gateway()
     );
     for _ in 0..2 {
-        let applied = playground
+        let applied = deployment
             .torii(&["apply", "-f", "-", "--wait=30s"], &secure)
             .await;
         let stderr = expect_exit_code(3, applied);
@@ -184,14 +184,14 @@ async fn unserved_listener_fails_every_wait() {
             "the error must name the Secret: {stderr}"
         );
     }
-    expect_exit_code(3, check_status(&playground).await);
+    expect_exit_code(3, check_status(&deployment).await);
 
     // Deleting the gateway's Dataplane clears its problems.
-    playground.gateway("east").unwrap().kill9().await;
+    deployment.gateway("east").unwrap().kill9().await;
     let delete = ["delete", "dataplane", "gateway-east"];
-    playground.torii_in("east", &delete, "").await.unwrap();
+    deployment.torii_in("east", &delete, "").await.unwrap();
     wait_until("only the missing gateway is reported", DEADLINE, || async {
-        let status = playground.torii(&["status"], "").await;
+        let status = deployment.torii(&["status"], "").await;
         let status = status.map_err(|error| error.to_string())?;
         (status.contains("no gateway serves") && !status.contains("no-such-secret"))
             .then_some(())
@@ -199,31 +199,31 @@ async fn unserved_listener_fails_every_wait() {
     })
     .await
     .unwrap();
-    playground.stop().await;
+    deployment.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs Envoy"]
 async fn shadowed_mesh_gateway_is_reported() {
     let options = with_envoy();
-    let playground = Playground::start(options.nodes(1).zones(&["east"]))
+    let deployment = LocalDeployment::start(options.nodes(1).zones(&["east"]))
         .await
         .unwrap();
     let second = gateway()
         .replace("name: edge-gateway", "name: second")
         .replace("port: 8080", "port: 8090");
-    let applied = playground
+    let applied = deployment
         .torii(&["apply", "-f", "-", "--wait=30s"], &second)
         .await;
     let stderr = expect_exit_code(3, applied);
     let expected = "MeshGateway default/edge-gateway: selectors: is shadowed by second";
     assert!(stderr.contains(expected), "{stderr}");
-    playground
+    deployment
         .torii(&["delete", "meshgateway", "second", "--wait"], "")
         .await
         .unwrap();
-    check_status(&playground).await.unwrap();
-    playground.stop().await;
+    check_status(&deployment).await.unwrap();
+    deployment.stop().await;
 }
 
 /// Both Envoys bind the port, and the kernel distributes connections between them.
@@ -231,19 +231,19 @@ async fn shadowed_mesh_gateway_is_reported() {
 #[ignore = "needs Envoy"]
 async fn port_conflict_is_reported_while_both_gateways_run() {
     let options = with_envoy();
-    let playground = Playground::start(options.nodes(1).zones(&["east"]))
+    let deployment = LocalDeployment::start(options.nodes(1).zones(&["east"]))
         .await
         .unwrap();
-    let address = playground.layout().zone_address(0);
+    let address = deployment.layout().zone_address(0);
     let other = |text: &str| text.replace("edge-gateway", "other-gateway");
     let resources = route_with_header("x-change", "other");
     let resources = format!("{}---\n{}", other(&gateway()), other(&resources));
-    playground.apply(&resources).await.unwrap();
+    deployment.apply(&resources).await.unwrap();
     let dataplane = format!(
         "type: Dataplane\nmesh: default\nname: gateway-other\nnetworking:\n  address: {address}\n  gateway:\n    \
          type: BUILTIN\n    tags: {{kuma.io/service: other-gateway}}\n"
     );
-    let second = playground.proxy("east", "gateway-other", &dataplane).await;
+    let second = deployment.proxy("east", "gateway-other", &dataplane).await;
     let second = second.unwrap();
     let url = format!("http://{address}:8080/");
     wait_until("both gateways receive requests", DEADLINE, || async {
@@ -261,37 +261,37 @@ async fn port_conflict_is_reported_while_both_gateways_run() {
     .unwrap();
     let expected = format!("also listens on port 8080 of {address}");
     wait_until("status reports the port conflict", DEADLINE, || async {
-        let status = playground.torii(&["status"], "").await;
+        let status = deployment.torii(&["status"], "").await;
         let status = status.map_err(|error| error.to_string())?;
         status.contains(&expected).then_some(()).ok_or(status)
     })
     .await
     .unwrap();
-    expect_exit_code(3, check_status(&playground).await);
+    expect_exit_code(3, check_status(&deployment).await);
 
     second.stop().await;
     let delete = ["delete", "-f", "-"];
-    playground.torii(&delete, &resources).await.unwrap();
+    deployment.torii(&delete, &resources).await.unwrap();
     wait_until("status --check succeeds", DEADLINE, || async {
-        let checked = check_status(&playground).await;
+        let checked = check_status(&deployment).await;
         checked.map(drop).map_err(|error| error.to_string())
     })
     .await
     .unwrap();
-    playground.stop().await;
+    deployment.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs Envoy"]
 async fn listener_binds_without_new_change_once_port_is_free() {
     let options = with_envoy();
-    let playground = Playground::start(options.nodes(1).zones(&["east"]))
+    let deployment = LocalDeployment::start(options.nodes(1).zones(&["east"]))
         .await
         .unwrap();
-    let address = playground.layout().zone_address(0);
+    let address = deployment.layout().zone_address(0);
     let blocker = std::net::TcpListener::bind((address, 8090)).unwrap();
     let conflicting = format!("{}    - {{port: 8090, protocol: HTTP}}\n", gateway());
-    let applied = playground
+    let applied = deployment
         .torii(&["apply", "-f", "-", "--wait=30s"], &conflicting)
         .await;
     let stderr = expect_exit_code(3, applied);
@@ -301,29 +301,29 @@ async fn listener_binds_without_new_change_once_port_is_free() {
         "the listener binds and status --check succeeds",
         DEADLINE,
         || async {
-            let status = playground.torii(&["status", "--check"], "").await;
+            let status = deployment.torii(&["status", "--check"], "").await;
             status.map(|_| ()).map_err(|error| error.to_string())
         },
     )
     .await
     .unwrap();
     std::net::TcpStream::connect((address, 8090)).unwrap();
-    playground.stop().await;
+    deployment.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs Envoy"]
 async fn zone_reports_its_gateways_while_global_is_down() {
     let options = with_envoy();
-    let playground = Playground::start(options.nodes(1).zones(&["east"]))
+    let deployment = LocalDeployment::start(options.nodes(1).zones(&["east"]))
         .await
         .unwrap();
-    playground.global(0).unwrap().stop().await;
+    deployment.global(0).unwrap().stop().await;
     wait_until(
         "the zone reports that it is disconnected",
         DEADLINE,
         || async {
-            let status = playground.torii_in("east", &["status"], "").await;
+            let status = deployment.torii_in("east", &["status"], "").await;
             let status = status.map_err(|error| error.to_string())?;
             (status.contains("is not syncing from the global control plane")
                 && status.contains("acknowledged"))
@@ -333,19 +333,19 @@ async fn zone_reports_its_gateways_while_global_is_down() {
     )
     .await
     .unwrap();
-    playground.stop().await;
+    deployment.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs Envoy"]
 async fn template_that_removes_listeners_fails_every_check() {
     let options = with_envoy();
-    let playground = Playground::start(options.nodes(1).zones(&["east"]))
+    let deployment = LocalDeployment::start(options.nodes(1).zones(&["east"]))
         .await
         .unwrap();
     let template = "{type: ProxyTemplate, name: all, selectors: [{match: {kuma.io/service: '*'}}], conf: {imports: [default-proxy]}}";
     for _ in 0..2 {
-        let stderr = expect_exit_code(3, playground.apply_and_wait(template).await);
+        let stderr = expect_exit_code(3, deployment.apply_and_wait(template).await);
         for expected in [
             "lacks 'gateway-proxy'",
             "ProxyTemplate default/all: conf.imports",
@@ -353,19 +353,19 @@ async fn template_that_removes_listeners_fails_every_check() {
             assert!(stderr.contains(expected), "{stderr}");
         }
     }
-    expect_exit_code(3, check_status(&playground).await);
-    expect_exit_code(3, apply_change(&playground, "one", "60s").await);
+    expect_exit_code(3, check_status(&deployment).await);
+    expect_exit_code(3, apply_change(&deployment, "one", "60s").await);
     let describe = ["describe", "meshgateway", "edge-gateway"];
-    let described = playground.torii(&describe, "").await.unwrap();
+    let described = deployment.torii(&describe, "").await.unwrap();
     assert!(
         described.contains("the listener is not served"),
         "{described}"
     );
     let scrape = format!(
         "http://{}:5680/metrics",
-        playground.layout().zone_address(0)
+        deployment.layout().zone_address(0)
     );
-    let metrics = playground.probe().get(&scrape, None).await.unwrap().body;
+    let metrics = deployment.probe().get(&scrape, None).await.unwrap().body;
     let errors = metrics.lines().find(|line| {
         line.starts_with("torii_problems{")
             && line.contains("\"error\"")
@@ -374,36 +374,36 @@ async fn template_that_removes_listeners_fails_every_check() {
     assert!(errors.is_some_and(|line| line.ends_with(" 2")), "{metrics}");
 
     let delete = ["delete", "proxytemplate", "all", "--wait"];
-    playground.torii(&delete, "").await.unwrap();
-    check_status(&playground).await.unwrap();
-    playground.stop().await;
+    deployment.torii(&delete, "").await.unwrap();
+    check_status(&deployment).await.unwrap();
+    deployment.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs Envoy"]
 async fn crashed_sidecar_fails_only_changes_that_select_it() {
     let options = with_envoy();
-    let playground = Playground::start(options.nodes(1).zones(&["east"]))
+    let deployment = LocalDeployment::start(options.nodes(1).zones(&["east"]))
         .await
         .unwrap();
-    let address = playground.layout().zone_address(0);
+    let address = deployment.layout().zone_address(0);
     let dataplane = format!(
         "type: Dataplane\nmesh: default\nname: worker\nnetworking:\n  address: {address}\n  \
          inbound: [{{port: 7001, servicePort: 7002, tags: {{kuma.io/service: worker}}}}]\n"
     );
-    let sidecar = playground
+    let sidecar = deployment
         .proxy("east", "worker", &dataplane)
         .await
         .unwrap();
-    wait_for_status(&playground, "default/worker").await;
+    wait_for_status(&deployment, "default/worker").await;
     sidecar.kill9().await;
     wait_for_status(
-        &playground,
+        &deployment,
         "error: zone east, default/worker: disconnected",
     )
     .await;
 
-    let output = apply_change(&playground, "one", "60s").await.unwrap();
+    let output = apply_change(&deployment, "one", "60s").await.unwrap();
     assert!(
         output.ends_with("is served by: east default/gateway-east\n"),
         "{output}"
@@ -414,12 +414,12 @@ async fn crashed_sidecar_fails_only_changes_that_select_it() {
              destinations: [{{match: {{kuma.io/service: '*'}}}}], conf: {{connectTimeout: 3s}}}}"
         )
     };
-    playground
+    deployment
         .apply_and_wait(&timeout("edge-gateway"))
         .await
         .unwrap();
     let apply = ["apply", "-f", "-", "--wait=2s"];
-    let stderr = expect_exit_code(3, playground.torii(&apply, &timeout("worker")).await);
+    let stderr = expect_exit_code(3, deployment.torii(&apply, &timeout("worker")).await);
     assert!(stderr.contains("default/worker: disconnected"), "{stderr}");
-    playground.stop().await;
+    deployment.stop().await;
 }

@@ -1,6 +1,6 @@
 //! Zone-owned resources: recovery after data loss, and name conflicts with global resources.
 
-use torii_local::{Playground, wait_until};
+use torii_local::{LocalDeployment, wait_until};
 use torii_store::backup::Backup;
 
 use crate::{DEADLINE, without_envoy};
@@ -25,12 +25,12 @@ fn secret(value: &str) -> String {
 /// Waits until the output of `command` contains `expected`. Runs it against `zone`, or the global
 /// control plane if `None`.
 async fn wait_for_output(
-    playground: &Playground,
+    deployment: &LocalDeployment,
     zone: Option<&str>,
     command: &[&str],
     expected: &str,
 ) {
-    wait_for_match(playground, zone, command, |output| {
+    wait_for_match(deployment, zone, command, |output| {
         output.contains(expected)
     })
     .await;
@@ -38,27 +38,27 @@ async fn wait_for_output(
 
 /// Waits until the output of `command` no longer contains `unexpected`.
 async fn wait_for_absence(
-    playground: &Playground,
+    deployment: &LocalDeployment,
     zone: Option<&str>,
     command: &[&str],
     unexpected: &str,
 ) {
-    wait_for_match(playground, zone, command, |output| {
+    wait_for_match(deployment, zone, command, |output| {
         !output.contains(unexpected)
     })
     .await;
 }
 
 async fn wait_for_match(
-    playground: &Playground,
+    deployment: &LocalDeployment,
     zone: Option<&str>,
     command: &[&str],
     matches: impl Fn(&str) -> bool,
 ) {
     wait_until(&format!("{command:?}"), DEADLINE, || async {
         let output = match zone {
-            Some(zone) => playground.torii_in(zone, command, "").await,
-            None => playground.torii(command, "").await,
+            Some(zone) => deployment.torii_in(zone, command, "").await,
+            None => deployment.torii(command, "").await,
         };
         let output = output.map_err(|error| error.to_string())?;
         matches(&output).then_some(()).ok_or(output)
@@ -71,30 +71,30 @@ async fn wait_for_match(
 /// deleted its copies.
 #[tokio::test(flavor = "multi_thread")]
 async fn zone_recovers_dataplanes_from_global_after_disk_loss() {
-    let playground = Playground::start(without_envoy().nodes(1).zones(&["east"]))
+    let deployment = LocalDeployment::start(without_envoy().nodes(1).zones(&["east"]))
         .await
         .unwrap();
-    playground
+    deployment
         .torii_in("east", &["apply", "-f", "-"], BLUE)
         .await
         .unwrap();
-    wait_for_output(&playground, None, &["get", "dataplanes"], "blue").await;
+    wait_for_output(&deployment, None, &["get", "dataplanes"], "blue").await;
 
-    let zone = &playground.zone("east").unwrap().control_plane;
+    let zone = &deployment.zone("east").unwrap().control_plane;
     zone.kill9().await;
-    std::fs::remove_dir_all(playground.layout().data_dir("east")).unwrap();
+    std::fs::remove_dir_all(deployment.layout().data_dir("east")).unwrap();
     zone.start().await.unwrap();
-    playground.wait_zone_ready("east").await.unwrap();
-    wait_for_output(&playground, Some("east"), &["get", "dataplanes"], "blue").await;
+    deployment.wait_zone_ready("east").await.unwrap();
+    wait_for_output(&deployment, Some("east"), &["get", "dataplanes"], "blue").await;
     // The zone owns the recovered Dataplane again, so a change syncs to the global control plane.
     let changed = BLUE.replace("9001", "9002");
-    playground
+    deployment
         .torii_in("east", &["apply", "-f", "-"], &changed)
         .await
         .unwrap();
     let get = ["get", "dataplane", "blue", "-o", "yaml"];
-    wait_for_output(&playground, None, &get, "9002").await;
-    playground.stop().await;
+    wait_for_output(&deployment, None, &get, "9002").await;
+    deployment.stop().await;
 }
 
 /// Regression test: losing the store deleted the zone's Secrets, including the signing keys for all
@@ -102,17 +102,17 @@ async fn zone_recovers_dataplanes_from_global_after_disk_loss() {
 #[tokio::test(flavor = "multi_thread")]
 async fn zone_keeps_its_secrets_after_store_loss() {
     const KEY: &str = "dataplane-token-signing-key-default-1000000";
-    let playground = Playground::start(without_envoy().nodes(1).zones(&["east"]))
+    let deployment = LocalDeployment::start(without_envoy().nodes(1).zones(&["east"]))
         .await
         .unwrap();
-    playground
+    deployment
         .torii_in("east", &["apply", "-f", "-"], &secret("old"))
         .await
         .unwrap();
     let get = ["get", "secret", "shop", "-o", "yaml"];
-    let before = playground.torii_in("east", &get, "").await.unwrap();
-    let dir = playground.layout().data_dir("east");
-    playground
+    let before = deployment.torii_in("east", &get, "").await.unwrap();
+    let dir = deployment.layout().data_dir("east");
+    deployment
         .torii_in("east", &["generate", "dataplane-token", "--name", "a"], "")
         .await
         .unwrap();
@@ -132,18 +132,18 @@ async fn zone_keeps_its_secrets_after_store_loss() {
     .await
     .unwrap();
 
-    let zone = &playground.zone("east").unwrap().control_plane;
+    let zone = &deployment.zone("east").unwrap().control_plane;
     zone.kill9().await;
     std::fs::remove_dir_all(dir.join("store")).unwrap();
     zone.start().await.unwrap();
-    playground.wait_zone_ready("east").await.unwrap();
+    deployment.wait_zone_ready("east").await.unwrap();
     // The existing admin token still works.
-    let after = playground.torii_in("east", &get, "").await.unwrap();
+    let after = deployment.torii_in("east", &get, "").await.unwrap();
     assert_eq!(secret_data(&after), secret_data(&before));
-    let keys = playground.torii_in("east", &["get", "secrets"], "").await;
+    let keys = deployment.torii_in("east", &["get", "secrets"], "").await;
     let keys = keys.unwrap();
     assert!(keys.contains(KEY), "{keys}");
-    playground.stop().await;
+    deployment.stop().await;
 }
 
 /// Regression test: a standby had only the CA and keys, so it could serve nothing until it reached
@@ -157,17 +157,17 @@ name: old
 selectors: [{match: {kuma.io/service: edge}}]
 conf: {listeners: [{port: 9999, protocol: HTTP}]}
 ";
-    let playground = Playground::start(without_envoy().nodes(1).zones(&["east"]))
+    let deployment = LocalDeployment::start(without_envoy().nodes(1).zones(&["east"]))
         .await
         .unwrap();
-    let (dir, layout) = (playground.layout().data_dir("east"), playground.layout());
-    playground.apply(GATEWAY).await.unwrap();
-    playground
+    let (dir, layout) = (deployment.layout().data_dir("east"), deployment.layout());
+    deployment.apply(GATEWAY).await.unwrap();
+    deployment
         .torii_in("east", &["apply", "-f", "-"], BLUE)
         .await
         .unwrap();
-    wait_for_output(&playground, Some("east"), &["get", "meshgateways"], "old").await;
-    wait_for_output(&playground, None, &["get", "dataplanes"], "blue").await;
+    wait_for_output(&deployment, Some("east"), &["get", "meshgateways"], "old").await;
+    wait_for_output(&deployment, None, &["get", "dataplanes"], "blue").await;
     // Fetch the standby snapshot, as `torii-kube failover` does.
     let token = std::fs::read_to_string(dir.join("admin-token")).unwrap();
     let curl = tokio::process::Command::new("curl")
@@ -183,13 +183,13 @@ conf: {listeners: [{port: 9999, protocol: HTTP}]}
     assert!(snapshot.status.success(), "{snapshot:?}");
 
     let (global, zone) = (
-        playground.global(0).unwrap(),
-        playground.zone("east").unwrap(),
+        deployment.global(0).unwrap(),
+        deployment.zone("east").unwrap(),
     );
     zone.control_plane.kill9().await;
     // The snapshot predates this deletion, so the zone has the gateway again while the global
     // control plane is down.
-    playground
+    deployment
         .torii(&["delete", "meshgateway", "old"], "")
         .await
         .unwrap();
@@ -197,40 +197,40 @@ conf: {listeners: [{port: 9999, protocol: HTTP}]}
     std::fs::remove_dir_all(dir.join("store")).unwrap();
     std::fs::write(dir.join("standby.backup"), snapshot.stdout).unwrap();
     zone.control_plane.start().await.unwrap();
-    playground.wait_zone_ready("east").await.unwrap();
-    wait_for_output(&playground, Some("east"), &["get", "meshgateways"], "old").await;
+    deployment.wait_zone_ready("east").await.unwrap();
+    wait_for_output(&deployment, Some("east"), &["get", "meshgateways"], "old").await;
     wait_for_output(
-        &playground,
+        &deployment,
         Some("east"),
         &["status"],
         "serving the previous control plane's state",
     )
     .await;
     let green = BLUE.replace("blue", "green");
-    playground
+    deployment
         .torii_in("east", &["apply", "-f", "-"], &green)
         .await
         .unwrap();
-    playground
+    deployment
         .torii_in("east", &["delete", "dataplane", "blue"], "")
         .await
         .unwrap();
 
     global.start().await.unwrap();
-    playground.wait_global_ready(0).await.unwrap();
+    deployment.wait_global_ready(0).await.unwrap();
     // The zone is authoritative for its own resources, and the global control plane for the rest.
-    wait_for_output(&playground, None, &["get", "dataplanes"], "green").await;
-    wait_for_absence(&playground, None, &["get", "dataplanes"], "blue").await;
-    wait_for_absence(&playground, Some("east"), &["get", "meshgateways"], "old").await;
-    wait_for_absence(&playground, Some("east"), &["get", "dataplanes"], "blue").await;
+    wait_for_output(&deployment, None, &["get", "dataplanes"], "green").await;
+    wait_for_absence(&deployment, None, &["get", "dataplanes"], "blue").await;
+    wait_for_absence(&deployment, Some("east"), &["get", "meshgateways"], "old").await;
+    wait_for_absence(&deployment, Some("east"), &["get", "dataplanes"], "blue").await;
     wait_for_absence(
-        &playground,
+        &deployment,
         Some("east"),
         &["status"],
         "serving the previous control plane's state",
     )
     .await;
-    playground.stop().await;
+    deployment.stop().await;
 }
 
 /// Returns the `data` line of a Secret's YAML.
@@ -241,19 +241,19 @@ fn secret_data(secret: &str) -> Option<&str> {
 /// Regression test: a zone Secret silently shadowed a global Secret with the same name.
 #[tokio::test(flavor = "multi_thread")]
 async fn secret_name_conflict_is_reported_until_zone_secret_is_deleted() {
-    let playground = Playground::start(without_envoy().nodes(1).zones(&["east"]))
+    let deployment = LocalDeployment::start(without_envoy().nodes(1).zones(&["east"]))
         .await
         .unwrap();
-    playground
+    deployment
         .torii_in("east", &["apply", "-f", "-"], &secret("old"))
         .await
         .unwrap();
-    playground.apply(&secret("new")).await.unwrap();
+    deployment.apply(&secret("new")).await.unwrap();
     wait_until(
         "the global status reports the conflict",
         DEADLINE,
         || async {
-            let status = playground
+            let status = deployment
                 .status()
                 .await
                 .map_err(|error| error.to_string())?;
@@ -268,14 +268,14 @@ async fn secret_name_conflict_is_reported_until_zone_secret_is_deleted() {
     )
     .await
     .unwrap();
-    playground
+    deployment
         .torii_in("east", &["delete", "secret", "shop"], "")
         .await
         .unwrap();
     let get = ["get", "secret", "shop", "-o", "yaml"];
-    wait_for_output(&playground, Some("east"), &get, "bmV3").await;
+    wait_for_output(&deployment, Some("east"), &get, "bmV3").await;
     wait_until("status reports no problems", DEADLINE, || async {
-        let status = playground
+        let status = deployment
             .status()
             .await
             .map_err(|error| error.to_string())?;
@@ -287,5 +287,5 @@ async fn secret_name_conflict_is_reported_until_zone_secret_is_deleted() {
     })
     .await
     .unwrap();
-    playground.stop().await;
+    deployment.stop().await;
 }

@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 
 use tokio_stream::StreamExt as _;
-use torii_local::{Playground, wait_until};
+use torii_local::{LocalDeployment, wait_until};
 use torii_proto::envoy::config::core::v3::Node;
 use torii_proto::envoy::service::discovery::v3::DeltaDiscoveryRequest;
 use torii_proto::envoy::service::discovery::v3::aggregated_discovery_service_client::AggregatedDiscoveryServiceClient;
@@ -17,38 +17,38 @@ fn mesh(name: &str, zones: &str) -> String {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn mesh_syncs_only_to_labeled_zones_and_scope_cannot_exclude_its_proxies() {
-    let playground = Playground::start(without_envoy().nodes(1).zones(&["east"]))
+    let deployment = LocalDeployment::start(without_envoy().nodes(1).zones(&["east"]))
         .await
         .unwrap();
-    playground.apply(&mesh("closed", "west")).await.unwrap();
-    playground.apply(&mesh("open", "east,west")).await.unwrap();
+    deployment.apply(&mesh("closed", "west")).await.unwrap();
+    deployment.apply(&mesh("open", "east,west")).await.unwrap();
     let get = ["get", "secrets", "--mesh", "closed"];
     wait_until("the zone receives the second mesh", DEADLINE, || async {
-        let meshes = playground.torii_in("east", &["get", "meshes"], "").await;
+        let meshes = deployment.torii_in("east", &["get", "meshes"], "").await;
         let meshes = meshes.map_err(|error| error.to_string())?;
         assert!(!meshes.contains("closed"), "{meshes}");
         meshes.contains("open").then_some(()).ok_or(meshes)
     })
     .await
     .unwrap();
-    let output = playground.torii(&["describe", "mesh", "closed"], "").await;
+    let output = deployment.torii(&["describe", "mesh", "closed"], "").await;
     assert!(output.unwrap().contains("private keys: none"));
 
-    playground
+    deployment
         .apply(&mesh("closed", "west,east"))
         .await
         .unwrap();
     wait_until("the zone receives the mesh's keys", DEADLINE, || async {
-        let secrets = playground.torii_in("east", &get, "").await;
+        let secrets = deployment.torii_in("east", &get, "").await;
         let secrets = secrets.map_err(|error| error.to_string())?;
         let key = "dataplane-token-signing-public-key-closed-1";
         secrets.contains(key).then_some(()).ok_or(secrets)
     })
     .await
     .unwrap();
-    playground.apply(&mesh("closed", "west")).await.unwrap();
+    deployment.apply(&mesh("closed", "west")).await.unwrap();
     wait_until("the mesh is removed from the zone", DEADLINE, || async {
-        let meshes = playground.torii_in("east", &["get", "meshes"], "").await;
+        let meshes = deployment.torii_in("east", &["get", "meshes"], "").await;
         let meshes = meshes.map_err(|error| error.to_string())?;
         (!meshes.contains("closed")).then_some(()).ok_or(meshes)
     })
@@ -56,25 +56,25 @@ async fn mesh_syncs_only_to_labeled_zones_and_scope_cannot_exclude_its_proxies()
     .unwrap();
 
     // The demo application runs in zone east.
-    let error = playground
+    let error = deployment
         .apply(&mesh("default", "west"))
         .await
         .unwrap_err();
     let error = error.to_string();
     assert!(error.contains("app-east"), "{error}");
     let accept = ["global", "accept-kuma-zone", "east"];
-    let error = playground.torii(&accept, "").await.unwrap_err().to_string();
+    let error = deployment.torii(&accept, "").await.unwrap_err().to_string();
     assert!(error.contains("Stop the zone first"), "{error}");
-    playground.zone("east").unwrap().control_plane.stop().await;
+    deployment.zone("east").unwrap().control_plane.stop().await;
     wait_until("accept-kuma-zone succeeds", DEADLINE, || async {
-        let accepted = playground.torii(&accept, "").await;
+        let accepted = deployment.torii(&accept, "").await;
         accepted.map_err(|error| error.to_string())
     })
     .await
     .unwrap();
-    let audit = playground.torii(&["audit"], "").await.unwrap();
+    let audit = deployment.torii(&["audit"], "").await.unwrap();
     assert!(audit.contains("KumaZone east created"), "{audit}");
-    playground.stop().await;
+    deployment.stop().await;
 }
 
 /// Returns a MeshGateway that selects proxies in `zone` (`*` for all zones), and its certificate
@@ -110,15 +110,15 @@ fn find_row<'a>(table: &'a str, secret: &str) -> Option<&'a str> {
 /// Waits until `zone` has synced the current revision and the Secret's presence there matches
 /// `expected`.
 async fn wait_for_secret(
-    playground: &Playground,
+    deployment: &LocalDeployment,
     zone: &str,
     mesh: &str,
     secret: &str,
     expected: bool,
 ) {
-    let latest = playground.status().await.unwrap().revision;
+    let latest = deployment.status().await.unwrap().revision;
     wait_until("the zone has the expected Secrets", DEADLINE, || async {
-        let status = playground
+        let status = deployment
             .status()
             .await
             .map_err(|error| error.to_string())?;
@@ -127,7 +127,7 @@ async fn wait_for_secret(
             .iter()
             .any(|zone_status| zone_status.name == zone && zone_status.revision >= latest);
         let get = ["get", "secrets", "--mesh", mesh];
-        let secrets = playground.torii_in(zone, &get, "").await;
+        let secrets = deployment.torii_in(zone, &get, "").await;
         let secrets = secrets.map_err(|error| error.to_string())?;
         (is_synced && find_row(&secrets, secret).is_some() == expected)
             .then_some(())
@@ -139,7 +139,7 @@ async fn wait_for_secret(
 
 #[tokio::test(flavor = "multi_thread")]
 async fn certificate_syncs_only_to_zones_selected_by_its_gateway() {
-    let playground = Playground::start(without_envoy().nodes(1).zones(&["east", "west"]))
+    let deployment = LocalDeployment::start(without_envoy().nodes(1).zones(&["east", "west"]))
         .await
         .unwrap();
     for (zones, east, west) in [
@@ -147,28 +147,32 @@ async fn certificate_syncs_only_to_zones_selected_by_its_gateway() {
         ("*", true, true),
         ("east", true, false),
     ] {
-        playground.apply(&gateway_with_secret(zones)).await.unwrap();
-        wait_for_secret(&playground, "east", "default", "site", east).await;
-        wait_for_secret(&playground, "west", "default", "site", west).await;
-        let output = playground.torii(&["get", "secrets"], "").await.unwrap();
+        deployment.apply(&gateway_with_secret(zones)).await.unwrap();
+        wait_for_secret(&deployment, "east", "default", "site", east).await;
+        wait_for_secret(&deployment, "west", "default", "site", west).await;
+        let output = deployment.torii(&["get", "secrets"], "").await.unwrap();
         let output = find_row(&output, "site").unwrap();
         assert_eq!(
             (output.contains("east"), output.contains("west")),
             (east, west)
         );
     }
-    let output = playground
+    let output = deployment
         .torii(&["describe", "secret", "site"], "")
         .await
         .unwrap();
     assert!(output.contains("private keys:\n  east\n"), "{output}");
-    playground.stop().await;
+    deployment.stop().await;
 }
 
 /// Opens an ADS stream to zone east. The stream stays open until the result is dropped.
-async fn open_ads_stream(playground: &Playground, node: &str, token: &str) -> impl Sized + use<> {
-    let address = SocketAddr::from((playground.layout().zone_address(0), 5678));
-    let channel = channel(address, &playground.layout().zone_ca("east")).await;
+async fn open_ads_stream(
+    deployment: &LocalDeployment,
+    node: &str,
+    token: &str,
+) -> impl Sized + use<> {
+    let address = SocketAddr::from((deployment.layout().zone_address(0), 5678));
+    let channel = channel(address, &deployment.layout().zone_ca("east")).await;
     let first = DeltaDiscoveryRequest {
         node: Some(Node {
             id: node.to_owned(),
@@ -186,25 +190,25 @@ async fn open_ads_stream(playground: &Playground, node: &str, token: &str) -> im
 
 #[tokio::test(flavor = "multi_thread")]
 async fn mesh_ca_key_syncs_only_to_zones_with_attested_proxies() {
-    let playground = Playground::start(without_envoy().nodes(1).zones(&["east", "west"]))
+    let deployment = LocalDeployment::start(without_envoy().nodes(1).zones(&["east", "west"]))
         .await
         .unwrap();
     let mesh = "{type: Mesh, name: vault, mtls: {enabledBackend: ca, backends: [{name: ca, type: builtin}]}}";
-    playground.apply(mesh).await.unwrap();
+    deployment.apply(mesh).await.unwrap();
     let (certificate, key) = ("vault.ca-builtin-cert-ca", "vault.ca-builtin-key-ca");
     for zone in ["east", "west"] {
-        wait_for_secret(&playground, zone, "vault", certificate, true).await;
-        wait_for_secret(&playground, zone, "vault", key, false).await;
+        wait_for_secret(&deployment, zone, "vault", certificate, true).await;
+        wait_for_secret(&deployment, zone, "vault", key, false).await;
     }
     // A zone cannot obtain a Secret by referencing it from one of its own resources.
     let referencing_gateway = "{type: MeshGateway, mesh: vault, name: thief, selectors: [{match: {kuma.io/service: x}}], conf: {listeners: [{port: \
                  1, protocol: HTTPS, tls: {mode: TERMINATE, certificates: [{secret: vault.ca-builtin-key-ca}]}}]}}";
-    playground
+    deployment
         .torii_in("west", &["apply", "-f", "-"], referencing_gateway)
         .await
         .unwrap();
     wait_until("status reports the Secret reference", DEADLINE, || async {
-        let status = playground.torii(&["status"], "").await;
+        let status = deployment.torii(&["status"], "").await;
         let status = status.map_err(|error| error.to_string())?;
         let is_reported = status.contains("which is not sent to zone west");
         is_reported.then_some(()).ok_or(status)
@@ -214,7 +218,7 @@ async fn mesh_ca_key_syncs_only_to_zones_with_attested_proxies() {
 
     let proxy = "{type: Dataplane, mesh: vault, name: one, networking: {address: 10.0.0.1, inbound: [{port: 80, tags: \
                  {kuma.io/service: one}}]}}";
-    playground
+    deployment
         .torii_in("east", &["apply", "-f", "-"], proxy)
         .await
         .unwrap();
@@ -224,7 +228,7 @@ async fn mesh_ca_key_syncs_only_to_zones_with_attested_proxies() {
         "status reports the unattested proxies",
         DEADLINE,
         || async {
-            let status = playground.torii(&["status"], "").await;
+            let status = deployment.torii(&["status"], "").await;
             let status = status.map_err(|error| error.to_string())?;
             let is_reported = status.contains("zone east reports proxies of this mesh");
             is_reported.then_some(()).ok_or(status)
@@ -232,7 +236,7 @@ async fn mesh_ca_key_syncs_only_to_zones_with_attested_proxies() {
     )
     .await
     .unwrap();
-    wait_for_secret(&playground, "east", "vault", key, false).await;
+    wait_for_secret(&deployment, "east", "vault", key, false).await;
 
     let generate = [
         "generate",
@@ -242,29 +246,29 @@ async fn mesh_ca_key_syncs_only_to_zones_with_attested_proxies() {
         "--mesh",
         "vault",
     ];
-    let zone_issued = playground.torii_in("east", &generate, "").await.unwrap();
-    let global_issued = playground.torii(&generate, "").await.unwrap();
-    let _first = open_ads_stream(&playground, "vault.one", &zone_issued).await;
-    wait_for_secret(&playground, "east", "vault", key, false).await;
-    let second = open_ads_stream(&playground, "vault.one", &global_issued).await;
+    let zone_issued = deployment.torii_in("east", &generate, "").await.unwrap();
+    let global_issued = deployment.torii(&generate, "").await.unwrap();
+    let _first = open_ads_stream(&deployment, "vault.one", &zone_issued).await;
+    wait_for_secret(&deployment, "east", "vault", key, false).await;
+    let second = open_ads_stream(&deployment, "vault.one", &global_issued).await;
     wait_until("the zone receives the key", DEADLINE, || async {
         let get = ["get", "secrets", "--mesh", "vault"];
-        let secrets = playground.torii_in("east", &get, "").await;
+        let secrets = deployment.torii_in("east", &get, "").await;
         let secrets = secrets.map_err(|error| error.to_string())?;
         find_row(&secrets, key).map(|_| ()).ok_or(secrets)
     })
     .await
     .unwrap();
-    wait_for_secret(&playground, "west", "vault", key, false).await;
+    wait_for_secret(&deployment, "west", "vault", key, false).await;
     drop(second);
 
     // The zone keeps the key after the proxy is deleted, and across a restart while the global
     // control plane is down.
     let delete = ["delete", "dataplane", "one", "--mesh", "vault"];
-    playground.torii_in("east", &delete, "").await.unwrap();
-    wait_for_secret(&playground, "east", "vault", key, true).await;
-    playground.global(0).unwrap().stop().await;
-    playground
+    deployment.torii_in("east", &delete, "").await.unwrap();
+    wait_for_secret(&deployment, "east", "vault", key, true).await;
+    deployment.global(0).unwrap().stop().await;
+    deployment
         .zone("east")
         .unwrap()
         .control_plane
@@ -273,36 +277,36 @@ async fn mesh_ca_key_syncs_only_to_zones_with_attested_proxies() {
         .unwrap();
     wait_until("the restarted zone still has the key", DEADLINE, || async {
         let get = ["get", "secrets", "--mesh", "vault"];
-        let secrets = playground.torii_in("east", &get, "").await;
+        let secrets = deployment.torii_in("east", &get, "").await;
         let secrets = secrets.map_err(|error| error.to_string())?;
         find_row(&secrets, key).map(|_| ()).ok_or(secrets)
     })
     .await
     .unwrap();
-    playground.stop().await;
+    deployment.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn trusted_zone_gets_ca_key_of_every_mesh_that_it_has_proxies_of() {
-    let playground = Playground::start(without_envoy().nodes(1).zones(&["east", "west"]))
+    let deployment = LocalDeployment::start(without_envoy().nodes(1).zones(&["east", "west"]))
         .await
         .unwrap();
-    let global = playground.global(0).unwrap();
+    let global = deployment.global(0).unwrap();
     global.set_flag("--trusted-zone", "east");
     global.restart().await.unwrap();
-    playground.wait_global_ready(0).await.unwrap();
+    deployment.wait_global_ready(0).await.unwrap();
     let mesh = "{type: Mesh, name: vault, mtls: {enabledBackend: ca, backends: [{name: ca, type: builtin}]}}";
-    playground.apply(mesh).await.unwrap();
+    deployment.apply(mesh).await.unwrap();
     let (certificate, key) = ("vault.ca-builtin-cert-ca", "vault.ca-builtin-key-ca");
     for zone in ["west", "east"] {
-        wait_for_secret(&playground, zone, "vault", certificate, true).await;
+        wait_for_secret(&deployment, zone, "vault", certificate, true).await;
         let proxy = format!(
             "{{type: Dataplane, mesh: vault, name: {zone}, networking: {{address: 10.0.0.1, inbound: [{{port: 80, tags: {{kuma.io/service: one}}}}]}}}}"
         );
-        let apply = playground.torii_in(zone, &["apply", "-f", "-"], &proxy);
+        let apply = deployment.torii_in(zone, &["apply", "-f", "-"], &proxy);
         apply.await.unwrap();
     }
-    wait_for_secret(&playground, "east", "vault", key, true).await;
-    wait_for_secret(&playground, "west", "vault", key, false).await;
-    playground.stop().await;
+    wait_for_secret(&deployment, "east", "vault", key, true).await;
+    wait_for_secret(&deployment, "west", "vault", key, false).await;
+    deployment.stop().await;
 }

@@ -2,7 +2,7 @@
 
 use std::net::{Ipv4Addr, TcpListener};
 
-use super::PlaygroundError;
+use super::LocalError;
 
 /// Lock port, distinct from all of Torii's ports.
 const LOCK_PORT: u16 = 5699;
@@ -18,12 +18,12 @@ pub(super) struct AddressLock {
 
 impl AddressLock {
     /// Reserves the given range, or the first free one.
-    pub(super) fn acquire(net: Option<u8>) -> Result<Self, PlaygroundError> {
+    pub(super) fn acquire(net: Option<u8>) -> Result<Self, LocalError> {
         match net {
-            Some(net) => Self::try_acquire(net).ok_or(PlaygroundError::AddressesInUse { net }),
+            Some(net) => Self::try_acquire(net).ok_or(LocalError::AddressesInUse { net }),
             None => (FIRST_AUTO_NET..=u8::MAX)
                 .find_map(Self::try_acquire)
-                .ok_or(PlaygroundError::NoFreeAddresses {
+                .ok_or(LocalError::NoFreeAddresses {
                     first: FIRST_AUTO_NET,
                 }),
         }
@@ -49,7 +49,7 @@ mod tests {
         assert_ne!(first.net, second.net);
         assert!(matches!(
             AddressLock::acquire(Some(first.net)),
-            Err(PlaygroundError::AddressesInUse { .. })
+            Err(LocalError::AddressesInUse { .. })
         ));
     }
 }

@@ -17,7 +17,7 @@ use super::address_lock::AddressLock;
 use super::resources::HOST;
 use super::server::clear_torii_env;
 use super::{
-    HttpProbe, Layout, PlaygroundError, PlaygroundOptions, ProbeResponse, Server, start, wait_until,
+    HttpProbe, Layout, LocalError, LocalOptions, ProbeResponse, Server, start, wait_until,
 };
 
 /// Timeout of a `torii` command.
@@ -26,9 +26,9 @@ const COMMAND_TIMEOUT: Duration = Duration::from_secs(120);
 /// A running deployment. Dropping it kills every process and removes its files, unless a directory
 /// was specified.
 #[derive(Debug)]
-pub struct Playground {
+pub struct LocalDeployment {
     // Fields are in drop order: gateways go first, so that they do not see their zone exit.
-    pub(super) zones: Vec<PlaygroundZone>,
+    pub(super) zones: Vec<LocalZone>,
     pub(super) globals: Vec<Server>,
     pub(super) layout: Layout,
     pub(super) probe: HttpProbe,
@@ -42,7 +42,7 @@ pub struct Playground {
 
 /// The processes of one zone.
 #[derive(Debug)]
-pub struct PlaygroundZone {
+pub struct LocalZone {
     /// The gateway: `torii dp run` and its Envoy.
     pub gateway: Option<Server>,
     /// The demo application.
@@ -53,13 +53,13 @@ pub struct PlaygroundZone {
     pub index: usize,
 }
 
-impl Playground {
+impl LocalDeployment {
     /// Starts all processes, each as soon as its dependencies are ready.
     ///
     /// # Errors
     /// Fails if a process does not start or exits. The error includes the end of its log, and the
     /// other processes are stopped.
-    pub async fn start(options: PlaygroundOptions) -> Result<Self, PlaygroundError> {
+    pub async fn start(options: LocalOptions) -> Result<Self, LocalError> {
         start::start(options).await
     }
 
@@ -77,9 +77,9 @@ impl Playground {
     ///
     /// # Errors
     /// Fails if there is no such node.
-    pub fn global(&self, index: usize) -> Result<&Server, PlaygroundError> {
+    pub fn global(&self, index: usize) -> Result<&Server, LocalError> {
         let missing =
-            || PlaygroundError::Unexpected(format!("the deployment has no global node {index}"));
+            || LocalError::Unexpected(format!("the deployment has no global node {index}"));
         self.globals.get(index).ok_or_else(missing)
     }
 
@@ -92,8 +92,8 @@ impl Playground {
     ///
     /// # Errors
     /// Fails if there is no such zone.
-    pub fn zone(&self, name: &str) -> Result<&PlaygroundZone, PlaygroundError> {
-        let missing = || PlaygroundError::Unexpected(format!("the deployment has no zone {name}"));
+    pub fn zone(&self, name: &str) -> Result<&LocalZone, LocalError> {
+        let missing = || LocalError::Unexpected(format!("the deployment has no zone {name}"));
         self.zones
             .iter()
             .find(|zone| zone.control_plane.name() == name)
@@ -101,7 +101,7 @@ impl Playground {
     }
 
     /// Returns all zones.
-    pub fn zones(&self) -> &[PlaygroundZone] {
+    pub fn zones(&self) -> &[LocalZone] {
         &self.zones
     }
 
@@ -109,8 +109,8 @@ impl Playground {
     ///
     /// # Errors
     /// Fails if there is no such zone or it has no gateway.
-    pub fn gateway(&self, zone: &str) -> Result<&Server, PlaygroundError> {
-        let missing = || PlaygroundError::Unexpected(format!("zone {zone} has no gateway"));
+    pub fn gateway(&self, zone: &str) -> Result<&Server, LocalError> {
+        let missing = || LocalError::Unexpected(format!("zone {zone} has no gateway"));
         self.zone(zone)?.gateway.as_ref().ok_or_else(missing)
     }
 
@@ -124,7 +124,7 @@ impl Playground {
     ///
     /// # Errors
     /// Fails if the exit code is not 0.
-    pub async fn torii(&self, arguments: &[&str], input: &str) -> Result<String, PlaygroundError> {
+    pub async fn torii(&self, arguments: &[&str], input: &str) -> Result<String, LocalError> {
         torii(
             &self.binary,
             &self.layout.global_context(),
@@ -143,7 +143,7 @@ impl Playground {
         zone: &str,
         arguments: &[&str],
         input: &str,
-    ) -> Result<String, PlaygroundError> {
+    ) -> Result<String, LocalError> {
         torii(
             &self.binary,
             &self.layout.zone_context(zone),
@@ -157,7 +157,7 @@ impl Playground {
     ///
     /// # Errors
     /// Fails if the resources are rejected.
-    pub async fn apply(&self, yaml: &str) -> Result<String, PlaygroundError> {
+    pub async fn apply(&self, yaml: &str) -> Result<String, LocalError> {
         self.torii(&["apply", "-f", "-"], yaml).await
     }
 
@@ -166,7 +166,7 @@ impl Playground {
     ///
     /// # Errors
     /// Fails if that does not happen within a minute.
-    pub async fn wait_for_proxies(&self) -> Result<(), PlaygroundError> {
+    pub async fn wait_for_proxies(&self) -> Result<(), LocalError> {
         let written = self.status().await?;
         let gateways = self.zones.iter().filter(|zone| zone.gateway.is_some());
         let gateways = gateways.count();
@@ -189,7 +189,7 @@ impl Playground {
     ///
     /// # Errors
     /// Fails if the control plane or Envoy rejects the resources, or they are not served in time.
-    pub async fn apply_and_wait(&self, yaml: &str) -> Result<String, PlaygroundError> {
+    pub async fn apply_and_wait(&self, yaml: &str) -> Result<String, LocalError> {
         self.torii(&["apply", "-f", "-", "--wait=60s"], yaml).await
     }
 
@@ -197,7 +197,7 @@ impl Playground {
     ///
     /// # Errors
     /// Fails if the context file is invalid.
-    pub fn client(&self) -> Result<RestClient, PlaygroundError> {
+    pub fn client(&self) -> Result<RestClient, LocalError> {
         client(&self.layout.global_context())
     }
 
@@ -205,7 +205,7 @@ impl Playground {
     ///
     /// # Errors
     /// Fails if the context file is invalid.
-    pub fn zone_client(&self, zone: &str) -> Result<RestClient, PlaygroundError> {
+    pub fn zone_client(&self, zone: &str) -> Result<RestClient, LocalError> {
         client(&self.layout.zone_context(zone))
     }
 
@@ -213,7 +213,7 @@ impl Playground {
     ///
     /// # Errors
     /// Fails if no node responds.
-    pub async fn status(&self) -> Result<Status, PlaygroundError> {
+    pub async fn status(&self) -> Result<Status, LocalError> {
         Ok(self.client()?.status().await?)
     }
 
@@ -221,7 +221,7 @@ impl Playground {
     ///
     /// # Errors
     /// Fails if there is none within a minute.
-    pub async fn leader(&self) -> Result<usize, PlaygroundError> {
+    pub async fn leader(&self) -> Result<usize, LocalError> {
         wait_until(
             "the global has a leader",
             Duration::from_secs(60),
@@ -257,12 +257,12 @@ impl Playground {
     ///
     /// # Errors
     /// Fails if the zone has no gateway or the admin request fails.
-    pub async fn envoy_admin(&self, zone: &str, path: &str) -> Result<String, PlaygroundError> {
+    pub async fn envoy_admin(&self, zone: &str, path: &str) -> Result<String, LocalError> {
         let name = self.gateway(zone)?.name();
         let sockets = SocketDir::path(&self.layout.data_dir(name), &format!("{name}-default"));
         let response = EnvoyAdmin::new(&sockets.join("admin.sock")).get(path).await;
         response.map_err(|error| {
-            PlaygroundError::Unexpected(format!("Envoy admin request to {name} failed: {error}"))
+            LocalError::Unexpected(format!("Envoy admin request to {name} failed: {error}"))
         })
     }
 
@@ -270,7 +270,7 @@ impl Playground {
     ///
     /// # Errors
     /// Fails if the node exits or is not ready within a minute.
-    pub async fn wait_global_ready(&self, index: usize) -> Result<(), PlaygroundError> {
+    pub async fn wait_global_ready(&self, index: usize) -> Result<(), LocalError> {
         let url = format!("http://{}:5680/ready", self.layout.node_address(index));
         self.wait_ready(self.global(index)?, &url).await
     }
@@ -279,18 +279,14 @@ impl Playground {
     ///
     /// # Errors
     /// Fails if the zone exits or is not ready within a minute.
-    pub async fn wait_zone_ready(&self, name: &str) -> Result<(), PlaygroundError> {
+    pub async fn wait_zone_ready(&self, name: &str) -> Result<(), LocalError> {
         let zone = self.zone(name)?;
         let url = format!("http://{}:5680/ready", self.layout.zone_address(zone.index));
         self.wait_ready(&zone.control_plane, &url).await
     }
 
     /// Waits until `url` returns a success status.
-    pub(super) async fn wait_ready(
-        &self,
-        server: &Server,
-        url: &str,
-    ) -> Result<(), PlaygroundError> {
+    pub(super) async fn wait_ready(&self, server: &Server, url: &str) -> Result<(), LocalError> {
         let condition = format!("{} is ready", server.name());
         wait_until(&condition, Duration::from_secs(60), || async {
             // Stop waiting if the process has exited.
@@ -310,7 +306,7 @@ impl Playground {
     ///
     /// # Errors
     /// Returns the error of the first process that has.
-    pub async fn check(&self) -> Result<(), PlaygroundError> {
+    pub async fn check(&self) -> Result<(), LocalError> {
         for server in self.servers() {
             server.check().await?;
         }
@@ -321,7 +317,7 @@ impl Playground {
     ///
     /// # Errors
     /// Fails if the cluster rejects the node or the node exits.
-    pub async fn join(&mut self) -> Result<usize, PlaygroundError> {
+    pub async fn join(&mut self) -> Result<usize, LocalError> {
         let index = self.add_stopped_node();
         self.start_joining(index).await?;
         Ok(index)
@@ -338,7 +334,7 @@ impl Playground {
     ///
     /// # Errors
     /// See [`join`](Self::join).
-    pub async fn join_two(&mut self) -> Result<(), PlaygroundError> {
+    pub async fn join_two(&mut self) -> Result<(), LocalError> {
         let first = self.globals.len();
         for index in [first, first + 1] {
             self.globals.push(start::joining_node(self, index));
@@ -352,7 +348,7 @@ impl Playground {
     ///
     /// # Errors
     /// See [`join`](Self::join).
-    pub async fn start_joining(&self, index: usize) -> Result<(), PlaygroundError> {
+    pub async fn start_joining(&self, index: usize) -> Result<(), LocalError> {
         let server = self.global(index)?;
         let node = format!("{}={}", server.name(), self.layout.node_address(index));
         let token = self.torii(&["global", "members", "add", &node], "").await?;
@@ -411,7 +407,7 @@ async fn join_all(futures: impl Iterator<Item = impl Future<Output = ()>>) {
     .await;
 }
 
-fn client(context: &Path) -> Result<RestClient, PlaygroundError> {
+fn client(context: &Path) -> Result<RestClient, LocalError> {
     let target = ControlPlaneTarget::resolve(&ConnectionFlags {
         config_file: Some(context.to_owned()),
         ..ConnectionFlags::default()
@@ -425,8 +421,8 @@ pub(super) async fn torii(
     context: &Path,
     arguments: &[&str],
     input: &str,
-) -> Result<String, PlaygroundError> {
-    let command_error = |status: String, stderr: String| PlaygroundError::Command {
+) -> Result<String, LocalError> {
+    let command_error = |status: String, stderr: String| LocalError::Command {
         command: arguments.join(" "),
         status,
         stderr,

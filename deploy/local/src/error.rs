@@ -9,7 +9,7 @@ use torii_client::context::ContextError;
 
 /// Why a local deployment failed to start or misbehaved.
 #[derive(Debug, thiserror::Error)]
-pub enum PlaygroundError {
+pub enum LocalError {
     /// A file or directory could not be written.
     #[error("failed to write {}: {reason}", .path.display())]
     File {

@@ -2,7 +2,7 @@
 //! gateways and applications.
 //!
 //! Used by the demo, end-to-end tests and benchmarks. Each node and zone has its own loopback
-//! address, and no process outlives the [`Playground`].
+//! address, and no process outlives the [`LocalDeployment`].
 
 mod address_lock;
 pub mod demo_app;
@@ -17,10 +17,10 @@ mod server;
 mod start;
 mod wait;
 
-pub use deployment::{Playground, PlaygroundZone};
-pub use error::PlaygroundError;
+pub use deployment::{LocalDeployment, LocalZone};
+pub use error::LocalError;
 pub use layout::Layout;
-pub use options::{PlaygroundOptions, StartupObserver};
+pub use options::{LocalOptions, StartupObserver};
 pub use probe::{HttpProbe, ProbeResponse};
 pub use resources::{gateway, gateway_dataplane, route, route_with_header};
 pub use server::Server;

@@ -34,7 +34,7 @@ impl fmt::Debug for StartupObserver {
 
 /// Options of a local deployment.
 #[derive(Clone, Debug)]
-pub struct PlaygroundOptions {
+pub struct LocalOptions {
     /// The `torii` binary that runs the control planes, the agents and CLI commands.
     pub binary: PathBuf,
     /// The `torii` binary that launches the processes and runs the demo application. Both are hidden
@@ -64,7 +64,7 @@ pub struct PlaygroundOptions {
     pub observer: StartupObserver,
 }
 
-impl PlaygroundOptions {
+impl LocalOptions {
     /// Returns the demo's options: three global nodes and the zones east and west, each with an
     /// application and a gateway.
     pub fn new(binary: &Path) -> Self {

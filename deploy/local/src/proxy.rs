@@ -4,7 +4,7 @@ use std::path::Path;
 
 use super::layout::path_arg;
 use super::start::{add_flag, to_args, write_private_file};
-use super::{Layout, Playground, PlaygroundError, Server};
+use super::{Layout, LocalDeployment, LocalError, Server};
 
 /// Returns the `torii dp run` arguments for the resource in `<name>.yaml` and the token in
 /// `<name>.token`.
@@ -26,7 +26,7 @@ pub(super) fn arguments(layout: &Layout, zone: usize, name: &str, envoy: &Path) 
     arguments
 }
 
-impl Playground {
+impl LocalDeployment {
     /// Starts an additional proxy in a zone from its resource document. The proxy runs until the
     /// returned server is dropped.
     ///
@@ -37,7 +37,7 @@ impl Playground {
         zone: &str,
         name: &str,
         document: &str,
-    ) -> Result<Server, PlaygroundError> {
+    ) -> Result<Server, LocalError> {
         let server = self.stopped_proxy(zone, name, document).await?;
         server.start().await?;
         Ok(server)
@@ -52,10 +52,9 @@ impl Playground {
         zone: &str,
         name: &str,
         document: &str,
-    ) -> Result<Server, PlaygroundError> {
+    ) -> Result<Server, LocalError> {
         let index = self.zone(zone)?.index;
-        let missing =
-            || PlaygroundError::Unexpected("the deployment has no Envoy binary".to_owned());
+        let missing = || LocalError::Unexpected("the deployment has no Envoy binary".to_owned());
         let envoy = self.envoy.as_deref().ok_or_else(missing)?;
         // The global control plane must issue the token, because a zone cannot place another mesh
         // in itself.

@@ -11,7 +11,7 @@ use tokio::sync::Mutex;
 
 use torii_runtime::process::{Child, Launcher};
 
-use super::PlaygroundError;
+use super::LocalError;
 
 /// Time allowed for a graceful stop, which includes draining a gateway.
 const STOP_TIMEOUT: Duration = Duration::from_secs(40);
@@ -111,7 +111,7 @@ impl Server {
     ///
     /// # Errors
     /// Fails if the binary cannot be run or the log cannot be opened.
-    pub async fn start(&self) -> Result<(), PlaygroundError> {
+    pub async fn start(&self) -> Result<(), LocalError> {
         let mut child = self.child.lock().await;
         if child
             .as_mut()
@@ -119,7 +119,7 @@ impl Server {
         {
             return Ok(());
         }
-        let start_error = |reason: String| PlaygroundError::Start {
+        let start_error = |reason: String| LocalError::Start {
             process: self.name.clone(),
             reason,
         };
@@ -178,7 +178,7 @@ impl Server {
     ///
     /// # Errors
     /// See [`start`](Self::start).
-    pub async fn restart(&self) -> Result<(), PlaygroundError> {
+    pub async fn restart(&self) -> Result<(), LocalError> {
         self.stop().await;
         self.start().await
     }
@@ -195,7 +195,7 @@ impl Server {
     ///
     /// # Errors
     /// Fails if the process exited by itself. The error includes the end of its log.
-    pub async fn check(&self) -> Result<(), PlaygroundError> {
+    pub async fn check(&self) -> Result<(), LocalError> {
         let status = self
             .child
             .lock()
@@ -204,7 +204,7 @@ impl Server {
             .and_then(Child::exit_status);
         match status {
             None => Ok(()),
-            Some(status) => Err(PlaygroundError::Exited {
+            Some(status) => Err(LocalError::Exited {
                 process: self.name.clone(),
                 status: status.to_string(),
                 log: self.log.clone(),

@@ -14,11 +14,11 @@ use super::address_lock::AddressLock;
 use super::deployment::torii;
 use super::layout::path_arg;
 use super::{
-    HttpProbe, Layout, Playground, PlaygroundError, PlaygroundOptions, PlaygroundZone, Server,
+    HttpProbe, Layout, LocalDeployment, LocalError, LocalOptions, LocalZone, Server,
     StartupObserver, gateway, proxy, resources, route, wait_until,
 };
 
-pub(super) async fn start(options: PlaygroundOptions) -> Result<Playground, PlaygroundError> {
+pub(super) async fn start(options: LocalOptions) -> Result<LocalDeployment, LocalError> {
     let envoy = if options.gateways {
         Some(find_envoy(options.envoy.as_deref())?)
     } else {
@@ -41,7 +41,7 @@ pub(super) async fn start(options: PlaygroundOptions) -> Result<Playground, Play
         layout: &layout,
         envoy,
     };
-    let mut playground = Playground {
+    let mut deployment = LocalDeployment {
         zones: (0..options.zones.len())
             .map(|index| builder.zone(index))
             .collect(),
@@ -57,137 +57,137 @@ pub(super) async fn start(options: PlaygroundOptions) -> Result<Playground, Play
         temp_dir,
         _address_lock: address_lock,
     };
-    // From here on, an error drops the playground, which stops the processes already started.
-    match bring_up(&playground, &options.observer).await {
-        Ok(()) => Ok(playground),
-        Err(source) => Err(PlaygroundError::StartupFailed {
-            dir: playground.keep_files().to_owned(),
+    // From here on, an error drops the deployment, which stops the processes already started.
+    match bring_up(&deployment, &options.observer).await {
+        Ok(()) => Ok(deployment),
+        Err(source) => Err(LocalError::StartupFailed {
+            dir: deployment.keep_files().to_owned(),
             source: Box::new(source),
         }),
     }
 }
 
 async fn bring_up(
-    playground: &Playground,
+    deployment: &LocalDeployment,
     observer: &StartupObserver,
-) -> Result<(), PlaygroundError> {
+) -> Result<(), LocalError> {
     observer.step(&format!(
         "generating keys for {} global nodes",
-        playground.globals.len()
+        deployment.globals.len()
     ));
-    init_cluster(playground).await?;
+    init_cluster(deployment).await?;
     observer.step("starting the global control plane");
-    for server in &playground.globals {
+    for server in &deployment.globals {
         server.start().await?;
     }
-    for index in 0..playground.globals.len() {
-        playground.wait_global_ready(index).await?;
+    for index in 0..deployment.globals.len() {
+        deployment.wait_global_ready(index).await?;
     }
-    for zone in &playground.zones {
+    for zone in &deployment.zones {
         let name = zone.control_plane.name();
         observer.step(&format!("starting zone {name}"));
-        let token = playground
+        let token = deployment
             .torii(&["generate", "zone-token", "--zone", name], "")
             .await?;
-        write_private_file(&playground.layout.file(&format!("{name}.token")), &token)?;
+        write_private_file(&deployment.layout.file(&format!("{name}.token")), &token)?;
         zone.control_plane.start().await?;
     }
-    for zone in &playground.zones {
-        playground
+    for zone in &deployment.zones {
+        deployment
             .wait_zone_ready(zone.control_plane.name())
             .await?;
     }
-    for zone in &playground.zones {
-        start_app(playground, zone, observer).await?;
-        start_gateway(playground, zone, observer).await?;
+    for zone in &deployment.zones {
+        start_app(deployment, zone, observer).await?;
+        start_gateway(deployment, zone, observer).await?;
     }
-    if playground.zones.iter().any(|zone| zone.gateway.is_some()) {
-        apply_routes(playground, observer).await?;
+    if deployment.zones.iter().any(|zone| zone.gateway.is_some()) {
+        apply_routes(deployment, observer).await?;
     }
     Ok(())
 }
 
-async fn init_cluster(playground: &Playground) -> Result<(), PlaygroundError> {
-    let out = path_arg(&playground.layout.cluster_dir());
+async fn init_cluster(deployment: &LocalDeployment) -> Result<(), LocalError> {
+    let out = path_arg(&deployment.layout.cluster_dir());
     let mut arguments = vec![
         "global".to_owned(),
         "init".to_owned(),
         "--out".to_owned(),
         out,
     ];
-    for index in 0..playground.globals.len() {
+    for index in 0..deployment.globals.len() {
         let (name, address) = (
-            playground.layout.node_name(index),
-            playground.layout.node_address(index),
+            deployment.layout.node_name(index),
+            deployment.layout.node_address(index),
         );
         arguments.extend(["--node".to_owned(), format!("{name}={address}")]);
     }
     let arguments: Vec<&str> = arguments.iter().map(String::as_str).collect();
-    playground.torii(&arguments, "").await.map(drop)
+    deployment.torii(&arguments, "").await.map(drop)
 }
 
 async fn start_app(
-    playground: &Playground,
-    zone: &PlaygroundZone,
+    deployment: &LocalDeployment,
+    zone: &LocalZone,
     observer: &StartupObserver,
-) -> Result<(), PlaygroundError> {
+) -> Result<(), LocalError> {
     let Some(app) = &zone.app else { return Ok(()) };
     observer.step(&format!("starting {}", app.name()));
     app.start().await?;
-    let (address, port) = playground.layout.app_address(zone.index);
-    playground
+    let (address, port) = deployment.layout.app_address(zone.index);
+    deployment
         .wait_ready(app, &format!("http://{address}:{port}/"))
         .await?;
     let document = resources::app_dataplane(app.name(), address, port);
     let zone = zone.control_plane.name();
-    playground
+    deployment
         .torii_in(zone, &["apply", "-f", "-"], &document)
         .await
         .map(drop)
 }
 
 async fn start_gateway(
-    playground: &Playground,
-    zone: &PlaygroundZone,
+    deployment: &LocalDeployment,
+    zone: &LocalZone,
     observer: &StartupObserver,
-) -> Result<(), PlaygroundError> {
+) -> Result<(), LocalError> {
     let Some(server) = &zone.gateway else {
         return Ok(());
     };
     let name = server.name();
     observer.step(&format!("starting {name}"));
-    let address = playground.layout.zone_address(zone.index);
+    let address = deployment.layout.zone_address(zone.index);
     let document = resources::gateway_dataplane(name, address);
-    write_private_file(&playground.layout.file(&format!("{name}.yaml")), &document)?;
+    write_private_file(&deployment.layout.file(&format!("{name}.yaml")), &document)?;
     let token_args = ["generate", "dataplane-token", "--dataplane-file", "-"];
     let token = torii(
-        &playground.binary,
-        &playground.layout.zone_context(zone.control_plane.name()),
+        &deployment.binary,
+        &deployment.layout.zone_context(zone.control_plane.name()),
         &token_args,
         &document,
     )
     .await?;
-    write_private_file(&playground.layout.file(&format!("{name}.token")), &token)?;
+    write_private_file(&deployment.layout.file(&format!("{name}.token")), &token)?;
     server.start().await
 }
 
 /// Applies the gateway and its route, then waits for a response through every gateway.
 async fn apply_routes(
-    playground: &Playground,
+    deployment: &LocalDeployment,
     observer: &StartupObserver,
-) -> Result<(), PlaygroundError> {
+) -> Result<(), LocalError> {
     observer.step("applying MeshGateway and MeshGatewayRoute");
-    let file = playground.layout.file("gateway.yaml");
+    let file = deployment.layout.file("gateway.yaml");
     write_private_file(&file, &format!("{}---\n{}", gateway(), route()))?;
     let apply = ["apply", "-f", &path_arg(&file), "--wait=60s"];
-    if playground.zones.iter().all(|zone| zone.app.is_some()) {
-        playground.torii(&apply, "").await?;
+    if deployment.zones.iter().all(|zone| zone.app.is_some()) {
+        deployment.torii(&apply, "").await?;
     } else {
         // The route has no backend yet, so `--wait` would fail.
-        playground.torii(&apply[..3], "").await?;
-        playground.wait_for_proxies().await?;
+        deployment.torii(&apply[..3], "").await?;
+        deployment.wait_for_proxies().await?;
     }
-    for zone in playground
+    for zone in deployment
         .zones
         .iter()
         .filter(|zone| zone.gateway.is_some() && zone.app.is_some())
@@ -198,7 +198,7 @@ async fn apply_routes(
         ));
         let condition = format!("the gateway in zone {name} responds with the zone's name");
         wait_until(&condition, Duration::from_secs(60), || async {
-            let response = playground.request(name, "/").await?;
+            let response = deployment.request(name, "/").await?;
             if response.status.is_success() && response.body == name {
                 Ok(())
             } else {
@@ -213,7 +213,7 @@ async fn apply_routes(
 /// Builds the command lines of the deployment's processes.
 struct ProcessBuilder<'a> {
     launcher: Launcher,
-    options: &'a PlaygroundOptions,
+    options: &'a LocalOptions,
     layout: &'a Layout,
     envoy: Option<PathBuf>,
 }
@@ -245,7 +245,7 @@ impl ProcessBuilder<'_> {
         server
     }
 
-    fn zone(&self, index: usize) -> PlaygroundZone {
+    fn zone(&self, index: usize) -> LocalZone {
         let name = self.options.zones.get(index).cloned().unwrap_or_default();
         let globals = (0..self.options.nodes)
             .map(|node| format!("grpcs://{}:5685", self.layout.node_address(node)));
@@ -277,7 +277,7 @@ impl ProcessBuilder<'_> {
             path_arg(&self.layout.data_dir(&name)),
         );
         arguments.extend(self.options.zone_arguments.iter().cloned());
-        PlaygroundZone {
+        LocalZone {
             gateway: self.gateway(index, &name),
             app: self.options.apps.then(|| self.app(index, &name)),
             control_plane: self.server(&name, arguments),
@@ -315,28 +315,28 @@ impl ProcessBuilder<'_> {
 }
 
 /// Creates a stopped node that joins the deployment's cluster when started.
-pub(super) fn joining_node(playground: &Playground, index: usize) -> Server {
-    let name = playground.layout.node_name(index);
+pub(super) fn joining_node(deployment: &LocalDeployment, index: usize) -> Server {
+    let name = deployment.layout.node_name(index);
     let mut arguments = to_args(["global", "run"]);
-    let first = playground.layout.node_address(0).to_string();
+    let first = deployment.layout.node_address(0).to_string();
     add_flag(&mut arguments, "--join", first);
-    let token = playground.layout.file(&format!("{name}.token"));
+    let token = deployment.layout.file(&format!("{name}.token"));
     add_flag(&mut arguments, "--token-file", path_arg(&token));
     add_flag(
         &mut arguments,
         "--data-dir",
-        path_arg(&playground.layout.data_dir(&name)),
+        path_arg(&deployment.layout.data_dir(&name)),
     );
     // The join token does not include this SAN, so the node must get a new certificate while it
     // joins.
     add_flag(&mut arguments, "--san", format!("{name}.example.com"));
     Server::new(
         &name,
-        playground.launcher.clone(),
-        &playground.binary,
+        deployment.launcher.clone(),
+        &deployment.binary,
         arguments,
-        playground.layout.log(&name),
-        playground.layout.global_context(),
+        deployment.layout.log(&name),
+        deployment.layout.global_context(),
     )
 }
 
@@ -350,7 +350,7 @@ pub(super) fn add_flag(arguments: &mut Vec<String>, flag: &str, value: String) {
 
 /// Returns the requested directory as an absolute path, or creates a temporary one. Fails if it
 /// holds an earlier deployment.
-fn prepare_dir(requested: Option<&Path>) -> Result<(PathBuf, Option<TempDir>), PlaygroundError> {
+fn prepare_dir(requested: Option<&Path>) -> Result<(PathBuf, Option<TempDir>), LocalError> {
     let Some(requested) = requested else {
         let parent = std::env::temp_dir();
         let temp_dir = tempfile::Builder::new()
@@ -362,7 +362,7 @@ fn prepare_dir(requested: Option<&Path>) -> Result<(PathBuf, Option<TempDir>), P
     };
     let dir = std::path::absolute(requested).map_err(|error| write_error(requested, &error))?;
     if dir.join("global").exists() {
-        return Err(PlaygroundError::File {
+        return Err(LocalError::File {
             path: dir,
             reason: "the directory contains an earlier deployment; remove it or choose another"
                 .to_owned(),
@@ -372,7 +372,7 @@ fn prepare_dir(requested: Option<&Path>) -> Result<(PathBuf, Option<TempDir>), P
 }
 
 /// Writes an owner-only file, because some of these files are tokens.
-pub(super) fn write_private_file(path: &Path, text: &str) -> Result<(), PlaygroundError> {
+pub(super) fn write_private_file(path: &Path, text: &str) -> Result<(), LocalError> {
     use std::io::Write as _;
 
     let mut options = fs::OpenOptions::new();
@@ -383,8 +383,8 @@ pub(super) fn write_private_file(path: &Path, text: &str) -> Result<(), Playgrou
     written.map_err(|error| write_error(path, &error))
 }
 
-fn write_error(path: &Path, error: &std::io::Error) -> PlaygroundError {
-    PlaygroundError::File {
+fn write_error(path: &Path, error: &std::io::Error) -> LocalError {
+    LocalError::File {
         path: path.to_owned(),
         reason: error.to_string(),
     }

@@ -3,7 +3,7 @@
 use std::future::Future;
 use std::time::{Duration, Instant};
 
-use super::PlaygroundError;
+use super::LocalError;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(25);
 
@@ -16,7 +16,7 @@ pub async fn wait_until<T, F: Future<Output = Result<T, String>>>(
     condition: &str,
     timeout: Duration,
     mut check: impl FnMut() -> F,
-) -> Result<T, PlaygroundError> {
+) -> Result<T, LocalError> {
     let started = Instant::now();
     loop {
         let remaining = timeout.saturating_sub(started.elapsed());
@@ -27,7 +27,7 @@ pub async fn wait_until<T, F: Future<Output = Result<T, String>>>(
             Err(_) => "the check timed out".to_owned(),
         };
         if started.elapsed() >= timeout {
-            return Err(PlaygroundError::Timeout {
+            return Err(LocalError::Timeout {
                 condition: condition.to_owned(),
                 timeout,
                 last_state,

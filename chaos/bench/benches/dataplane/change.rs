@@ -57,7 +57,7 @@ impl<'a> Gateway<'a> {
         let deployment = Deployment::start(run, binary)?;
         deployment.apply(&documents::hosts(run.routes))?;
         Ok(Self {
-            client: deployment.playground.client()?,
+            client: deployment.local.client()?,
             deployment,
             changes: 0,
         })

@@ -29,7 +29,7 @@ pub(crate) fn default_gateway(run: &Run, results: &mut Results) -> Fallible<()> 
     let current = start(run, &run.current, 1)?;
     let older = start(run, &run.older, 1)?;
     let address = SocketAddr::from((current.address(), 8081));
-    let app = current.playground.layout().app_address(0).into();
+    let app = current.local.layout().app_address(0).into();
     let minimal = Envoy::with_bootstrap(&run.envoy, &minimal_bootstrap(address, app))?;
     let connect = || async { TcpStream::connect(address).map_err(|error| error.to_string()) };
     run.runtime

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use rustix::process::{Pid, Signal, kill_process};
 use torii_api_types::tokens::DataplaneTokenRequest;
-use torii_local::{HttpProbe, Playground, PlaygroundOptions, Server, StartupObserver};
+use torii_local::{HttpProbe, LocalDeployment, LocalOptions, Server, StartupObserver};
 
 use crate::env_number;
 use torii_bench::results::{Results, millis, quantile};
@@ -65,14 +65,14 @@ pub(crate) fn run(results: &mut Results) -> Result<(), Box<dyn Error>> {
     runtime.block_on(async {
         let fixture = Fixture::start().await?;
         let measured = fixture.measure(results).await;
-        fixture.playground.stop().await;
+        fixture.deployment.stop().await;
         measured
     })
 }
 
 /// Two zones with gateways, a client sidecar in east, and a service and zone ingress in west.
 struct Fixture {
-    playground: Playground,
+    deployment: LocalDeployment,
     shelf: Server,
     ingress: Server,
     client: ChildGuard,
@@ -94,18 +94,18 @@ impl Fixture {
         let binary = torii_testing::torii_binary();
         let envoy_override = std::env::var_os("TORII_ENVOY").map(PathBuf::from);
         let envoy = torii_agent::find_envoy(envoy_override.as_deref())?;
-        let options = PlaygroundOptions::new(&binary)
+        let options = LocalOptions::new(&binary)
             .envoy(&envoy)
             .nodes(1)
             .observer(StartupObserver::new(|step| eprintln!("{step}")));
-        let playground = Playground::start(options).await?;
-        playground.apply_and_wait(MTLS_MESH).await?;
-        let [east, west_address] = [0, 1].map(|zone| playground.layout().zone_address(zone));
+        let deployment = LocalDeployment::start(options).await?;
+        deployment.apply_and_wait(MTLS_MESH).await?;
+        let [east, west_address] = [0, 1].map(|zone| deployment.layout().zone_address(zone));
         let ingress = format!(
             "type: ZoneIngress\nname: ingress\nnetworking: {{address: {west_address}, port: 10001, advertisedAddress: {west_address}, advertisedPort: 10001}}\n"
         );
-        let ingress = playground.proxy("west", "ingress", &ingress).await?;
-        let shelf = playground
+        let ingress = deployment.proxy("west", "ingress", &ingress).await?;
+        let shelf = deployment
             .proxy("west", "shelf", &shelf_dataplane(west_address, 0, None))
             .await?;
         // The proxy's initial token is valid only for the first service name.
@@ -118,16 +118,16 @@ impl Fixture {
             valid_for: "1h".to_owned(),
             ..DataplaneTokenRequest::default()
         };
-        let token = playground.client()?.issue_dataplane_token(&claims).await?;
-        std::fs::write(playground.layout().file("shelf.token"), token)?;
+        let token = deployment.client()?.issue_dataplane_token(&claims).await?;
+        std::fs::write(deployment.layout().file("shelf.token"), token)?;
         // Each change replaces this proxy's listener, and every listener that is still draining
         // receives the new certificate. Keep the drain time short, because one proxy stands in for
         // a hundred services here.
         shelf.set_flag("--drain-time", "1s");
         shelf.restart().await?;
-        let client = start_client(&playground, &envoy, &binary, east).await?;
+        let client = start_client(&deployment, &envoy, &binary, east).await?;
         Ok(Self {
-            playground,
+            deployment,
             shelf,
             ingress,
             client,
@@ -185,8 +185,8 @@ impl Fixture {
     }
 
     async fn set_paused(&self, paused: bool) -> Result<(), Box<dyn Error>> {
-        self.playground.global(0)?.freeze(paused).await;
-        for zone in self.playground.zones() {
+        self.deployment.global(0)?.freeze(paused).await;
+        for zone in self.deployment.zones() {
             zone.control_plane.freeze(paused).await;
         }
         for id in self.proxy_pids().await {
@@ -240,7 +240,7 @@ fn shelf_dataplane(address: Ipv4Addr, first: usize, second: Option<usize>) -> St
 
 /// Starts the client sidecar in east, which also answers DNS queries.
 async fn start_client(
-    playground: &Playground,
+    deployment: &LocalDeployment,
     envoy: &std::path::Path,
     binary: &std::path::Path,
     address: Ipv4Addr,
@@ -250,8 +250,8 @@ async fn start_client(
          {{kuma.io/service: client}}}}\n  transparentProxying: {{redirectPortInbound: 15006, redirectPortOutbound: 15001}}\n"
     );
     let args = ["generate", "dataplane-token", "--dataplane-file", "-"];
-    let token = playground.torii(&args, &document).await?;
-    let layout = playground.layout();
+    let token = deployment.torii(&args, &document).await?;
+    let layout = deployment.layout();
     let [file, token_file] = ["client.yaml", "client.token"].map(|name| layout.file(name));
     std::fs::write(&file, document)?;
     std::fs::write(&token_file, token)?;

@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
 use torii_api_types::tokens::DataplaneTokenRequest;
-use torii_local::{Playground, PlaygroundOptions, wait_until};
+use torii_local::{LocalDeployment, LocalOptions, wait_until};
 use torii_proto::envoy::google::protobuf::value::Kind;
 use torii_proto::envoy::google::protobuf::{ListValue, Struct, Value};
 use torii_render::TypeUrl;
@@ -74,25 +74,25 @@ async fn measure(results: &mut Results) -> Result<(), Box<dyn Error>> {
     let proxies =
         env_number("TORII_BENCH_PROXIES", 1_000).min(names / SERVICES_PER_GROUP * GROUP_SIZE);
     let binary = torii_testing::torii_binary();
-    let mut options = PlaygroundOptions::new(&binary)
+    let mut options = LocalOptions::new(&binary)
         .nodes(1)
         .zones(&[ZONE])
         .without_gateways();
     options.net = Some(NET);
     options.apps = false;
-    let playground = Playground::start(options).await?;
-    let zone_pid = playground.zone(ZONE)?.control_plane.id().await;
+    let deployment = LocalDeployment::start(options).await?;
+    let zone_pid = deployment.zone(ZONE)?.control_plane.id().await;
     let zone_pid = zone_pid.ok_or("zone control plane is not running")?;
 
     let documents = (0..names).map(|service| instance_dataplane(service, 0));
     let documents: Vec<String> = documents.chain((0..proxies).map(proxy_dataplane)).collect();
     for batch in documents.chunks(BATCH_SIZE) {
-        let client = playground.zone_client(ZONE)?;
+        let client = deployment.zone_client(ZONE)?;
         client
             .apply(batch.join("---\n"), |n, _| n.to_string())
             .await?;
     }
-    wait_for_vips(&playground, names).await?;
+    wait_for_vips(&deployment, names).await?;
     tokio::time::sleep(SETTLE_TIME).await;
     println!(
         "{names} hostnames, no proxies: {:.1} MiB",
@@ -106,9 +106,9 @@ async fn measure(results: &mut Results) -> Result<(), Box<dyn Error>> {
         ..DataplaneTokenRequest::default()
     };
     let target = Target {
-        address: playground.layout().zone_address(0),
-        ca: std::fs::read_to_string(playground.layout().zone_ca(ZONE))?,
-        token: playground.client()?.issue_dataplane_token(&claims).await?,
+        address: deployment.layout().zone_address(0),
+        ca: std::fs::read_to_string(deployment.layout().zone_ca(ZONE))?,
+        token: deployment.client()?.issue_dataplane_token(&claims).await?,
         streams_per_connection: 1,
         metadata: node_metadata(),
         route_config: None,
@@ -150,24 +150,24 @@ async fn measure(results: &mut Results) -> Result<(), Box<dyn Error>> {
         };
         let services = (0..CHANGES).map(|change| first + change % service_count);
         let (before, started) = (cpu_seconds(zone_pid)?, Instant::now());
-        add_instances(&playground, &counters, services, notified).await?;
+        add_instances(&deployment, &counters, services, notified).await?;
         let cpu = cpu_seconds(zone_pid)? - before - idle * started.elapsed().as_secs_f64();
         results.add(key, cpu * 1000.0 / CHANGES as f64);
     }
     drop(streams);
-    playground.stop().await;
+    deployment.stop().await;
     Ok(())
 }
 
 /// Adds an instance to each service in turn, and waits for `proxies` proxies to receive each
 /// update.
 async fn add_instances(
-    playground: &Playground,
+    deployment: &LocalDeployment,
     counters: &Counters,
     services: impl Iterator<Item = usize>,
     proxies: usize,
 ) -> Result<(), Box<dyn Error>> {
-    let client = playground.zone_client(ZONE)?;
+    let client = deployment.zone_client(ZONE)?;
     for (change, service) in services.enumerate() {
         let before = counters.eds_responses.load(Ordering::Relaxed);
         client
@@ -189,13 +189,13 @@ async fn add_instances(
 }
 
 /// Waits until the zone has allocated a VIP for every hostname.
-async fn wait_for_vips(playground: &Playground, names: usize) -> Result<(), Box<dyn Error>> {
+async fn wait_for_vips(deployment: &LocalDeployment, names: usize) -> Result<(), Box<dyn Error>> {
     let last = format!("svc-{}.mesh", names - 1);
     let first = ["get", "hostnames", "svc-0.mesh", "-o", "json"];
     let last = ["get", "hostnames", &last, "-o", "json"];
     let all_allocated = || async {
         for args in [&first, &last] {
-            let output = playground.torii_in(ZONE, args, "").await;
+            let output = deployment.torii_in(ZONE, args, "").await;
             let output = output.map_err(|error| error.to_string())?;
             if !output.contains("240.") {
                 return Err(output);

@@ -14,7 +14,7 @@ use tonic::transport::Certificate;
 use torii_api_types::status::PropagationStatus;
 use torii_api_types::tokens::ZoneTokenRequest;
 use torii_client::RestClient;
-use torii_local::{Playground, PlaygroundOptions};
+use torii_local::{LocalDeployment, LocalOptions};
 use torii_resource::Kind as _;
 use torii_resource::kinds::MeshGatewayRoute;
 
@@ -36,7 +36,7 @@ pub(crate) struct RouteChange {
 
 /// A running candidate.
 pub(crate) struct Fleet {
-    playground: Playground,
+    local: LocalDeployment,
     global: RestClient,
     real: Vec<RestClient>,
     pub(crate) simulated: Vec<Arc<SimulatedConfig>>,
@@ -51,20 +51,20 @@ impl Fleet {
         (real, simulated): (usize, usize),
         routes: usize,
     ) -> Fallible<Self> {
-        let options = PlaygroundOptions::new(&torii_testing::torii_binary());
+        let options = LocalOptions::new(&torii_testing::torii_binary());
         let mut options = options.binary(binary).nodes(1).without_gateways();
         options.apps = false;
         options.zones = (0..real).map(|index| format!("real-{index}")).collect();
-        let playground = Playground::start(options).await?;
-        let zones = playground
+        let local = LocalDeployment::start(options).await?;
+        let zones = local
             .layout()
             .zones
             .iter()
-            .map(|zone| playground.zone_client(zone));
+            .map(|zone| local.zone_client(zone));
         let mut fleet = Self {
-            global: playground.client()?,
+            global: local.client()?,
             real: zones.collect::<Result<_, _>>()?,
-            playground,
+            local,
             simulated: Vec::new(),
             changes: Cell::new(0),
         };
@@ -80,7 +80,7 @@ impl Fleet {
     /// Connects each simulated zone once. The first connection of a zone writes to the store, and a
     /// reconnect does not.
     async fn register(&mut self, count: usize) -> Fallible<()> {
-        let layout = self.playground.layout();
+        let layout = self.local.layout();
         let global_ca = Certificate::from_pem(std::fs::read(layout.global_ca())?);
         for index in 0..count {
             let request = ZoneTokenRequest {
@@ -107,24 +107,24 @@ impl Fleet {
 
     /// Pauses the real zones and kills the global node, so that the candidate uses no CPU time.
     pub(crate) async fn suspend(&self) -> Fallible<()> {
-        for zone in self.playground.zones() {
+        for zone in self.local.zones() {
             zone.control_plane.freeze(true).await;
         }
-        self.playground.global(0)?.kill9().await;
+        self.local.global(0)?.kill9().await;
         Ok(())
     }
 
     /// Starts the global node and returns its process ID.
     pub(crate) async fn start_global(&self) -> Fallible<u32> {
-        let global = self.playground.global(0)?;
+        let global = self.local.global(0)?;
         global.start().await?;
-        self.playground.wait_global_ready(0).await?;
+        self.local.wait_global_ready(0).await?;
         Ok(global.id().await.ok_or("the global node is not running")?)
     }
 
     /// Continues the real zones. They find their connections closed and reconnect.
     pub(crate) async fn resume_zones(&self) {
-        for zone in self.playground.zones() {
+        for zone in self.local.zones() {
             zone.control_plane.freeze(false).await;
         }
     }
@@ -184,7 +184,7 @@ impl Fleet {
     /// Stops all processes.
     pub(crate) async fn stop(self) {
         self.resume_zones().await;
-        self.playground.stop().await;
+        self.local.stop().await;
     }
 }
 

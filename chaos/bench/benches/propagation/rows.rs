@@ -105,7 +105,7 @@ impl<'a> ChangeSeries<'a> {
         bench.apply(&state.document())?;
         Ok(Self {
             bench,
-            client: bench.playground.client()?,
+            client: bench.deployment.client()?,
             change,
             state,
             probes: bench

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
 use tokio::runtime::Runtime;
-use torii_local::{Playground, PlaygroundOptions, StartupObserver};
+use torii_local::{LocalDeployment, LocalOptions, StartupObserver};
 
 /// The two services that the measured route alternates between.
 pub(crate) const SERVICES: [&str; 2] = ["blue", "green"];
@@ -24,7 +24,7 @@ const fn baseline_address(net: u8) -> Ipv4Addr {
 /// The running deployment.
 pub(crate) struct Bench<'a> {
     pub(crate) runtime: &'a Runtime,
-    pub(crate) playground: Playground,
+    pub(crate) deployment: LocalDeployment,
     pub(crate) envoy: PathBuf,
     apps: Vec<Child>,
 }
@@ -40,15 +40,15 @@ impl<'a> Bench<'a> {
         let envoy_override = std::env::var_os("TORII_ENVOY").map(PathBuf::from);
         let envoy = torii_agent::find_envoy(envoy_override.as_deref())?;
         let current = torii_testing::torii_binary();
-        let mut options = PlaygroundOptions::new(&current)
+        let mut options = LocalOptions::new(&current)
             .binary(binary)
             .envoy(&envoy)
             .observer(StartupObserver::new(|step| eprintln!("{step}")));
         options.net = Some(net);
-        let playground = runtime.block_on(Playground::start(options))?;
+        let deployment = runtime.block_on(LocalDeployment::start(options))?;
         let mut bench = Self {
             runtime,
-            playground,
+            deployment,
             envoy,
             apps: Vec::new(),
         };
@@ -59,11 +59,11 @@ impl<'a> Bench<'a> {
 
     fn start_backends(&mut self, binary: &Path, net: u8) -> Result<(), Box<dyn Error>> {
         let hosts: Vec<(Option<String>, Ipv4Addr)> = self
-            .playground
+            .deployment
             .zones()
             .iter()
             .map(|zone| {
-                let address = self.playground.layout().zone_address(zone.index);
+                let address = self.deployment.layout().zone_address(zone.index);
                 (Some(zone.control_plane.name().to_owned()), address)
             })
             .chain([(None, baseline_address(net))])
@@ -85,7 +85,7 @@ impl<'a> Bench<'a> {
                 self.apps.push(app);
                 if let Some(zone) = &zone {
                     let document = dataplane(service, address, port);
-                    self.runtime.block_on(self.playground.torii_in(
+                    self.runtime.block_on(self.deployment.torii_in(
                         zone,
                         &["apply", "-f", "-"],
                         &document,
@@ -99,7 +99,7 @@ impl<'a> Bench<'a> {
     /// Applies documents at the global control plane and waits until they are served.
     pub(crate) fn apply(&self, yaml: &str) -> Result<(), Box<dyn Error>> {
         self.runtime
-            .block_on(self.playground.apply_and_wait(yaml))?;
+            .block_on(self.deployment.apply_and_wait(yaml))?;
         Ok(())
     }
 
@@ -114,10 +114,10 @@ impl<'a> Bench<'a> {
 
     /// Returns the listener address of each zone's gateway.
     pub(crate) fn gateways(&self) -> Vec<SocketAddr> {
-        self.playground
+        self.deployment
             .zones()
             .iter()
-            .map(|zone| SocketAddr::from((self.playground.layout().zone_address(zone.index), 8080)))
+            .map(|zone| SocketAddr::from((self.deployment.layout().zone_address(zone.index), 8080)))
             .collect()
     }
 
@@ -125,11 +125,11 @@ impl<'a> Bench<'a> {
     pub(crate) fn process_ids(&self) -> Result<(Vec<u32>, Vec<u32>), Box<dyn Error>> {
         self.runtime.block_on(async {
             let mut globals = Vec::new();
-            for server in self.playground.globals() {
+            for server in self.deployment.globals() {
                 globals.push(server.id().await.ok_or("global node is not running")?);
             }
             let mut zones = Vec::new();
-            for zone in self.playground.zones() {
+            for zone in self.deployment.zones() {
                 zones.push(
                     zone.control_plane
                         .id()
@@ -147,7 +147,7 @@ impl<'a> Bench<'a> {
             let _ = app.kill();
             let _ = app.wait();
         }
-        self.runtime.block_on(self.playground.stop());
+        self.runtime.block_on(self.deployment.stop());
     }
 }
 

@@ -21,7 +21,7 @@ use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tokio::runtime::Runtime;
 use tokio::task::JoinHandle;
 use tokio::time::MissedTickBehavior;
-use torii_local::{Playground, PlaygroundOptions, StartupObserver, route_with_header};
+use torii_local::{LocalDeployment, LocalOptions, StartupObserver, route_with_header};
 
 use torii_bench::probe::{BenchResponse, Probe};
 use torii_system_tests::attacks::flood::ForgedTokenClient;
@@ -52,17 +52,17 @@ fn main() -> Result<(), Box<dyn Error>> {
     let changes = std::env::var("TORII_BENCH_CHANGES").ok();
     let changes = changes.and_then(|text| text.parse().ok()).unwrap_or(200);
     let runtime = Runtime::new()?;
-    let playground = runtime.block_on(start())?;
+    let deployment = runtime.block_on(start())?;
 
     // Warm up with the same number of changes, so that later growth is due to changes or to
     // unauthenticated traffic.
-    measure(&runtime, &playground, 0, changes)?;
-    let start = usage(&runtime, &playground)?;
-    let quiet = measure(&runtime, &playground, changes, changes)?;
-    let before = usage(&runtime, &playground)?;
-    let attackers = Attackers::start(&runtime, &playground);
-    let under_attack = measure(&runtime, &playground, 2 * changes, changes)?;
-    let after = usage(&runtime, &playground)?;
+    measure(&runtime, &deployment, 0, changes)?;
+    let start = usage(&runtime, &deployment)?;
+    let quiet = measure(&runtime, &deployment, changes, changes)?;
+    let before = usage(&runtime, &deployment)?;
+    let attackers = Attackers::start(&runtime, &deployment);
+    let under_attack = measure(&runtime, &deployment, 2 * changes, changes)?;
+    let after = usage(&runtime, &deployment)?;
     let (quiet_growth, attack_growth) = (growth(&start, &before), growth(&before, &after));
     let net_growth = attack_growth.iter().zip(&quiet_growth);
     let net_growth = net_growth.map(|(all, quiet_growth)| all - quiet_growth.max(0.0));
@@ -95,7 +95,7 @@ fn main() -> Result<(), Box<dyn Error>> {
         );
     }
     attackers.stop();
-    runtime.block_on(playground.stop());
+    runtime.block_on(deployment.stop());
     println!(
         "\nLatency from write to first changed gateway response, without and with unauthenticated traffic; {changes} changes each"
     );
@@ -112,31 +112,31 @@ fn main() -> Result<(), Box<dyn Error>> {
     Ok(())
 }
 
-async fn start() -> Result<Playground, Box<dyn Error>> {
+async fn start() -> Result<LocalDeployment, Box<dyn Error>> {
     let binary = torii_testing::torii_binary();
     let envoy_override = std::env::var_os("TORII_ENVOY").map(PathBuf::from);
     let envoy = torii_agent::find_envoy(envoy_override.as_deref())?;
-    let options = PlaygroundOptions::new(&binary)
+    let options = LocalOptions::new(&binary)
         .envoy(&envoy)
         .zones(&[ZONE])
         .observer(StartupObserver::new(|step| eprintln!("{step}")));
-    Ok(Playground::start(options).await?)
+    Ok(LocalDeployment::start(options).await?)
 }
 
 /// Applies `count` changes and returns the sorted latencies from write to first changed response,
 /// in milliseconds.
 fn measure(
     runtime: &Runtime,
-    playground: &Playground,
+    deployment: &LocalDeployment,
     first: usize,
     count: usize,
 ) -> Result<Vec<f64>, Box<dyn Error>> {
-    let client = playground.client()?;
+    let client = deployment.client()?;
     let state = |number: usize| BenchResponse::ok(&number.to_string(), ZONE);
     let document = |number: usize| route_with_header("x-torii-change", &number.to_string());
-    runtime.block_on(playground.apply_and_wait(&document(first)))?;
+    runtime.block_on(deployment.apply_and_wait(&document(first)))?;
     let probe = Probe::start(
-        SocketAddr::from((playground.layout().zone_address(0), 8080)),
+        SocketAddr::from((deployment.layout().zone_address(0), 8080)),
         HOST,
     );
     let mut latencies = Vec::new();
@@ -170,9 +170,9 @@ fn quantile(sorted: &[f64], fraction: f64) -> f64 {
 }
 
 /// Returns the memory and CPU usage of each control plane process.
-fn usage(runtime: &Runtime, playground: &Playground) -> Result<Vec<Usage>, Box<dyn Error>> {
-    let zones = playground.zones().iter().map(|zone| &zone.control_plane);
-    let servers = playground.globals().iter().chain(zones);
+fn usage(runtime: &Runtime, deployment: &LocalDeployment) -> Result<Vec<Usage>, Box<dyn Error>> {
+    let zones = deployment.zones().iter().map(|zone| &zone.control_plane);
+    let servers = deployment.globals().iter().chain(zones);
     servers
         .map(|server| {
             let id = runtime.block_on(server.id());
@@ -208,10 +208,10 @@ struct Attackers {
 
 impl Attackers {
     /// Starts the clients. Returns once all connections are open or the servers accept no more.
-    fn start(runtime: &Runtime, playground: &Playground) -> Self {
+    fn start(runtime: &Runtime, deployment: &LocalDeployment) -> Self {
         let (open, rejected) = (Arc::<AtomicUsize>::default(), Arc::<AtomicUsize>::default());
         let mut connections = IdleConnections::default();
-        let targets = Targets::new(playground);
+        let targets = Targets::new(deployment);
         let mut open_count = 0;
         runtime.block_on(async {
             while open_count < CONNECTIONS {
@@ -228,7 +228,7 @@ impl Attackers {
         let tasks = [
             runtime.spawn(maintain_connections(
                 connections,
-                Targets::new(playground),
+                Targets::new(deployment),
                 Arc::clone(&open),
             )),
             runtime.spawn(send_rejected_calls(targets, Arc::clone(&rejected))),

@@ -6,7 +6,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use tokio::runtime::Runtime;
-use torii_local::{Playground, PlaygroundOptions};
+use torii_local::{LocalDeployment, LocalOptions};
 
 use torii_testing::proc_stats::resident_mib;
 
@@ -18,20 +18,20 @@ const ROUTES: usize = 500;
 /// more routes.
 pub(crate) fn measure_zone(runtime: &Runtime, envoy: &Path) -> Result<[f64; 2], Box<dyn Error>> {
     let binary = torii_testing::torii_binary();
-    let options = PlaygroundOptions::new(&binary)
+    let options = LocalOptions::new(&binary)
         .envoy(envoy)
         .nodes(1)
         .zones(&["east"]);
     runtime.block_on(async {
-        let playground = Playground::start(options).await?;
-        let zone = playground.zone("east")?.control_plane.id().await;
+        let deployment = LocalDeployment::start(options).await?;
+        let zone = deployment.zone("east")?.control_plane.id().await;
         let zone = zone.ok_or("zone control plane is not running")?;
         tokio::time::sleep(SETTLE_TIME).await;
         let idle = resident_mib(zone)?;
-        playground.apply_and_wait(&routes()?).await?;
+        deployment.apply_and_wait(&routes()?).await?;
         tokio::time::sleep(SETTLE_TIME).await;
         let busy = resident_mib(zone)?;
-        playground.stop().await;
+        deployment.stop().await;
         Ok([idle, busy])
     })
 }

@@ -27,7 +27,7 @@ pub(crate) async fn measure(rounds: usize, results: &mut Results) -> BenchResult
     let zone = SidecarZone::start(NET, services, proxies).await?;
     zone.write((0..services).flat_map(pods::service).collect())
         .await?;
-    let sidecars = Sidecars::connect(&zone.playground, &zone.clients).await?;
+    let sidecars = Sidecars::connect(&zone.deployment, &zone.clients).await?;
     sidecars.wait_for(services - 1).await?;
     let mut idle = zone.wait_until_idle().await?;
 
@@ -49,7 +49,7 @@ pub(crate) async fn measure(rounds: usize, results: &mut Results) -> BenchResult
             let (before, started) = (cpu_seconds(zone.pid)?, Instant::now());
             // Among equal policies, the one whose name comes first overrides the others.
             let document = policy(&format!("timeout-{}", 9 - number), target, to, &timeout);
-            zone.playground.apply(&document.to_string()).await?;
+            zone.deployment.apply(&document.to_string()).await?;
             wait_until("the sidecars have the policy", TIMEOUT, || async {
                 let updates = sidecars.route_updates(service);
                 (updates >= expected)
@@ -73,7 +73,7 @@ pub(crate) async fn measure(rounds: usize, results: &mut Results) -> BenchResult
         "destination_policy_ratio",
         median(&times, |[all, _, to]| to / all),
     );
-    zone.playground.stop().await;
+    zone.deployment.stop().await;
     Ok(())
 }
 

@@ -9,7 +9,7 @@ use tokio::runtime::Runtime;
 use torii_bench::probe::{BenchResponse, Probe};
 use torii_bench::results::{Results, millis};
 use torii_bench::zone::{BenchResult, ZONE, env_number};
-use torii_local::{Playground, PlaygroundOptions};
+use torii_local::{LocalDeployment, LocalOptions};
 
 use crate::median;
 
@@ -45,42 +45,42 @@ pub(crate) fn measure(runtime: &Runtime, rounds: usize, results: &mut Results) -
         median(&times, |[http, old]| http / old),
     );
     for gateway in gateways {
-        runtime.block_on(gateway.playground.stop());
+        runtime.block_on(gateway.deployment.stop());
     }
     Ok(())
 }
 
 struct Gateway {
-    playground: Playground,
+    deployment: LocalDeployment,
     route: RouteFn,
 }
 
 impl Gateway {
     async fn start(route: RouteFn, policies: Vec<Value>) -> BenchResult<Self> {
         let envoy = std::env::var_os("TORII_ENVOY").map(PathBuf::from);
-        let options = PlaygroundOptions::new(&torii_testing::torii_binary())
+        let options = LocalOptions::new(&torii_testing::torii_binary())
             .envoy(&torii_agent::find_envoy(envoy.as_deref())?)
             .nodes(1)
             .zones(&[ZONE]);
-        let playground = Playground::start(options).await?;
+        let deployment = LocalDeployment::start(options).await?;
         let delete = ["delete", "meshgatewayroute", "edge-gateway-route"];
-        playground.torii(&delete, "").await?;
+        deployment.torii(&delete, "").await?;
         let routes = (0..env_number("TORII_BENCH_ROUTES", 500)).map(|number| route(number, 0));
         let documents: Vec<_> = routes.chain(policies).map(|one| one.to_string()).collect();
-        playground
+        deployment
             .apply_and_wait(&documents.join("\n---\n"))
             .await?;
-        Ok(Self { playground, route })
+        Ok(Self { deployment, route })
     }
 
     /// Changes the header of route 0 from `previous` to the next number.
     fn change(&self, runtime: &Runtime, previous: usize) -> BenchResult<Duration> {
-        let client = self.playground.client()?;
+        let client = self.deployment.client()?;
         // Opens the connection before the clock starts.
         runtime
             .block_on(client.apply((self.route)(0, previous).to_string(), |n, _| n.to_string()))?;
         let response = |change: usize| BenchResponse::ok(&change.to_string(), ZONE);
-        let address = (self.playground.layout().zone_address(0), 8080);
+        let address = (self.deployment.layout().zone_address(0), 8080);
         let probe = Probe::start(address.into(), HOST);
         probe.expect(response(previous), response(previous + 1));
         let document = (self.route)(0, previous + 1).to_string();

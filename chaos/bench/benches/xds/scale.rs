@@ -12,7 +12,7 @@ use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use torii_api_types::tokens::DataplaneTokenRequest;
-use torii_local::{Playground, PlaygroundOptions, wait_until};
+use torii_local::{LocalDeployment, LocalOptions, wait_until};
 use torii_proto::envoy::google::protobuf::Struct;
 
 use crate::counters::Counters;
@@ -36,7 +36,7 @@ const TIMEOUT: Duration = Duration::from_secs(300);
 
 /// The deployment under test.
 struct Fixture {
-    playground: Playground,
+    deployment: LocalDeployment,
     zone_pid: u32,
     global_pid: u32,
     address: Ipv4Addr,
@@ -99,16 +99,16 @@ async fn measure(results: &mut Results) -> Result<(), Box<dyn Error>> {
 impl Fixture {
     async fn start(gateways: usize) -> Result<Self, Box<dyn Error>> {
         let binary = torii_testing::torii_binary();
-        let mut options = PlaygroundOptions::new(&binary)
+        let mut options = LocalOptions::new(&binary)
             .nodes(1)
             .zones(&[ZONE])
             .without_gateways();
         options.net = Some(NET);
         options.apps = false;
-        let playground = Playground::start(options).await?;
+        let deployment = LocalDeployment::start(options).await?;
         let missing = || "control plane is not running";
-        let global_pid = playground.global(0)?.id().await.ok_or_else(missing)?;
-        let zone_pid = playground
+        let global_pid = deployment.global(0)?.id().await.ok_or_else(missing)?;
+        let zone_pid = deployment
             .zone(ZONE)?
             .control_plane
             .id()
@@ -116,22 +116,22 @@ impl Fixture {
             .ok_or_else(missing)?;
         let mut documents = vec![scenario::gateway()];
         documents.extend((0..ROUTES).map(|n| scenario::route(n, SERVICES, "old")));
-        playground
+        deployment
             .client()?
             .apply(documents.join("---\n"), |n, _| n.to_string())
             .await?;
         let mut local: Vec<String> = (0..SERVICES).map(scenario::backend).collect();
         local.extend((0..gateways).map(|n| scenario::proxy(&format!("gw-{n}"))));
         for batch in local.chunks(BATCH_SIZE) {
-            let client = playground.zone_client(ZONE)?;
+            let client = deployment.zone_client(ZONE)?;
             client
                 .apply(batch.join("---\n"), |n, _| n.to_string())
                 .await?;
         }
         eprintln!("created {gateways} gateways");
         Ok(Self {
-            address: playground.layout().zone_address(0),
-            playground,
+            address: deployment.layout().zone_address(0),
+            deployment,
             zone_pid,
             global_pid,
             counters: Arc::default(),
@@ -154,9 +154,9 @@ impl Fixture {
         };
         Ok(Target {
             address: self.address,
-            ca: std::fs::read_to_string(self.playground.layout().zone_ca(ZONE))?,
+            ca: std::fs::read_to_string(self.deployment.layout().zone_ca(ZONE))?,
             token: self
-                .playground
+                .deployment
                 .client()?
                 .issue_dataplane_token(&claims)
                 .await?,
@@ -202,7 +202,7 @@ impl Fixture {
         streams: usize,
         results: &mut Results,
     ) -> Result<(), Box<dyn Error>> {
-        let client = self.playground.client()?;
+        let client = self.deployment.client()?;
         let mut times = Vec::new();
         let mut renders = 0.0;
         // Let earlier work finish.

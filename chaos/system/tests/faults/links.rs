@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr};
 
 use torii_chaos::{ConnectionFault, FaultProxy};
-use torii_local::Playground;
+use torii_local::LocalDeployment;
 
 use crate::site::{INGRESS_PORT, ProxyRole};
 
@@ -34,14 +34,14 @@ pub(crate) struct Links {
 impl Links {
     /// Restarts the deployment's processes with proxies between them. `failpoint_settings`
     /// configures the failpoints of the global nodes.
-    pub(crate) async fn install(playground: &Playground, failpoint_settings: &str) -> Self {
+    pub(crate) async fn install(deployment: &LocalDeployment, failpoint_settings: &str) -> Self {
         let mut links = Self {
             proxies: BTreeMap::new(),
             redirects: Vec::new(),
         };
-        links.proxy_peer_links(playground, failpoint_settings).await;
-        for zone in playground.zones() {
-            links.proxy_zone_links(playground, zone.index).await;
+        links.proxy_peer_links(deployment, failpoint_settings).await;
+        for zone in deployment.zones() {
+            links.proxy_zone_links(deployment, zone.index).await;
         }
         links
     }
@@ -49,12 +49,12 @@ impl Links {
     /// Sets a global node's failpoints, effective from its next start.
     pub(crate) fn set_failpoints(
         &self,
-        playground: &Playground,
+        deployment: &LocalDeployment,
         node: usize,
         failpoint_settings: &str,
     ) {
         let failpoints = format!("{}{failpoint_settings}", self.redirects[node]);
-        playground.globals()[node].set_variable("FAILPOINTS", Some(&failpoints));
+        deployment.globals()[node].set_variable("FAILPOINTS", Some(&failpoints));
     }
 
     /// Injects `fault` on the links that match `predicate`.
@@ -95,33 +95,33 @@ impl Links {
         self.proxies.insert(link, proxy);
     }
 
-    async fn proxy_peer_links(&mut self, playground: &Playground, failpoint_settings: &str) {
-        let layout = playground.layout();
-        for (from, server) in playground.globals().iter().enumerate() {
+    async fn proxy_peer_links(&mut self, deployment: &LocalDeployment, failpoint_settings: &str) {
+        let layout = deployment.layout();
+        for (from, server) in deployment.globals().iter().enumerate() {
             server.stop().await;
             let mut redirects = String::new();
             for to in (0..layout.nodes).filter(|to| *to != from) {
                 let address = SocketAddr::from((layout.node_address(to), 5686));
                 let proxy_address =
-                    SocketAddr::from((proxy_address(playground, 150 + 10 * from + to), 5686));
+                    SocketAddr::from((proxy_address(deployment, 150 + 10 * from + to), 5686));
                 self.add(Link::Peer { from, to }, proxy_address, address)
                     .await;
                 redirects.push_str(&format!("{address}=return({proxy_address});"));
             }
             self.redirects.push(redirects);
-            self.set_failpoints(playground, from, failpoint_settings);
+            self.set_failpoints(deployment, from, failpoint_settings);
         }
-        for server in playground.globals() {
+        for server in deployment.globals() {
             server.start().await.unwrap();
         }
         for node in 0..layout.nodes {
-            playground.wait_global_ready(node).await.unwrap();
+            deployment.wait_global_ready(node).await.unwrap();
         }
     }
 
-    async fn proxy_zone_links(&mut self, playground: &Playground, zone: usize) {
-        let layout = playground.layout();
-        let target_zone = &playground.zones()[zone];
+    async fn proxy_zone_links(&mut self, deployment: &LocalDeployment, zone: usize) {
+        let layout = deployment.layout();
+        let target_zone = &deployment.zones()[zone];
         let mut globals = Vec::new();
         for node in 0..layout.nodes {
             // Listen on the node's own IP address, because that is what its certificate is valid
@@ -142,19 +142,19 @@ impl Links {
         let zone_address = layout.zone_address(zone);
         let mut names = Vec::new();
         for (index, role) in ProxyRole::ALL.into_iter().enumerate() {
-            let address = proxy_address(playground, 180 + 10 * zone + index);
+            let address = proxy_address(deployment, 180 + 10 * zone + index);
             let link = Link::AgentToZone { zone, role };
             self.add(link, (address, 5678).into(), (zone_address, 5678).into())
                 .await;
             names.push(address.to_string());
         }
         control_plane.set_flag("--san", &names.join(","));
-        let advertised = (proxy_address(playground, 140 + zone), INGRESS_PORT).into();
+        let advertised = (proxy_address(deployment, 140 + zone), INGRESS_PORT).into();
         let ingress = (zone_address, INGRESS_PORT).into();
         self.add(Link::ToIngress { zone }, advertised, ingress)
             .await;
         control_plane.restart().await.unwrap();
-        playground
+        deployment
             .wait_zone_ready(control_plane.name())
             .await
             .unwrap();
@@ -162,11 +162,11 @@ impl Links {
 }
 
 /// Returns an address in the deployment's subnet that no process uses.
-fn proxy_address(playground: &Playground, last_octet: usize) -> Ipv4Addr {
+fn proxy_address(deployment: &LocalDeployment, last_octet: usize) -> Ipv4Addr {
     Ipv4Addr::new(
         127,
         0,
-        playground.layout().net,
+        deployment.layout().net,
         u8::try_from(last_octet).unwrap(),
     )
 }

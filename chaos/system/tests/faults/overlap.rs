@@ -86,7 +86,7 @@ async fn every_check_detects_its_violation() {
 
     assert!(!is_broken(BrokenPromise::WrongBackend));
     let wrong_route = site::yaml(&[site::route("east", "west")]);
-    site.playground.apply(&wrong_route).await.unwrap();
+    site.deployment.apply(&wrong_route).await.unwrap();
     detects(BrokenPromise::WrongBackend).await;
 
     let (zone, role) = (0, ProxyRole::Gateway);
@@ -107,7 +107,7 @@ async fn assert_clock_jumps(nemesis: &Nemesis, process: SiteProcess) {
     let url = nemesis.site.ready_url(process).unwrap();
     nemesis.clocks.set(process, SignedDuration::from_hours(2));
     wait_until("the clock has jumped", DEADLINE, || async {
-        let response = nemesis.site.playground.probe().get(&url, None).await?;
+        let response = nemesis.site.deployment.probe().get(&url, None).await?;
         let date = DateTimeParser::new().parse_timestamp(response.header("date"));
         let offset = date.unwrap().duration_since(Timestamp::now());
         let has_jumped = offset > SignedDuration::from_hours(1);

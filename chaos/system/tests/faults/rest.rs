@@ -8,7 +8,7 @@ use std::time::Duration;
 use http::{HeaderName, Method, header};
 use serde_json::{Value, json};
 use torii_client::context::{ConnectionFlags, ControlPlaneTarget};
-use torii_local::Playground;
+use torii_local::LocalDeployment;
 
 const ROUTES_PATH: &str = "/meshes/default/meshgatewayroutes";
 const DATAPLANES_PATH: &str = "/meshes/default/dataplanes";
@@ -54,8 +54,8 @@ pub(crate) struct Rest {
 }
 
 impl Rest {
-    pub(crate) fn for_playground(playground: &Playground) -> Self {
-        let layout = playground.layout();
+    pub(crate) fn for_deployment(deployment: &LocalDeployment) -> Self {
+        let layout = deployment.layout();
         let addresses = (0..layout.nodes).map(|node| layout.node_address(node));
         Self::new(layout.global_context(), addresses)
     }

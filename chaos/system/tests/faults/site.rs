@@ -13,7 +13,7 @@ use tokio::net::TcpListener;
 use tokio::task::JoinSet;
 use torii_api_types::status::ProxyState;
 use torii_local::demo_app::{self, Responder};
-use torii_local::{Playground, PlaygroundOptions, Server};
+use torii_local::{LocalDeployment, LocalOptions, Server};
 
 use crate::binary;
 use crate::links::{Link, Links};
@@ -80,7 +80,7 @@ impl fmt::Debug for SiteProcess {
 /// The running deployment. If a test fails, its logs are copied to `target/chaos`.
 pub(crate) struct TwoZoneSite {
     agents: BTreeMap<SiteProcess, Server>,
-    pub(crate) playground: Playground,
+    pub(crate) deployment: LocalDeployment,
     pub(crate) links: Links,
     _backends: JoinSet<std::convert::Infallible>,
 }
@@ -89,7 +89,7 @@ impl TwoZoneSite {
     /// Starts all processes, without waiting for the proxies. `failpoints` applies to all control
     /// planes. `configure` is called before the last start of each process.
     pub(crate) async fn start(
-        options: PlaygroundOptions,
+        options: LocalOptions,
         failpoints: &str,
         configure: impl Fn(SiteProcess, &Server),
     ) -> Self {
@@ -99,21 +99,21 @@ impl TwoZoneSite {
         // fail by design.
         let timeouts = ["--warming-timeout=1h", "--deregistration-delay=1h"];
         options.zone_arguments.extend(timeouts.map(str::to_owned));
-        let playground = Playground::start(options).await.unwrap();
-        playground.apply(&yaml(&resources())).await.unwrap();
-        for (node, server) in playground.globals().iter().enumerate() {
+        let deployment = LocalDeployment::start(options).await.unwrap();
+        deployment.apply(&yaml(&resources())).await.unwrap();
+        for (node, server) in deployment.globals().iter().enumerate() {
             configure(SiteProcess::Global(node), server);
         }
-        for zone in playground.zones() {
+        for zone in deployment.zones() {
             let server = &zone.control_plane;
             server.set_variable("FAILPOINTS", Some(failpoints));
             configure(SiteProcess::Zone(zone.index), server);
         }
-        let links = Links::install(&playground, failpoints).await;
+        let links = Links::install(&deployment, failpoints).await;
         let mut backends = JoinSet::new();
         let mut agents = BTreeMap::new();
         for (zone, zone_name) in ZONES.into_iter().enumerate() {
-            let address = playground.layout().zone_address(zone);
+            let address = deployment.layout().zone_address(zone);
             for (service, port) in services(zone) {
                 let listener = TcpListener::bind((address, port)).await.unwrap();
                 let (message, echo) = (service.into(), false);
@@ -121,10 +121,10 @@ impl TwoZoneSite {
             }
             for role in ProxyRole::ALL {
                 let process = SiteProcess::Agent(zone, role);
-                let (kind, body) = proxy_resource(&playground, &links, zone, role);
+                let (kind, body) = proxy_resource(&deployment, &links, zone, role);
                 let name = process.name();
                 let document = format!("type: {kind}\nname: {name}\n{body}\n");
-                let server = playground.stopped_proxy(zone_name, &name, &document).await;
+                let server = deployment.stopped_proxy(zone_name, &name, &document).await;
                 let server = server.unwrap();
                 let xds = links.address(Link::AgentToZone { zone, role });
                 server.set_flag("--cp-address", &format!("https://{xds}"));
@@ -136,7 +136,7 @@ impl TwoZoneSite {
         }
         Self {
             agents,
-            playground,
+            deployment,
             links,
             _backends: backends,
         }
@@ -144,8 +144,8 @@ impl TwoZoneSite {
 
     pub(crate) fn server(&self, process: SiteProcess) -> &Server {
         match process {
-            SiteProcess::Global(node) => &self.playground.globals()[node],
-            SiteProcess::Zone(zone) => &self.playground.zones()[zone].control_plane,
+            SiteProcess::Global(node) => &self.deployment.globals()[node],
+            SiteProcess::Zone(zone) => &self.deployment.zones()[zone].control_plane,
             SiteProcess::Agent(..) => &self.agents[&process],
         }
     }
@@ -153,8 +153,8 @@ impl TwoZoneSite {
     /// Returns the URL of a control plane's `/ready`, or `None` for an agent.
     pub(crate) fn ready_url(&self, process: SiteProcess) -> Option<String> {
         let address = match process {
-            SiteProcess::Global(node) => self.playground.layout().node_address(node),
-            SiteProcess::Zone(zone) => self.playground.layout().zone_address(zone),
+            SiteProcess::Global(node) => self.deployment.layout().node_address(node),
+            SiteProcess::Zone(zone) => self.deployment.layout().zone_address(zone),
             SiteProcess::Agent(..) => return None,
         };
         Some(format!("http://{address}:5680/ready"))
@@ -165,7 +165,7 @@ impl TwoZoneSite {
         let Some(url) = self.ready_url(process) else {
             return Ok(());
         };
-        let response = self.playground.probe().get(&url, None).await?;
+        let response = self.deployment.probe().get(&url, None).await?;
         let is_ready = response.status.is_success();
         is_ready
             .then_some(())
@@ -178,7 +178,7 @@ impl TwoZoneSite {
         for process in SiteProcess::all() {
             self.check_ready(process).await?;
         }
-        let status = self.playground.status().await;
+        let status = self.deployment.status().await;
         let status = status.map_err(|error| error.to_string())?;
         for name in ZONES {
             let zone = status.zones.iter().find(|zone| zone.name == name);
@@ -262,12 +262,12 @@ fn services(zone: usize) -> [(&'static str, u16); 2] {
 
 /// Returns the type of a proxy's resource, and its other fields except the name as YAML.
 fn proxy_resource(
-    playground: &Playground,
+    deployment: &LocalDeployment,
     links: &Links,
     zone: usize,
     role: ProxyRole,
 ) -> (&'static str, String) {
-    let address = playground.layout().zone_address(zone);
+    let address = deployment.layout().zone_address(zone);
     let dataplane = |networking| {
         let body = format!("mesh: default\nnetworking: {networking}");
         ("Dataplane", body)

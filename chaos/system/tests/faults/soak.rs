@@ -42,7 +42,7 @@ async fn resource_use_levels_off() {
     let timeline = EventTimeline::start();
     let site = TwoZoneSite::start(with_envoy(), FAILPOINTS, |_, _| {}).await;
     let mesh = site::yaml(&[site::mesh("default", CERTIFICATE_LIFETIME)]);
-    site.playground.apply(&mesh).await.unwrap();
+    site.deployment.apply(&mesh).await.unwrap();
     let workload = SiteWorkload::start(&site, timeline, REQUEST_INTERVAL).await;
     let mut samples = Samples::create(&site::output_dir("soak").join("samples.csv"));
 

@@ -6,7 +6,7 @@ mod nemesis;
 mod network;
 mod packets;
 
-use torii_local::{Playground, Server};
+use torii_local::{LocalDeployment, Server};
 
 use crate::links::Links;
 use crate::rest::Rest;
@@ -19,17 +19,19 @@ use nemesis::{FAILPOINT_SETTINGS, FAULTS, Nemesis};
 #[ignore = "needs root"]
 async fn history_is_linearizable_under_node_faults() {
     let mut run = Run::begin().await;
-    let playground = Playground::start(without_envoy().zones(&[])).await.unwrap();
-    let log_tails = LogTailOnPanic(playground.globals());
-    let links = Links::install(&playground, FAILPOINT_SETTINGS).await;
+    let deployment = LocalDeployment::start(without_envoy().zones(&[]))
+        .await
+        .unwrap();
+    let log_tails = LogTailOnPanic(deployment.globals());
+    let links = Links::install(&deployment, FAILPOINT_SETTINGS).await;
     while let Some(round) = run.next_round() {
         let clients = Clients::start(
-            Rest::for_playground(&playground),
+            Rest::for_deployment(&deployment),
             round,
             run.random_below(usize::MAX),
         );
         let mut nemesis = Nemesis {
-            playground: &playground,
+            deployment: &deployment,
             links: &links,
             clients: &clients,
             run: &mut run,
@@ -37,13 +39,13 @@ async fn history_is_linearizable_under_node_faults() {
         for fault in nemesis.run.shuffled(&FAULTS) {
             nemesis.inject(fault).await;
         }
-        playground.check().await.unwrap();
+        deployment.check().await.unwrap();
         clients.verify().await;
     }
     links.assert_used();
     run.finish();
     drop(log_tails);
-    playground.stop().await;
+    deployment.stop().await;
 }
 
 /// Prints the tail of each node's log if the test fails, because the log files are deleted

@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use tokio::task::JoinSet;
-use torii_local::{PlaygroundError, wait_until};
+use torii_local::{LocalError, wait_until};
 
 use crate::DEADLINE;
 use crate::run::EventTimeline;
@@ -95,7 +95,7 @@ impl SiteWorkload {
                 Probe::Fixed(path) => (path.gateway, ZONES[path.backend]),
                 Probe::Changing { gateway } => (gateway, CHANGING_ROUTE),
             };
-            let url = format!("{}/{route}", site.playground.layout().gateway_url(gateway));
+            let url = format!("{}/{route}", site.deployment.layout().gateway_url(gateway));
             let state = ProbeState::default();
             observations.lock().probes.insert(probe, state);
             probers.spawn(Arc::clone(&observations).probe(probe, url, interval));
@@ -162,7 +162,7 @@ impl SiteWorkload {
         &self,
         site: &TwoZoneSite,
         timeout: Duration,
-    ) -> Result<(), PlaygroundError> {
+    ) -> Result<(), LocalError> {
         let in_sync = || {
             wait_until("all processes are in sync", timeout, || {
                 site.check_in_sync()

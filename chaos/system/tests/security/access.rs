@@ -23,7 +23,7 @@ use torii_api::Routes;
 use torii_api_types::status::Status;
 use torii_auth::Action;
 use torii_auth::tls::TlsIdentity;
-use torii_local::Playground;
+use torii_local::LocalDeployment;
 use torii_proto::descriptor;
 
 pub(crate) use callers::context_token;
@@ -90,8 +90,8 @@ struct Ports {
 }
 
 impl Ports {
-    fn new(playground: &Playground) -> Self {
-        let layout = playground.layout();
+    fn new(deployment: &LocalDeployment) -> Self {
+        let layout = deployment.layout();
         Self {
             node: layout.node_address(0),
             zone: layout.zone_address(0),
@@ -240,10 +240,10 @@ impl Table {
 }
 
 /// Returns the state that rejected calls must not change.
-async fn state(playground: &Playground) -> (Status, Status) {
-    let zone = playground.zone_client(ZONE).unwrap();
+async fn state(deployment: &LocalDeployment) -> (Status, Status) {
+    let zone = deployment.zone_client(ZONE).unwrap();
     (
-        playground.status().await.unwrap(),
+        deployment.status().await.unwrap(),
         zone.status().await.unwrap(),
     )
 }
@@ -325,30 +325,30 @@ async fn unauthorized_calls_are_rejected_without_side_effects_or_leaks() {
     let mut options = without_envoy().nodes(1).zones(&[ZONE]);
     options.global_arguments.push("--http".to_owned());
     options.zone_arguments.push("--http".to_owned());
-    let playground = Playground::start(options).await.unwrap();
-    let ports = Ports::new(&playground);
+    let deployment = LocalDeployment::start(options).await.unwrap();
+    let ports = Ports::new(&deployment);
     assert_eq!(
         sources::listening_ports(ports.node),
         BTreeSet::from(NODE_PORTS)
     );
-    let app_port = playground.layout().app_address(0).1;
+    let app_port = deployment.layout().app_address(0).1;
     let mut zone_ports = sources::listening_ports(ports.zone);
     zone_ports.remove(&app_port);
     assert_eq!(zone_ports, BTreeSet::from(ZONE_PORTS));
 
     let global = ports.port(ServerPort::Global(Transport::Secure));
-    let callers = Callers::issue(&playground, &global).await;
+    let callers = Callers::issue(&deployment, &global).await;
     let table = Arc::new(Table {
         ports,
         callers,
         requests: all_requests(),
     });
     // The zone's report of the last write would otherwise count as a change.
-    playground.wait_for_proxies().await.unwrap();
-    let before = state(&playground).await;
+    deployment.wait_for_proxies().await.unwrap();
+    let before = state(&deployment).await;
     let rejected = table.find_mismatches(false).await;
     let leaks = existence_leaks(&table.ports).await;
-    let after = state(&playground).await;
+    let after = state(&deployment).await;
     let served = table.find_mismatches(true).await;
     let failures = [rejected, served, leaks].concat();
     assert!(
@@ -358,16 +358,16 @@ async fn unauthorized_calls_are_rejected_without_side_effects_or_leaks() {
         failures.join("\n")
     );
     assert_eq!(before, after, "rejected calls changed the state");
-    assert!(peer_port_accepts_node_certificate(&playground, &table.ports).await);
-    playground.stop().await;
+    assert!(peer_port_accepts_node_certificate(&deployment, &table.ports).await);
+    deployment.stop().await;
 }
 
 /// Returns whether the peer port accepts a node certificate. It accepts no other caller.
-async fn peer_port_accepts_node_certificate(playground: &Playground, ports: &Ports) -> bool {
-    let dir = playground
+async fn peer_port_accepts_node_certificate(deployment: &LocalDeployment, ports: &Ports) -> bool {
+    let dir = deployment
         .layout()
         .cluster_dir()
-        .join(playground.layout().node_name(0));
+        .join(deployment.layout().node_name(0));
     let read = |name: &str| std::fs::read(dir.join(name)).unwrap();
     let identity = TlsIdentity::from_pem(&read("node.crt"), &read("node.key")).unwrap();
     let address = SocketAddr::from((ports.node, 5686));

@@ -8,8 +8,7 @@ use std::time::{Duration, Instant};
 use http::Method;
 use tempfile::TempDir;
 use torii_local::{
-    HttpProbe, Playground, PlaygroundError, PlaygroundOptions, Server, route_with_header,
-    wait_until,
+    HttpProbe, LocalDeployment, LocalError, LocalOptions, Server, route_with_header, wait_until,
 };
 
 use crate::access::context_token;
@@ -31,7 +30,7 @@ const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The deployment under attack.
 pub(crate) struct Fixture {
-    pub(crate) playground: Playground,
+    pub(crate) deployment: LocalDeployment,
     targets: Targets,
     collector: Collector,
     changes: usize,
@@ -49,11 +48,11 @@ pub(crate) struct Impact {
     /// CPU time of both processes together, in seconds.
     cpu_seconds: f64,
     /// Latency of the slowest health check.
-    pub(crate) health_latency: Result<Duration, PlaygroundError>,
+    pub(crate) health_latency: Result<Duration, LocalError>,
     /// Longest time from an operator's new connection to its first response.
-    pub(crate) operator_latency: Result<Duration, PlaygroundError>,
+    pub(crate) operator_latency: Result<Duration, LocalError>,
     /// Time from writing a change until the gateway serves it.
-    pub(crate) change_latency: Result<Duration, PlaygroundError>,
+    pub(crate) change_latency: Result<Duration, LocalError>,
     /// Log output, in bytes.
     pub(crate) log_bytes: u64,
     pub(crate) held: HeldConnections,
@@ -62,7 +61,7 @@ pub(crate) struct Impact {
 impl Fixture {
     /// Starts a global control plane, a zone and a gateway, each limited to `max_open_files` open
     /// files.
-    pub(crate) async fn start(mut options: PlaygroundOptions, max_open_files: u32) -> Self {
+    pub(crate) async fn start(mut options: LocalOptions, max_open_files: u32) -> Self {
         let dir = tempfile::tempdir().unwrap();
         let limited = dir.path().join("torii");
         let script = format!(
@@ -72,17 +71,19 @@ impl Fixture {
         fs::write(&limited, script).unwrap();
         fs::set_permissions(&limited, fs::Permissions::from_mode(0o755)).unwrap();
         options.binary = limited;
-        let playground = Playground::start(options.zones(&[ZONE])).await.unwrap();
-        let targets = Targets::new(&playground);
+        let deployment = LocalDeployment::start(options.zones(&[ZONE]))
+            .await
+            .unwrap();
+        let targets = Targets::new(&deployment);
         let address = SocketAddr::from((targets.attacker_address(0), 6514));
         let collector = Collector::start(address).await;
-        playground
+        deployment
             .apply_and_wait(&access_log_resources(address))
             .await
             .unwrap();
         Self {
             targets,
-            playground,
+            deployment,
             collector,
             changes: 0,
             _dir: dir,
@@ -91,10 +92,10 @@ impl Fixture {
 
     /// Returns the attacked processes with their addresses.
     fn attacked_servers(&self) -> [(&Server, Ipv4Addr); 2] {
-        let layout = self.playground.layout();
-        let zone = self.playground.zone(ZONE).unwrap();
+        let layout = self.deployment.layout();
+        let zone = self.deployment.zone(ZONE).unwrap();
         [
-            (self.playground.global(0).unwrap(), layout.node_address(0)),
+            (self.deployment.global(0).unwrap(), layout.node_address(0)),
             (&zone.control_plane, layout.zone_address(0)),
         ]
     }
@@ -113,7 +114,7 @@ impl Fixture {
             // Release the connections, so that the next attack starts with a working deployment.
             held = HeldConnections::default();
             wait_until("the deployment recovers", DEADLINE, || async {
-                let healthy = self.playground.status().await;
+                let healthy = self.deployment.status().await;
                 healthy.map(drop).map_err(|error| error.to_string())
             })
             .await
@@ -167,14 +168,14 @@ impl Fixture {
     }
 
     /// Returns the latency of the slowest health check, or an error if a process did not respond.
-    async fn measure_health(&self) -> Result<Duration, PlaygroundError> {
+    async fn measure_health(&self) -> Result<Duration, LocalError> {
         let mut slowest = Duration::ZERO;
         for _ in 0..HEALTH_CHECKS {
             for (server, address) in self.attacked_servers() {
                 let url = format!("http://{address}:5680/healthy");
                 let description = format!("{} reports healthy", server.name());
                 let started = Instant::now();
-                let check = || self.playground.probe().get(&url, None);
+                let check = || self.deployment.probe().get(&url, None);
                 wait_until(&description, TIMEOUT, check).await?;
                 slowest = slowest.max(started.elapsed());
             }
@@ -184,8 +185,8 @@ impl Fixture {
 
     /// Returns the longest time to serve an operator's new connection, or an error if one was not
     /// served.
-    async fn measure_operator_latency(&self) -> Result<Duration, PlaygroundError> {
-        let layout = self.playground.layout();
+    async fn measure_operator_latency(&self) -> Result<Duration, LocalError> {
+        let layout = self.deployment.layout();
         let ports = [
             (&self.targets.global_api, layout.global_context()),
             (&self.targets.zone_api, layout.zone_context(ZONE)),
@@ -212,7 +213,7 @@ impl Fixture {
 
     /// Waits until the request that observed the last change appears in the gateway's access log.
     /// Envoy flushes the log every 10 s.
-    pub(crate) async fn wait_for_access_log(&self) -> Result<(), PlaygroundError> {
+    pub(crate) async fn wait_for_access_log(&self) -> Result<(), LocalError> {
         let line = format!("GET /{} ", self.changes);
         wait_until("the access log arrives", TIMEOUT, || async {
             let logged = self.collector.contains(&line);
@@ -223,20 +224,20 @@ impl Fixture {
 
     /// Applies a route change and returns its propagation time, or an error if it did not reach the
     /// gateway.
-    async fn measure_change(&mut self) -> Result<Duration, PlaygroundError> {
+    async fn measure_change(&mut self) -> Result<Duration, LocalError> {
         self.changes += 1;
         let value = self.changes.to_string();
         let started = Instant::now();
         let route = route_with_header("x-change", &value);
         let written = || async {
-            let written = self.playground.apply(&route).await;
+            let written = self.deployment.apply(&route).await;
             written.map_err(|error| error.to_string())
         };
         wait_until("an operator's write succeeds", TIMEOUT, written).await?;
         // Use a new connection, because an existing one stays on the old listener and its access
         // log.
         let client = HttpProbe::new();
-        let url = format!("{}/{value}", self.playground.layout().gateway_url(0));
+        let url = format!("{}/{value}", self.deployment.layout().gateway_url(0));
         wait_until("the change reaches the gateway", TIMEOUT, || async {
             let response = client.get(&url, Some(HOST)).await?;
             let actual = response.header("x-change").to_owned();
@@ -263,7 +264,7 @@ impl Impact {
 
 impl std::fmt::Display for Impact {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let millis = |time: &Result<Duration, PlaygroundError>| match time {
+        let millis = |time: &Result<Duration, LocalError>| match time {
             Ok(time) => time.as_millis().to_string(),
             Err(_) => "never".to_owned(),
         };

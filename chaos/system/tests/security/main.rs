@@ -98,7 +98,7 @@ async fn deployment_with_tight_limits_keeps_serving_under_attack() {
     if fixture.has_log_line(FORGED_LOG_LINE) {
         failures.push("an unauthenticated client forged a log line".to_owned());
     }
-    fixture.playground.check().await.unwrap();
+    fixture.deployment.check().await.unwrap();
     assert!(failures.is_empty(), "{}", failures.join("\n"));
-    fixture.playground.stop().await;
+    fixture.deployment.stop().await;
 }

@@ -75,14 +75,14 @@ async fn run(seeds: Vec<u64>, meshes: u8) -> Tally {
         }
     });
     join_all(workers).await;
-    site.playground.check().await.unwrap();
+    site.deployment.check().await.unwrap();
     let tally = tally.into_inner().unwrap();
     println!("{tally}in {} s", started.elapsed().as_secs());
     assert!(
         tally.failed_seeds.is_empty(),
         "wrong verdicts for seeds {:?}. Replay one with `make test-status SEED=n`. The logs are in {}",
         tally.failed_seeds,
-        site.playground.keep_files().display()
+        site.deployment.keep_files().display()
     );
     tally
 }

@@ -46,7 +46,7 @@ pub(crate) struct TestMesh<'a> {
 
 impl<'a> TestMesh<'a> {
     pub(crate) async fn start(site: &'a Site, index: u8) -> Self {
-        let net = site.playground.layout().net;
+        let net = site.deployment.layout().net;
         let names = Names { net, index };
         let client = |proxy| Client::new(names.address(Some(proxy)), site.ca.root());
         let clients = [Proxy::Gateway1, Proxy::Gateway2].map(|proxy| (proxy, client(proxy)));
@@ -61,7 +61,7 @@ impl<'a> TestMesh<'a> {
             apps: BTreeMap::new(),
             clients: clients.into(),
         };
-        site.playground.apply(&yaml(&names.base())).await.unwrap();
+        site.deployment.apply(&yaml(&names.base())).await.unwrap();
         for app in App::ALL {
             let application = Application::start(app.service, names.app_address(app)).await;
             mesh.apps.insert(app, application);
@@ -99,12 +99,12 @@ impl<'a> TestMesh<'a> {
             return None;
         }
         changed.retain(|resource| !before.contains(resource));
-        let playground = &self.site.playground;
+        let deployment = &self.site.deployment;
         match action {
             _ if changed.is_empty() => {}
-            Action::SetProxy(..) => drop(playground.apply(&yaml(&changed)).await.unwrap()),
+            Action::SetProxy(..) => drop(deployment.apply(&yaml(&changed)).await.unwrap()),
             Action::SetCertificate(_, Certificate::ExpiresWhileServed) => {
-                playground.apply(&yaml(&changed)).await.unwrap();
+                deployment.apply(&yaml(&changed)).await.unwrap();
                 sleep(SHORT_LIFETIME + Duration::from_secs(1)).await;
             }
             _ => {
@@ -160,18 +160,18 @@ impl<'a> TestMesh<'a> {
 
     async fn delete(&self, resources: &[Value]) {
         if !resources.is_empty() {
-            let (playground, input) = (&self.site.playground, yaml(resources));
-            let deleted = playground.torii(&["delete", "-f", "-"], &input).await;
+            let (deployment, input) = (&self.site.deployment, yaml(resources));
+            let deleted = deployment.torii(&["delete", "-f", "-"], &input).await;
             deleted.unwrap();
         }
     }
 
     async fn set_proxy(&mut self, proxy: Proxy, from: ProxyState, to: ProxyState) {
-        let (playground, name) = (&self.site.playground, self.names.proxy(proxy));
+        let (deployment, name) = (&self.site.deployment, self.names.proxy(proxy));
         match (proxy, from, to) {
             (Proxy::Unrelated, _, ProxyState::Running) => {
                 let arguments = ["delete", "dataplane", &name, "--mesh", UNRELATED_MESH];
-                playground.torii_in(ZONE, &arguments, "").await.unwrap();
+                deployment.torii_in(ZONE, &arguments, "").await.unwrap();
                 return;
             }
             (Proxy::Unrelated, ..) => {
@@ -184,7 +184,7 @@ impl<'a> TestMesh<'a> {
             (_, _, ProxyState::Frozen) => self.proxies[&proxy].freeze(true).await,
             (_, _, ProxyState::StaleCa) => {
                 // The global control plane's certificate is from another CA than the zone's.
-                let other = (playground.layout().node_address(0), 5682);
+                let other = (deployment.layout().node_address(0), 5682);
                 self.link(proxy, other.into()).await;
             }
             (_, ProxyState::Frozen, _) => self.proxies[&proxy].freeze(false).await,
@@ -197,13 +197,13 @@ impl<'a> TestMesh<'a> {
     }
 
     fn zone_address(&self) -> SocketAddr {
-        (self.site.playground.layout().zone_address(0), 5678).into()
+        (self.site.deployment.layout().zone_address(0), 5678).into()
     }
 
     async fn start_proxy(&mut self, proxy: Proxy) {
         let (name, dataplane) = (self.names.proxy(proxy), self.names.dataplane(proxy));
-        let (playground, document) = (&self.site.playground, dataplane.to_string());
-        let server = playground.stopped_proxy(ZONE, &name, &document).await;
+        let (deployment, document) = (&self.site.deployment, dataplane.to_string());
+        let server = deployment.stopped_proxy(ZONE, &name, &document).await;
         let server = server.unwrap();
         let link = self.link(proxy, self.zone_address()).await;
         server.set_flag("--cp-address", &format!("https://{link}"));
@@ -234,7 +234,7 @@ impl<'a> TestMesh<'a> {
         let condition = format!("{ids:?} are connected");
         let connected = wait_until(&condition, DEADLINE * 2, || async {
             sleep(Duration::from_millis(500)).await;
-            let status = self.site.playground.status().await;
+            let status = self.site.deployment.status().await;
             let status = status.map_err(|error| error.to_string())?;
             let reported = status.zones.iter().flat_map(|zone| &zone.proxies);
             let reported: Vec<_> = reported.filter(|proxy| ids.contains(&proxy.id)).collect();

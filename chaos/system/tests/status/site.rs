@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 use tokio::io::AsyncWriteExt as _;
-use torii_local::Playground;
+use torii_local::LocalDeployment;
 use torii_system_tests::support::{binary, with_envoy};
 
 use crate::certificates::Ca;
@@ -15,7 +15,7 @@ pub(crate) const ZONE: &str = "east";
 pub(crate) const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 
 pub(crate) struct Site {
-    pub(crate) playground: Playground,
+    pub(crate) deployment: LocalDeployment,
     pub(crate) ca: Ca,
     /// Number of scenarios that run at a time.
     pub(crate) meshes: u8,
@@ -38,18 +38,18 @@ impl Site {
             "--deregistration-delay=2s".to_owned(),
         ];
         let site = Self {
-            playground: Playground::start(options).await.unwrap(),
+            deployment: LocalDeployment::start(options).await.unwrap(),
             ca: Ca::new(),
             meshes,
         };
         let mesh = json!({"type": "Mesh", "name": UNRELATED_MESH});
-        site.playground.apply(&yaml(&[mesh])).await.unwrap();
+        site.deployment.apply(&yaml(&[mesh])).await.unwrap();
         site
     }
 
     /// Runs `torii` against the global control plane.
     pub(crate) async fn verdict(&self, arguments: &[&str], input: &str) -> Verdict {
-        let context = self.playground.layout().global_context();
+        let context = self.deployment.layout().global_context();
         let mut child = tokio::process::Command::new(binary())
             .args(arguments)
             .env_clear()

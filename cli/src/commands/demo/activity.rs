@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use futures::future::{join_all, select_all};
 use tokio::time::sleep;
-use torii_local::{Playground, PlaygroundError, PlaygroundZone, Server};
+use torii_local::{LocalDeployment, LocalError, LocalZone, Server};
 
 use crate::output::error::print_stderr;
 
@@ -15,10 +15,10 @@ pub(super) const RESTART_DELAY: Duration = Duration::from_secs(15);
 const UNROUTED_EVERY: u32 = 25;
 
 /// Sends 3 to 9 requests per second to each gateway.
-pub(super) async fn send_traffic(playground: &Playground) -> Infallible {
+pub(super) async fn send_traffic(deployment: &LocalDeployment) -> Infallible {
     let started = Instant::now();
-    let send = async |zone: &PlaygroundZone| {
-        let url = playground.layout().gateway_url(zone.index);
+    let send = async |zone: &LocalZone| {
+        let url = deployment.layout().gateway_url(zone.index);
         for number in (0..UNROUTED_EVERY).cycle() {
             let host = if number == 0 {
                 "unknown.example.com"
@@ -26,28 +26,28 @@ pub(super) async fn send_traffic(playground: &Playground) -> Infallible {
                 "foo.example.com"
             };
             // Failures are expected while the user has broken something.
-            let _ = playground.probe().get(&url, Some(host)).await;
+            let _ = deployment.probe().get(&url, Some(host)).await;
             let phase = started.elapsed().as_secs_f64() / 15.0 + zone.index as f64;
             sleep(Duration::from_secs_f64(1.0 / (6.0 + 3.0 * phase.sin()))).await;
         }
     };
-    join_all(playground.zones().iter().map(send)).await;
+    join_all(deployment.zones().iter().map(send)).await;
     std::future::pending().await
 }
 
 /// Restarts the processes that are killed. Returns when one exits in any other way.
-pub(super) async fn supervise(playground: &Playground) -> PlaygroundError {
-    let servers = playground
+pub(super) async fn supervise(deployment: &LocalDeployment) -> LocalError {
+    let servers = deployment
         .servers()
         .map(|server| Box::pin(restart_when_killed(server)));
     select_all(servers).await.0
 }
 
-async fn restart_when_killed(server: &Server) -> PlaygroundError {
+async fn restart_when_killed(server: &Server) -> LocalError {
     loop {
         match server.check().await {
             Ok(()) => sleep(Duration::from_secs(1)).await,
-            Err(PlaygroundError::Exited { status, .. }) if status.contains("SIGKILL") => {
+            Err(LocalError::Exited { status, .. }) if status.contains("SIGKILL") => {
                 let (name, delay) = (server.name(), RESTART_DELAY.as_secs());
                 print_stderr(&format!("{name} was killed; restarting it in {delay} s"));
                 server.kill9().await;

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use torii_api_types::status::{ProxyState, Status};
 
-use torii_local::{Playground, PlaygroundError, ProbeResponse, route_with_header, wait_until};
+use torii_local::{LocalDeployment, LocalError, ProbeResponse, route_with_header, wait_until};
 
 use super::SharedProgress;
 use super::cross_zone::CrossZoneCheck;
@@ -16,121 +16,121 @@ const ROUNDS: usize = 20;
 
 /// Injects each failure in turn and verifies the gateways' responses.
 pub(super) async fn check(
-    playground: &Playground,
+    deployment: &LocalDeployment,
     progress: &SharedProgress,
-) -> Result<(), PlaygroundError> {
+) -> Result<(), LocalError> {
     progress.step("sending requests through both gateways");
-    verify_all_gateways(playground, None).await?;
+    verify_all_gateways(deployment, None).await?;
 
-    let [first, second] = two_zones(playground)?;
+    let [first, second] = two_zones(deployment)?;
     progress.step(&format!(
         "calling a service in zone {second} from zone {first}"
     ));
-    let cross_zone = CrossZoneCheck::start(playground, [first, second]).await?;
+    let cross_zone = CrossZoneCheck::start(deployment, [first, second]).await?;
     cross_zone.verify_cross_zone().await?;
     progress.step("calling another mesh's gateway over mTLS");
     cross_zone.verify_cross_mesh().await?;
 
     progress.step("adding a response header to the route");
-    update_route(playground, "one").await?;
+    update_route(deployment, "one").await?;
 
-    let leader = playground.leader().await?;
+    let leader = deployment.leader().await?;
     progress.step(&format!(
         "killing the leader, {}, with SIGKILL",
-        playground.global(leader)?.name()
+        deployment.global(leader)?.name()
     ));
-    playground.global(leader)?.kill9().await;
-    verify_all_gateways(playground, Some("one")).await?;
+    deployment.global(leader)?.kill9().await;
+    verify_all_gateways(deployment, Some("one")).await?;
 
     progress.step("changing the route with two of three nodes running");
-    update_route(playground, "two").await?;
+    update_route(deployment, "two").await?;
 
     progress.step("stopping all global nodes");
-    for server in playground.globals() {
+    for server in deployment.globals() {
         server.stop().await;
     }
-    verify_all_gateways(playground, Some("two")).await?;
+    verify_all_gateways(deployment, Some("two")).await?;
     cross_zone.verify_cross_zone().await?;
     cross_zone.verify_cross_mesh().await?;
 
     progress.step("draining the cross-zone and cross-mesh proxies");
     cross_zone.stop().await?;
 
-    let [restarted, _] = two_zones(playground)?;
+    let [restarted, _] = two_zones(deployment)?;
     progress.step(&format!(
         "restarting zone {restarted} while the global is down"
     ));
-    playground.zone(restarted)?.control_plane.restart().await?;
-    playground.wait_zone_ready(restarted).await?;
-    verify_all_gateways(playground, Some("two")).await?;
+    deployment.zone(restarted)?.control_plane.restart().await?;
+    deployment.wait_zone_ready(restarted).await?;
+    verify_all_gateways(deployment, Some("two")).await?;
 
-    let [_, other] = two_zones(playground)?;
+    let [_, other] = two_zones(deployment)?;
     for zone in [restarted, other] {
         progress.step(&format!(
             "restarting Envoy in zone {zone} while the global is down"
         ));
-        let gateway = playground.gateway(zone)?;
+        let gateway = deployment.gateway(zone)?;
         gateway.kill9().await;
         gateway.start().await?;
-        wait_for_gateway(playground, zone, Some("two")).await?;
+        wait_for_gateway(deployment, zone, Some("two")).await?;
     }
-    verify_all_gateways(playground, Some("two")).await?;
+    verify_all_gateways(deployment, Some("two")).await?;
 
     progress
         .step("restarting the global and verifying that state is preserved and changes propagate");
-    for server in playground.globals() {
+    for server in deployment.globals() {
         server.start().await?;
     }
-    for index in 0..playground.globals().len() {
-        playground.wait_global_ready(index).await?;
+    for index in 0..deployment.globals().len() {
+        deployment.wait_global_ready(index).await?;
     }
-    verify_all_gateways(playground, Some("two")).await?;
+    verify_all_gateways(deployment, Some("two")).await?;
     // `--wait` skips zones that have not reconnected yet.
-    wait_until_synced(playground).await?;
-    update_route(playground, "three").await?;
-    wait_until_synced(playground).await?;
-    playground.check().await
+    wait_until_synced(deployment).await?;
+    update_route(deployment, "three").await?;
+    wait_until_synced(deployment).await?;
+    deployment.check().await
 }
 
-fn two_zones(playground: &Playground) -> Result<[&str; 2], PlaygroundError> {
-    match playground.zones() {
+fn two_zones(deployment: &LocalDeployment) -> Result<[&str; 2], LocalError> {
+    match deployment.zones() {
         [first, second, ..] => Ok([first.control_plane.name(), second.control_plane.name()]),
-        _ => Err(PlaygroundError::Unexpected(
+        _ => Err(LocalError::Unexpected(
             "the check needs two zones".to_owned(),
         )),
     }
 }
 
 /// Applies the route with a new header value and verifies it in every zone.
-async fn update_route(playground: &Playground, value: &str) -> Result<(), PlaygroundError> {
-    playground
+async fn update_route(deployment: &LocalDeployment, value: &str) -> Result<(), LocalError> {
+    deployment
         .apply_and_wait(&route_with_header(HEADER, value))
         .await?;
-    for zone in playground.zones() {
+    for zone in deployment.zones() {
         let name = zone.control_plane.name();
         // `--wait` reported the change as served, so the first response must include it.
-        let response = playground
+        let response = deployment
             .request(name, "/")
             .await
-            .map_err(PlaygroundError::Unexpected)?;
-        verify_response(name, &response, Some(value)).map_err(PlaygroundError::Unexpected)?;
+            .map_err(LocalError::Unexpected)?;
+        verify_response(name, &response, Some(value)).map_err(LocalError::Unexpected)?;
     }
     Ok(())
 }
 
 /// Verifies repeatedly that every gateway returns the expected response.
 async fn verify_all_gateways(
-    playground: &Playground,
+    deployment: &LocalDeployment,
     value: Option<&str>,
-) -> Result<(), PlaygroundError> {
+) -> Result<(), LocalError> {
     for _ in 0..ROUNDS {
-        for zone in playground.zones() {
+        for zone in deployment.zones() {
             let name = zone.control_plane.name();
-            let response = playground
+            let response = deployment
                 .request(name, "/")
                 .await
-                .map_err(PlaygroundError::Unexpected)?;
-            verify_response(name, &response, value).map_err(PlaygroundError::Unexpected)?;
+                .map_err(LocalError::Unexpected)?;
+            verify_response(name, &response, value).map_err(LocalError::Unexpected)?;
         }
     }
     Ok(())
@@ -138,13 +138,13 @@ async fn verify_all_gateways(
 
 /// Waits until a restarted gateway returns the expected response.
 async fn wait_for_gateway(
-    playground: &Playground,
+    deployment: &LocalDeployment,
     zone: &str,
     value: Option<&str>,
-) -> Result<(), PlaygroundError> {
+) -> Result<(), LocalError> {
     let description = format!("the gateway in zone {zone} responds again");
     wait_until(&description, DEADLINE, || async {
-        let response = playground.request(zone, "/").await?;
+        let response = deployment.request(zone, "/").await?;
         verify_response(zone, &response, value)
     })
     .await
@@ -170,16 +170,16 @@ fn verify_response(
 
 /// Waits until every zone is connected and every gateway has acknowledged its configuration, then
 /// returns the status.
-pub(super) async fn wait_until_synced(playground: &Playground) -> Result<Status, PlaygroundError> {
+pub(super) async fn wait_until_synced(deployment: &LocalDeployment) -> Result<Status, LocalError> {
     wait_until(
         "every gateway has acknowledged its configuration",
         DEADLINE,
         || async {
-            let status = playground
+            let status = deployment
                 .status()
                 .await
                 .map_err(|error| error.to_string())?;
-            for zone in playground.zones() {
+            for zone in deployment.zones() {
                 let name = zone.control_plane.name();
                 let reported = status
                     .zones

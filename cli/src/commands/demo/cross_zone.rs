@@ -3,7 +3,7 @@
 //! The mesh `shop` has a gateway in the first zone and a service in the second zone only. A client
 //! in the mesh `clients` calls that gateway.
 
-use torii_local::{HttpProbe, Playground, PlaygroundError, Server, wait_until};
+use torii_local::{HttpProbe, LocalDeployment, LocalError, Server, wait_until};
 
 use super::check::DEADLINE;
 
@@ -73,15 +73,15 @@ pub(super) struct CrossZoneCheck {
 impl CrossZoneCheck {
     /// Starts the proxies in the two zones.
     pub(super) async fn start(
-        playground: &Playground,
+        deployment: &LocalDeployment,
         [local, remote]: [&str; 2],
-    ) -> Result<Self, PlaygroundError> {
+    ) -> Result<Self, LocalError> {
         let address = |zone: &str| {
-            let index = playground.zone(zone)?.index;
-            Ok::<_, PlaygroundError>(playground.layout().zone_address(index).to_string())
+            let index = deployment.zone(zone)?.index;
+            Ok::<_, LocalError>(deployment.layout().zone_address(index).to_string())
         };
         let (local_ip, remote_ip) = (address(local)?, address(remote)?);
-        playground.apply(MESHES).await?;
+        deployment.apply(MESHES).await?;
         let documents = [
             (remote, "ingress", INGRESS),
             (remote, "shelf", BACKEND),
@@ -93,7 +93,7 @@ impl CrossZoneCheck {
             let document = document
                 .replace("REMOTE_IP", &remote_ip)
                 .replace("LOCAL_IP", &local_ip);
-            proxies.push(playground.proxy(zone, name, &document).await?);
+            proxies.push(deployment.proxy(zone, name, &document).await?);
         }
         Ok(Self {
             proxies,
@@ -104,7 +104,7 @@ impl CrossZoneCheck {
     }
 
     /// Verifies that a service in the remote zone responds through its zone ingress.
-    pub(super) async fn verify_cross_zone(&self) -> Result<(), PlaygroundError> {
+    pub(super) async fn verify_cross_zone(&self) -> Result<(), LocalError> {
         self.verify(
             "the service in the remote zone responds",
             &self.cross_zone_url,
@@ -113,12 +113,12 @@ impl CrossZoneCheck {
     }
 
     /// Verifies that an application can reach another mesh's gateway.
-    pub(super) async fn verify_cross_mesh(&self) -> Result<(), PlaygroundError> {
+    pub(super) async fn verify_cross_mesh(&self) -> Result<(), LocalError> {
         self.verify("the cross-mesh gateway responds", &self.cross_mesh_url)
             .await
     }
 
-    async fn verify(&self, description: &str, url: &str) -> Result<(), PlaygroundError> {
+    async fn verify(&self, description: &str, url: &str) -> Result<(), LocalError> {
         wait_until(description, DEADLINE, || async {
             // A pooled connection to the TCP outbound would delay the proxy's shutdown.
             let response = HttpProbe::new().get(url, Some("shop.mesh")).await?;
@@ -130,13 +130,13 @@ impl CrossZoneCheck {
     }
 
     /// Stops the proxies gracefully, and verifies that none of them interrupted a connection.
-    pub(super) async fn stop(self) -> Result<(), PlaygroundError> {
+    pub(super) async fn stop(self) -> Result<(), LocalError> {
         for proxy in self.proxies.iter().rev() {
             proxy.stop().await;
             let log = std::fs::read_to_string(proxy.log()).unwrap_or_default();
             if log.contains("--drain-time elapsed") {
                 let reason = format!("proxy {} did not drain in time", proxy.name());
-                return Err(PlaygroundError::Unexpected(reason));
+                return Err(LocalError::Unexpected(reason));
             }
         }
         Ok(())

@@ -1,6 +1,6 @@
 //! Hints that are printed once the demo is running.
 
-use torii_local::Playground;
+use torii_local::LocalDeployment;
 
 use super::activity::RESTART_DELAY;
 use crate::error::Failure;
@@ -9,12 +9,12 @@ use crate::error::Failure;
 const HTTP_PORT: u16 = 5681;
 
 /// Returns commands that the user can run as printed.
-pub(super) async fn render(playground: &Playground) -> Result<String, Failure> {
-    let layout = playground.layout();
+pub(super) async fn render(deployment: &LocalDeployment) -> Result<String, Failure> {
+    let layout = deployment.layout();
     let mut text =
         "\nSend requests through the gateways. Each responds with the name of its zone:\n"
             .to_owned();
-    for zone in playground.zones() {
+    for zone in deployment.zones() {
         let url = layout.gateway_url(zone.index);
         text.push_str(&format!("  curl -H 'Host: foo.example.com' {url}/\n"));
     }
@@ -22,7 +22,7 @@ pub(super) async fn render(playground: &Playground) -> Result<String, Failure> {
         "\nKill a process, and watch it fail and recover. The demo restarts it after {} s:\n",
         RESTART_DELAY.as_secs()
     ));
-    for zone in playground.zones().iter().take(1) {
+    for zone in deployment.zones().iter().take(1) {
         for server in zone
             .gateway
             .iter()
@@ -40,7 +40,7 @@ pub(super) async fn render(playground: &Playground) -> Result<String, Failure> {
         context.display(),
         layout.log_dir().display()
     ));
-    let (node, link) = playground.client()?.login_link().await?;
+    let (node, link) = deployment.client()?.login_link().await?;
     let node = node.trim_start_matches("https://");
     let host = node.rsplit_once(':').map_or(node, |(host, _)| host);
     text.push_str(&format!(

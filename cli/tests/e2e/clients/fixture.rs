@@ -7,7 +7,7 @@ use std::path::Path;
 use std::process::Command;
 
 use tempfile::TempDir;
-use torii_local::Playground;
+use torii_local::LocalDeployment;
 
 use super::client::tools_dir;
 use super::delay_proxy;
@@ -22,7 +22,7 @@ const CLIENTS_DIR: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/e2e/client
 
 /// The deployment and the clients' home directory.
 pub(super) struct ClientFixture {
-    playground: Playground,
+    deployment: LocalDeployment,
     /// The service that serves the browser's test page.
     pub(super) shop: WebService,
     home: TempDir,
@@ -34,8 +34,8 @@ impl ClientFixture {
     pub(super) async fn start(extra_routes: &str) -> Self {
         let mut options = with_envoy().nodes(1).zones(&["east"]);
         options.apps = false;
-        let playground = Playground::start(options).await.unwrap();
-        let address = playground.layout().zone_address(0);
+        let deployment = LocalDeployment::start(options).await.unwrap();
+        let address = deployment.layout().zone_address(0);
         let socket_address = |port| SocketAddr::from((address, port));
         let shop = WebService::start("shop", socket_address(7001)).await;
         WebService::start("blog", socket_address(7002)).await;
@@ -55,7 +55,7 @@ impl ClientFixture {
             nginx: None,
             home: tempfile::tempdir().unwrap(),
             shop,
-            playground,
+            deployment,
         };
         for (name, service, port, protocol) in [
             ("shop", "shop", 7001, "http"),
@@ -89,18 +89,18 @@ impl ClientFixture {
             "{extra_routes}{secret}---\n{}",
             include_str!("resources.yaml")
         );
-        fixture.playground.apply_and_wait(&documents).await.unwrap();
+        fixture.deployment.apply_and_wait(&documents).await.unwrap();
         fixture.with_nginx().await
     }
 
     pub(super) async fn stop(self) {
         drop(self.nginx);
-        self.playground.stop().await;
+        self.deployment.stop().await;
     }
 
     /// Returns the gateway's IP address.
     pub(super) fn address(&self) -> Ipv4Addr {
-        self.playground.layout().zone_address(0)
+        self.deployment.layout().zone_address(0)
     }
 
     /// Returns the environment variables for test case scripts.
@@ -138,7 +138,7 @@ impl ClientFixture {
              tags: {{kuma.io/service: {service}, kuma.io/protocol: {protocol}}}}}]}}}}"
         );
         let applied = self
-            .playground
+            .deployment
             .torii_in("east", &["apply", "-f", "-"], &dataplane);
         applied.await.unwrap();
     }

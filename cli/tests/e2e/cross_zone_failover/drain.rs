@@ -18,7 +18,7 @@ pub(super) async fn check_ingress_drain_interrupts_no_requests(
     fixture: &MultiZoneFixture,
     ingress: &Server,
 ) {
-    let [east, west] = [0, 1].map(|zone| fixture.playground.layout().zone_address(zone));
+    let [east, west] = [0, 1].map(|zone| fixture.deployment.layout().zone_address(zone));
     // The test acts as the application of `slow`. No other zone has that service, so a retry cannot
     // hide an interrupted request.
     let application = TcpListener::bind((west, 5001)).await.unwrap();

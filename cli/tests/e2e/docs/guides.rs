@@ -3,10 +3,10 @@
 //! The guides are written for `make demo`. To save time, a test starts only the nodes and zones
 //! that its guide uses.
 
-use torii_local::{Playground, PlaygroundOptions};
+use torii_local::{LocalDeployment, LocalOptions};
 
 use crate::examples::runner::ExampleRunner;
-use crate::examples::stop_playground;
+use crate::examples::stop_deployment;
 use crate::transparent_proxy::rerun_in_namespace;
 use crate::with_envoy;
 
@@ -83,25 +83,25 @@ async fn transparent_proxy() {
     }
 }
 
-async fn run_guide(page: &str, options: PlaygroundOptions) {
+async fn run_guide(page: &str, options: LocalOptions) {
     let envoy = options.envoy.clone().unwrap();
-    let playground = Playground::start(options).await.unwrap();
-    let mut runner = ExampleRunner::new(&playground, &envoy);
+    let deployment = LocalDeployment::start(options).await.unwrap();
+    let mut runner = ExampleRunner::new(&deployment, &envoy);
     if page == TRANSPARENT_PROXY_PAGE {
         runner.install_fake_sudo();
     }
     runner.run_page(page).await;
-    stop_playground(playground, runner).await;
+    stop_deployment(deployment, runner).await;
 }
 
-fn full_demo(options: PlaygroundOptions) -> PlaygroundOptions {
+fn full_demo(options: LocalOptions) -> LocalOptions {
     options
 }
 
-fn two_zones(options: PlaygroundOptions) -> PlaygroundOptions {
+fn two_zones(options: LocalOptions) -> LocalOptions {
     options.nodes(1)
 }
 
-fn one_zone(options: PlaygroundOptions) -> PlaygroundOptions {
+fn one_zone(options: LocalOptions) -> LocalOptions {
     options.nodes(1).zones(&["east"])
 }

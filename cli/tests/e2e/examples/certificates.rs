@@ -7,11 +7,11 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject as _;
-use torii_local::{Playground, wait_until};
+use torii_local::{LocalDeployment, wait_until};
 
 use super::runner::ExampleRunner;
 use super::tls::Connection;
-use super::{start_playground, stop_playground};
+use super::{start_deployment, stop_deployment};
 use crate::DEADLINE;
 use crate::wait_status::expect_exit_code;
 
@@ -21,13 +21,13 @@ const BLOG: &str = "blog.example.com";
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs Envoy, curl, openssl"]
 async fn certificate_updates_do_not_disrupt_traffic() {
-    let (playground, mut runner) = start_playground().await;
+    let (deployment, mut runner) = start_deployment().await;
     runner.run_example("https").await;
-    let gateway = SocketAddr::from((playground.layout().zone_address(0), 8443));
+    let gateway = SocketAddr::from((deployment.layout().zone_address(0), 8443));
     check_rotation_fails_no_requests(gateway, &runner).await;
-    check_invalid_certificate_keeps_last_known_good(gateway, &playground, &runner).await;
-    check_inline_certificates(gateway, &playground, &runner).await;
-    stop_playground(playground, runner).await;
+    check_invalid_certificate_keeps_last_known_good(gateway, &deployment, &runner).await;
+    check_inline_certificates(gateway, &deployment, &runner).await;
+    stop_deployment(deployment, runner).await;
 }
 
 async fn check_rotation_fails_no_requests(gateway: SocketAddr, runner: &ExampleRunner) {
@@ -60,7 +60,7 @@ async fn check_rotation_fails_no_requests(gateway: SocketAddr, runner: &ExampleR
 
 async fn check_invalid_certificate_keeps_last_known_good(
     gateway: SocketAddr,
-    playground: &Playground,
+    deployment: &LocalDeployment,
     runner: &ExampleRunner,
 ) {
     let last_known_good = Connection::open(gateway, BLOG).await.unwrap();
@@ -75,7 +75,7 @@ async fn check_invalid_certificate_keeps_last_known_good(
         "status reports the invalid certificate",
         DEADLINE,
         || async {
-            let status = playground
+            let status = deployment
                 .status()
                 .await
                 .map_err(|error| error.to_string())?;
@@ -101,7 +101,7 @@ async fn check_invalid_certificate_keeps_last_known_good(
     let changed = text.replace("value: /\n", "value: /new\n");
     assert_ne!(changed, text);
     // The written certificate of one listener is still not in effect.
-    let stderr = expect_exit_code(3, playground.apply_and_wait(&changed).await);
+    let stderr = expect_exit_code(3, deployment.apply_and_wait(&changed).await);
     assert!(stderr.contains("last known good"), "{stderr}");
     for host in [SHOP, BLOG] {
         let mut connection = Connection::open(gateway, host).await.unwrap();
@@ -118,7 +118,7 @@ async fn check_invalid_certificate_keeps_last_known_good(
 
 async fn check_inline_certificates(
     gateway: SocketAddr,
-    playground: &Playground,
+    deployment: &LocalDeployment,
     runner: &ExampleRunner,
 ) {
     let script = "sh deploy/examples/certificate.sh";
@@ -132,7 +132,7 @@ async fn check_inline_certificates(
     let changed = listeners
         .replace("secret: blog", &format!("inline: {bytes}"))
         .replace("secret: wildcard", &format!("inlineString: {text:?}"));
-    playground.apply_and_wait(&changed).await.unwrap();
+    deployment.apply_and_wait(&changed).await.unwrap();
     for (host, file) in [(BLOG, "bytes.crt"), ("any.example.com", "text.crt")] {
         let mut connection = Connection::open(gateway, host).await.unwrap();
         connection.send_request().await.unwrap();

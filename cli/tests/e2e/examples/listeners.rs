@@ -4,31 +4,31 @@ use std::net::SocketAddr;
 
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
-use torii_local::{Playground, wait_until};
+use torii_local::{LocalDeployment, wait_until};
 
 use super::runner::ExampleRunner;
-use super::{start_playground, stop_playground};
+use super::{start_deployment, stop_deployment};
 use crate::DEADLINE;
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs Envoy, curl, openssl"]
 async fn listener_examples_match_readmes() {
-    let (playground, mut runner) = start_playground().await;
+    let (deployment, mut runner) = start_deployment().await;
     for example in ["https", "tls-passthrough", "tls-terminate", "tcp"] {
         runner.run_example(example).await;
     }
-    check_connection_limit(&playground, &mut runner).await;
+    check_connection_limit(&deployment, &mut runner).await;
     runner.run_example("behind-a-load-balancer").await;
     runner.run_example("external-service").await;
     // Must run last, because a later `--wait` could still report the failures that this check
     // causes.
-    check_external_service_verifies_ca(&playground, &runner).await;
-    stop_playground(playground, runner).await;
+    check_external_service_verifies_ca(&deployment, &runner).await;
+    stop_deployment(deployment, runner).await;
 }
 
 /// Requires the "external-service" example to be applied.
-async fn check_external_service_verifies_ca(playground: &Playground, runner: &ExampleRunner) {
-    let gateway = format!("{}:8080", playground.layout().zone_address(0));
+async fn check_external_service_verifies_ca(deployment: &LocalDeployment, runner: &ExampleRunner) {
+    let gateway = format!("{}:8080", deployment.layout().zone_address(0));
     let status_of = async |path: &str| {
         let curl = format!("curl -s -o /dev/null -w '%{{http_code}}' http://{gateway}/{path}");
         runner.run(&curl).await
@@ -57,9 +57,9 @@ async fn check_external_service_verifies_ca(playground: &Playground, runner: &Ex
     assert_eq!(status_of("secure/partner").await, "200");
 }
 
-async fn check_connection_limit(playground: &Playground, runner: &mut ExampleRunner) {
+async fn check_connection_limit(deployment: &LocalDeployment, runner: &mut ExampleRunner) {
     runner.run_example("connection-limit").await;
-    let gateway = SocketAddr::from((playground.layout().zone_address(0), 8082));
+    let gateway = SocketAddr::from((deployment.layout().zone_address(0), 8082));
     // The example's request has finished, but Envoy may still count its connection.
     let mut first = wait_until("the first connection is accepted", DEADLINE, || {
         connect(gateway)

@@ -3,12 +3,12 @@
 use std::net::SocketAddr;
 
 use torii_api_types::status::ProxyState;
-use torii_local::{Playground, wait_until};
+use torii_local::{LocalDeployment, wait_until};
 
 use super::backend::RecordingBackend;
 use super::runner::ExampleRunner;
 use super::tls::Connection;
-use super::{backend, protocols, start_playground, stop_playground};
+use super::{backend, protocols, start_deployment, stop_deployment};
 use crate::DEADLINE;
 
 /// Mesh setting that makes workload certificates expire after 10 s, 2 s after their renewal.
@@ -36,7 +36,7 @@ const EXTERNAL_SERVICES: &str = "{type: ExternalService, mesh: guarded, name: gr
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs Envoy, curl, openssl"]
 async fn mtls_example_authenticates_gateway_and_enforces_permissions() {
-    let (playground, mut runner) = start_playground().await;
+    let (deployment, mut runner) = start_deployment().await;
     runner.run_example("mtls").await;
     let file = runner.file("deploy/examples/mtls/mesh.yaml");
     let mesh = std::fs::read_to_string(file).unwrap();
@@ -47,34 +47,34 @@ async fn mtls_example_authenticates_gateway_and_enforces_permissions() {
         "the denied requests are no longer reported",
         DEADLINE,
         || async {
-            let applied = playground.apply_and_wait(&short_lived).await;
+            let applied = deployment.apply_and_wait(&short_lived).await;
             applied.map_err(|error| error.to_string())
         },
     )
     .await
     .unwrap();
-    check_requests_succeed_during_certificate_rotation(&playground).await;
-    playground.apply_and_wait(&mesh).await.unwrap();
-    check_requests_succeed_while_zone_is_down(&playground).await;
-    check_permission_changes_apply_after_restart(&playground, &runner).await;
-    stop_playground(playground, runner).await;
+    check_requests_succeed_during_certificate_rotation(&deployment).await;
+    deployment.apply_and_wait(&mesh).await.unwrap();
+    check_requests_succeed_while_zone_is_down(&deployment).await;
+    check_permission_changes_apply_after_restart(&deployment, &runner).await;
+    stop_deployment(deployment, runner).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs Envoy, curl, openssl"]
 async fn delegated_cross_mesh_egress_and_probe_examples_match_readmes() {
-    let (playground, mut runner) = start_playground().await;
+    let (deployment, mut runner) = start_deployment().await;
     for example in ["delegated-gateway", "cross-mesh", "egress"] {
         runner.run_example(example).await;
     }
-    check_egress_rewrites_host_and_forwards_trailers(&playground).await;
+    check_egress_rewrites_host_and_forwards_trailers(&deployment).await;
     runner.run_example("service-probe").await;
-    stop_playground(playground, runner).await;
+    stop_deployment(deployment, runner).await;
 }
 
 /// Checks that the egress sets the ExternalService's hostname as `Host` and forwards gRPC trailers.
-async fn check_egress_rewrites_host_and_forwards_trailers(playground: &Playground) {
-    let address = playground.layout().zone_address(0);
+async fn check_egress_rewrites_host_and_forwards_trailers(deployment: &LocalDeployment) {
+    let address = deployment.layout().zone_address(0);
     backend::start_grpc(SocketAddr::from((address, 5153))).await;
     // `Host` is rewritten only if the address is a hostname, so use `localhost`.
     let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
@@ -84,11 +84,11 @@ async fn check_egress_rewrites_host_and_forwards_trailers(playground: &Playgroun
     let resources = EXTERNAL_SERVICES
         .replace("GREETER", &format!("{address}:5153"))
         .replace("NAMED", &format!("localhost:{}", named.port()));
-    playground.apply_and_wait(&resources).await.unwrap();
+    deployment.apply_and_wait(&resources).await.unwrap();
     let gateway = SocketAddr::from((address, 8096));
     let url = format!("http://{gateway}/named");
     wait_until("the external service is reachable", DEADLINE, || async {
-        let response = playground.probe().get(&url, Some("a.example.com")).await?;
+        let response = deployment.probe().get(&url, Some("a.example.com")).await?;
         match response.status.as_u16() {
             200 => Ok(()),
             status => Err(status.to_string()),
@@ -100,12 +100,12 @@ async fn check_egress_rewrites_host_and_forwards_trailers(playground: &Playgroun
     assert_eq!(protocols::grpc_call(gateway, "/by.Egress/Greet").await, "0");
 }
 
-async fn check_requests_succeed_during_certificate_rotation(playground: &Playground) {
-    let sidecar = SocketAddr::from((playground.layout().zone_address(0), 5111));
+async fn check_requests_succeed_during_certificate_rotation(deployment: &LocalDeployment) {
+    let sidecar = SocketAddr::from((deployment.layout().zone_address(0), 5111));
     let mut certificates = Vec::new();
     let renewals = async {
         while certificates.len() < 3 {
-            send_request(playground).await.unwrap();
+            send_request(deployment).await.unwrap();
             let connection = Connection::open(sidecar, "vault").await.unwrap();
             if certificates.last() != Some(&connection.certificate()) {
                 certificates.push(connection.certificate());
@@ -117,17 +117,17 @@ async fn check_requests_succeed_during_certificate_rotation(playground: &Playgro
         .expect("the certificate should rotate twice");
 }
 
-async fn check_requests_succeed_while_zone_is_down(playground: &Playground) {
-    let zone = &playground.zone("east").unwrap().control_plane;
+async fn check_requests_succeed_while_zone_is_down(deployment: &LocalDeployment) {
+    let zone = &deployment.zone("east").unwrap().control_plane;
     zone.stop().await;
     for _ in 0..20 {
-        send_request(playground).await.unwrap();
+        send_request(deployment).await.unwrap();
     }
     zone.start().await.unwrap();
-    playground.wait_zone_ready("east").await.unwrap();
+    deployment.wait_zone_ready("east").await.unwrap();
     wait_until("all proxies reconnect", DEADLINE, || async {
-        send_request(playground).await.unwrap();
-        let status = playground
+        send_request(deployment).await.unwrap();
+        let status = deployment
             .status()
             .await
             .map_err(|error| error.to_string())?;
@@ -148,14 +148,14 @@ async fn check_requests_succeed_while_zone_is_down(playground: &Playground) {
 }
 
 async fn check_permission_changes_apply_after_restart(
-    playground: &Playground,
+    deployment: &LocalDeployment,
     runner: &ExampleRunner,
 ) {
     runner
         .run("torii delete --mesh secure trafficpermission gateway-to-vault --wait; test $? = 3")
         .await;
     wait_until("requests are denied", DEADLINE, || async {
-        let response = send_request(playground).await;
+        let response = send_request(deployment).await;
         response.map_or_else(
             |error| error.contains("503").then_some(()).ok_or(error),
             |()| Err("the request was allowed".to_owned()),
@@ -166,9 +166,9 @@ async fn check_permission_changes_apply_after_restart(
 }
 
 /// Sends a request through the gateway. Fails unless the status is 200.
-async fn send_request(playground: &Playground) -> Result<(), String> {
-    let url = format!("http://{}:8090/", playground.layout().zone_address(0));
-    let response = playground.probe().get(&url, None).await?;
+async fn send_request(deployment: &LocalDeployment) -> Result<(), String> {
+    let url = format!("http://{}:8090/", deployment.layout().zone_address(0));
+    let response = deployment.probe().get(&url, None).await?;
     match response.status.as_u16() {
         200 => Ok(()),
         status => Err(format!("{status}: {}", response.body)),

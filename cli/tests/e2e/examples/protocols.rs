@@ -11,7 +11,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
 use super::backend;
-use super::start_playground;
+use super::start_deployment;
 use crate::DEADLINE;
 
 /// A masked WebSocket text frame with a one-byte payload.
@@ -22,8 +22,8 @@ const MESSAGE: &[u8] = &[0, 0, 0, 0, 2, 8, 1];
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs Envoy, curl"]
 async fn websocket_and_grpc_examples_reach_their_services() {
-    let (playground, mut runner) = start_playground().await;
-    let address = playground.layout().zone_address(0);
+    let (deployment, mut runner) = start_deployment().await;
+    let address = deployment.layout().zone_address(0);
     let gateway = SocketAddr::from((address, 8080));
     backend::start_websocket(SocketAddr::from((address, 5107))).await;
     runner.run_example("websocket").await;
@@ -35,7 +35,7 @@ async fn websocket_and_grpc_examples_reach_their_services() {
     for path in ["/by.Inbound/Greet", "/by.Destination/Greet"] {
         assert_eq!(grpc_call(gateway, path).await, "0", "{path}");
     }
-    playground.stop().await;
+    deployment.stop().await;
 }
 
 /// `/chat` stays open past its request timeout, while `/news` is closed by its shorter idle

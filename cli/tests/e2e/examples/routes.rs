@@ -2,17 +2,17 @@
 
 use std::net::SocketAddr;
 
-use torii_local::{Playground, wait_until};
+use torii_local::{LocalDeployment, wait_until};
 
 use super::backend::RecordingBackend;
 use super::runner::ExampleRunner;
-use super::{start_playground, stop_playground};
+use super::{start_deployment, stop_deployment};
 use crate::DEADLINE;
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs Envoy, curl"]
 async fn route_examples_match_readmes() {
-    let (playground, mut runner) = start_playground().await;
+    let (deployment, mut runner) = start_deployment().await;
     for example in [
         "http-routes",
         "headers",
@@ -24,13 +24,13 @@ async fn route_examples_match_readmes() {
     ] {
         runner.run_example(example).await;
     }
-    check_mirror_receives_request(&playground, &mut runner).await;
-    check_weighted_traffic_split(&playground, &mut runner).await;
-    stop_playground(playground, runner).await;
+    check_mirror_receives_request(&deployment, &mut runner).await;
+    check_weighted_traffic_split(&deployment, &mut runner).await;
+    stop_deployment(deployment, runner).await;
 }
 
-async fn check_mirror_receives_request(playground: &Playground, runner: &mut ExampleRunner) {
-    let address = playground.layout().zone_address(0);
+async fn check_mirror_receives_request(deployment: &LocalDeployment, runner: &mut ExampleRunner) {
+    let address = deployment.layout().zone_address(0);
     let mirror = RecordingBackend::start(SocketAddr::from((address, 5104))).await;
     runner.run_example("mirror").await;
     wait_until("the mirrored request arrives", DEADLINE, || async {
@@ -43,11 +43,11 @@ async fn check_mirror_receives_request(playground: &Playground, runner: &mut Exa
     .unwrap();
 }
 
-async fn check_weighted_traffic_split(playground: &Playground, runner: &mut ExampleRunner) {
+async fn check_weighted_traffic_split(deployment: &LocalDeployment, runner: &mut ExampleRunner) {
     runner.run_example("weights").await;
     let mut v2_count = 0;
     for _ in 0..300 {
-        let response = playground.request("east", "/").await.unwrap();
+        let response = deployment.request("east", "/").await.unwrap();
         v2_count += usize::from(response.body == "v2");
     }
     // The expected count is 30. These bounds fail about once in ten million runs.

@@ -12,7 +12,7 @@ use std::process::Stdio;
 
 use tempfile::TempDir;
 use tokio::net::TcpStream;
-use torii_local::{Layout, Playground, wait_until};
+use torii_local::{Layout, LocalDeployment, wait_until};
 use torii_runtime::process::{Child, Launcher};
 
 use crate::{DEADLINE, binary};
@@ -42,9 +42,9 @@ struct BackgroundProcess {
 }
 
 impl ExampleRunner {
-    /// Creates a runner that uses `playground` in place of the demo deployment.
-    pub(crate) fn new(playground: &Playground, envoy: &Path) -> Self {
-        let layout = playground.layout();
+    /// Creates a runner that uses `deployment` in place of the demo deployment.
+    pub(crate) fn new(deployment: &LocalDeployment, envoy: &Path) -> Self {
+        let layout = deployment.layout();
         let mut runner = Self::with_substitutions(envoy, demo_substitutions(layout));
         runner.environment.extend([
             ("TORII_CONFIG", layout.global_context()),

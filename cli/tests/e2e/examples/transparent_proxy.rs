@@ -1,10 +1,10 @@
 //! Examples that install the transparent proxy. They run in their own network namespace, which
 //! requires root.
 
-use torii_local::Playground;
+use torii_local::LocalDeployment;
 
 use super::runner::ExampleRunner;
-use super::stop_playground;
+use super::stop_deployment;
 use crate::transparent_proxy::rerun_in_namespace;
 use crate::with_envoy;
 
@@ -20,14 +20,14 @@ async fn applications_and_nginx_reach_services_by_hostname() {
         rerun_in_namespace(TEST_NAME, IN_NAMESPACE_ENV, &envoy);
         return;
     }
-    let playground = Playground::start(options.nodes(1).without_gateways().zones(&["east"]));
-    let playground = playground.await.unwrap();
-    let mut runner = ExampleRunner::new(&playground, &envoy);
+    let deployment = LocalDeployment::start(options.nodes(1).without_gateways().zones(&["east"]));
+    let deployment = deployment.await.unwrap();
+    let mut runner = ExampleRunner::new(&deployment, &envoy);
     runner.install_fake_sudo();
     runner.run_example("hostnames-dns").await;
     runner.kill("proxies/visitor.yaml").await;
     runner.run_example("delegated-gateway/by-name").await;
     runner.kill("proxies/nginx.yaml").await;
     runner.run_example("delegated-gateway/kuma-3").await;
-    stop_playground(playground, runner).await;
+    stop_deployment(deployment, runner).await;
 }

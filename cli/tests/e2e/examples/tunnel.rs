@@ -4,10 +4,10 @@
 use std::net::SocketAddr;
 
 use tokio::net::TcpStream;
-use torii_local::{Playground, wait_until};
+use torii_local::{LocalDeployment, wait_until};
 
 use super::runner::ExampleRunner;
-use super::stop_playground;
+use super::stop_deployment;
 use crate::{DEADLINE, with_envoy};
 
 const EXPECTED_BODY: &str = "ledger, from a hidden zone";
@@ -17,12 +17,12 @@ const EXPECTED_BODY: &str = "ledger, from a hidden zone";
 async fn reverse_tunnel_reaches_private_zone_and_reconnects() {
     let options = with_envoy();
     let envoy = options.envoy.clone().unwrap();
-    let playground =
-        Playground::start(options.nodes(1).without_gateways().zones(&["east", "west"]));
-    let playground = playground.await.unwrap();
-    let mut runner = ExampleRunner::new(&playground, &envoy);
+    let deployment =
+        LocalDeployment::start(options.nodes(1).without_gateways().zones(&["east", "west"]));
+    let deployment = deployment.await.unwrap();
+    let mut runner = ExampleRunner::new(&deployment, &envoy);
     runner.run_example("tunnel").await;
-    let initiator_address = playground.layout().zone_address(2);
+    let initiator_address = deployment.layout().zone_address(2);
     let listening = TcpStream::connect((initiator_address, 10011)).await;
     assert!(
         listening.is_err(),
@@ -32,12 +32,12 @@ async fn reverse_tunnel_reaches_private_zone_and_reconnects() {
     let explain = ["explain", url, "--mesh", "books", "-o", "json"];
     // Requests failed until the tunnel was up, and `explain` fails until Envoy reports a success.
     let explanation = wait_until("explain reports a working backend", DEADLINE, || async {
-        let explained = playground.torii_in("east", &explain, "").await;
+        let explained = deployment.torii_in("east", &explain, "").await;
         explained.map_err(|error| error.to_string())
     })
     .await
     .unwrap();
-    let west = playground.layout().zone_address(1);
+    let west = deployment.layout().zone_address(1);
     assert!(
         explanation.contains(&format!("\"{west}:9001\"")) && explanation.contains("\"hidden\""),
         "{explanation}"
@@ -46,24 +46,24 @@ async fn reverse_tunnel_reaches_private_zone_and_reconnects() {
     // Without the acceptor, requests must fail instead of hanging or reaching another service. The
     // tunnel recovers when it returns.
     runner.kill("proxies/hub.yaml").await;
-    wait_until_unreachable(&playground, "requests fail without the tunnel acceptor").await;
+    wait_until_unreachable(&deployment, "requests fail without the tunnel acceptor").await;
     let run = "torii dp run --ca-cert-file";
-    let east = playground.layout().zone_address(0);
+    let east = deployment.layout().zone_address(0);
     let start_acceptor = format!(
         "{run} $WEST_CA --cp-address https://{west}:5678 --dataplane-token-file hub.token --dataplane-file \
          deploy/examples/tunnel/proxies/hub.yaml"
     );
     runner.start(&start_acceptor).await;
     wait_until_reachable(
-        &playground,
+        &deployment,
         "requests succeed after the tunnel acceptor restarts",
     )
     .await;
 
     // Kill and restart the initiator while the global control plane is down.
-    playground.global(0).unwrap().stop().await;
+    deployment.global(0).unwrap().stop().await;
     runner.kill("proxies/hidden.yaml").await;
-    wait_until_unreachable(&playground, "requests fail without the tunnel initiator").await;
+    wait_until_unreachable(&deployment, "requests fail without the tunnel initiator").await;
     runner
         .start(&format!(
             "{run} hidden/ca.crt --cp-address https://{initiator_address}:5678 --dataplane-token-file hidden-ingress.token \
@@ -71,29 +71,29 @@ async fn reverse_tunnel_reaches_private_zone_and_reconnects() {
         ))
         .await;
     wait_until_reachable(
-        &playground,
+        &deployment,
         "requests succeed after the tunnel initiator restarts",
     )
     .await;
     let gateway = SocketAddr::from((east, 8097));
     for _ in 0..40 {
         assert_eq!(
-            send_request(&playground, gateway).await.as_deref(),
+            send_request(&deployment, gateway).await.as_deref(),
             Ok(EXPECTED_BODY)
         );
     }
     // Kill both, because a graceful stop would wait for the gateway's open connections.
     runner.kill("proxies/hidden.yaml").await;
     runner.kill("proxies/hub.yaml").await;
-    stop_playground(playground, runner).await;
+    stop_deployment(deployment, runner).await;
 }
 
-async fn wait_until_reachable(playground: &Playground, description: &str) {
-    let gateway = SocketAddr::from((playground.layout().zone_address(0), 8097));
+async fn wait_until_reachable(deployment: &LocalDeployment, description: &str) {
+    let gateway = SocketAddr::from((deployment.layout().zone_address(0), 8097));
     wait_until(description, DEADLINE, || async {
         // Each Envoy worker needs its own tunnel, so send enough requests to reach every worker.
         for _ in 0..20 {
-            let body = send_request(playground, gateway).await?;
+            let body = send_request(deployment, gateway).await?;
             assert_eq!(
                 body, EXPECTED_BODY,
                 "{description}: response from the wrong service"
@@ -105,10 +105,10 @@ async fn wait_until_reachable(playground: &Playground, description: &str) {
     .unwrap();
 }
 
-async fn wait_until_unreachable(playground: &Playground, description: &str) {
-    let gateway = SocketAddr::from((playground.layout().zone_address(0), 8097));
+async fn wait_until_unreachable(deployment: &LocalDeployment, description: &str) {
+    let gateway = SocketAddr::from((deployment.layout().zone_address(0), 8097));
     wait_until(description, DEADLINE, || async {
-        let result = send_request(playground, gateway).await;
+        let result = send_request(deployment, gateway).await;
         result.map_or_else(|_| Ok(()), Err)
     })
     .await
@@ -117,9 +117,9 @@ async fn wait_until_unreachable(playground: &Playground, description: &str) {
 
 /// Sends a request through the gateway and returns the response body. Fails unless the status is
 /// 200.
-async fn send_request(playground: &Playground, gateway: SocketAddr) -> Result<String, String> {
+async fn send_request(deployment: &LocalDeployment, gateway: SocketAddr) -> Result<String, String> {
     let url = format!("http://{gateway}/");
-    let response = playground.probe().get(&url, None).await?;
+    let response = deployment.probe().get(&url, None).await?;
     match response.status.as_u16() {
         200 => Ok(response.body),
         status => Err(format!("{status}: {}", response.body)),

@@ -3,7 +3,7 @@
 use std::net::Ipv4Addr;
 
 use serde_json::json;
-use torii_local::{Playground, PlaygroundError, wait_until};
+use torii_local::{LocalDeployment, LocalError, wait_until};
 
 use super::{ZONES, address, gateway, get, route, start_proxy};
 use crate::https::HttpsClient;
@@ -13,18 +13,18 @@ use crate::{DEADLINE, with_envoy};
 const HTTPS_PORT: u16 = 8444;
 
 /// Runs a command whose arguments have no spaces.
-async fn torii(playground: &Playground, line: &str) -> Result<String, PlaygroundError> {
-    playground.torii(&Vec::from_iter(line.split(' ')), "").await
+async fn torii(deployment: &LocalDeployment, line: &str) -> Result<String, LocalError> {
+    deployment.torii(&Vec::from_iter(line.split(' ')), "").await
 }
 
-async fn torii_in_east(playground: &Playground, line: &str) -> Result<String, PlaygroundError> {
+async fn torii_in_east(deployment: &LocalDeployment, line: &str) -> Result<String, LocalError> {
     let arguments = Vec::from_iter(line.split(' '));
-    playground.torii_in("east", &arguments, "").await
+    deployment.torii_in("east", &arguments, "").await
 }
 
-async fn apply(playground: &Playground, yaml: &str) -> Result<String, PlaygroundError> {
+async fn apply(deployment: &LocalDeployment, yaml: &str) -> Result<String, LocalError> {
     let arguments = ["apply", "-f", "-", "--wait=100s"];
-    playground.torii(&arguments, yaml).await
+    deployment.torii(&arguments, yaml).await
 }
 
 #[track_caller]
@@ -58,10 +58,10 @@ impl KeyPair {
     }
 
     /// Fails unless the gateway of the first zone presents this certificate.
-    async fn assert_served(&self, playground: &Playground) {
-        let file = playground.layout().file("expected.crt");
+    async fn assert_served(&self, deployment: &LocalDeployment) {
+        let file = deployment.layout().file("expected.crt");
         std::fs::write(&file, &self.certificate).unwrap();
-        let client = HttpsClient::new((playground.layout().zone_address(0), HTTPS_PORT), &file);
+        let client = HttpsClient::new((deployment.layout().zone_address(0), HTTPS_PORT), &file);
         assert_eq!(client.send("GET", "/shop", &[], None).await.status, 200);
     }
 }
@@ -78,26 +78,26 @@ fn revision(output: &str) -> &str {
 #[ignore = "needs Envoy"]
 async fn certificate_is_rotated_and_its_key_stays_hidden() {
     let options = with_envoy().nodes(1).zones(&ZONES).without_gateways();
-    let playground = &Playground::start(options).await.unwrap();
-    let _proxy = start_proxy(playground, "east").await;
-    let [first, second] = [(); 2].map(|()| KeyPair::new(playground.layout().zone_address(0)));
+    let deployment = &LocalDeployment::start(options).await.unwrap();
+    let _proxy = start_proxy(deployment, "east").await;
+    let [first, second] = [(); 2].map(|()| KeyPair::new(deployment.layout().zone_address(0)));
     let https =
         format!("port: {HTTPS_PORT}, protocol: HTTPS, tls: {{certificateRefs: [{{name: tls}}]}}");
     let edge = gateway("east").replace("port: 8081, protocol: HTTP", &https);
     let shop = route("shop", "{name: edge}", "demo-app");
     let all = [first.secret(), edge, shop].join("---\n");
-    apply(playground, &all).await.unwrap();
-    first.assert_served(playground).await;
+    apply(deployment, &all).await.unwrap();
+    first.assert_served(deployment).await;
 
-    let output = apply(playground, &second.secret()).await.unwrap();
+    let output = apply(deployment, &second.secret()).await.unwrap();
     let rotation = revision(&output);
-    second.assert_served(playground).await;
-    let listed = torii(playground, "get tlssecrets").await.unwrap();
+    second.assert_served(deployment).await;
+    let listed = torii(deployment, "get tlssecrets").await.unwrap();
     assert!(listed.trim_end().ends_with(" east"), "{listed}");
 
     // The key, as PEM and in base64.
     let line = second.key.lines().nth(2).unwrap();
-    let stored = torii(playground, "get tlssecret tls.kuma-demo -o json").await;
+    let stored = torii(deployment, "get tlssecret tls.kuma-demo -o json").await;
     let stored: serde_json::Value = serde_json::from_str(&stored.unwrap()).unwrap();
     let encoded = stored["data"]["tls.key"].as_str().unwrap();
     for command in [
@@ -107,13 +107,13 @@ async fn certificate_is_rotated_and_its_key_stays_hidden() {
         "inspect proxy default/edge-east",
         "inspect proxy default/edge-east --type config-dump",
     ] {
-        let output = torii(playground, command).await.unwrap();
+        let output = torii(deployment, command).await.unwrap();
         let has_key = output.contains(line) || output.contains(encoded);
         assert!(!has_key && output.contains("kuma-demo"), "{command}");
     }
-    let token = torii(playground, "generate user-token --name jo --group dev").await;
-    let api = (playground.layout().node_address(0), 5682);
-    let user = HttpsClient::new(api, &playground.layout().global_ca()).bearer(&token.unwrap());
+    let token = torii(deployment, "generate user-token --name jo --group dev").await;
+    let api = (deployment.layout().node_address(0), 5682);
+    let user = HttpsClient::new(api, &deployment.layout().global_ca()).bearer(&token.unwrap());
     for (method, path, status) in [
         ("GET", "/gateways/edge.kuma-demo", 200),
         ("DELETE", "/gateways/edge.kuma-demo", 403),
@@ -130,26 +130,26 @@ async fn certificate_is_rotated_and_its_key_stays_hidden() {
         key: second.key.clone(),
     };
     for _ in 0..2 {
-        let stderr = expect_exit_code(3, apply(playground, &mismatched.secret()).await);
+        let stderr = expect_exit_code(3, apply(deployment, &mismatched.secret()).await);
         assert_shows(&stderr, "invalid Secret kuma-demo/tls");
     }
-    let described = torii(playground, "describe tlssecret tls.kuma-demo").await;
+    let described = torii(deployment, "describe tlssecret tls.kuma-demo").await;
     assert_shows(
         &described.unwrap(),
         "last valid certificate is still served",
     );
-    second.assert_served(playground).await;
-    let latest = playground.client().unwrap().revision().await.unwrap();
+    second.assert_served(deployment).await;
+    let latest = deployment.client().unwrap().revision().await.unwrap();
     let before = rotation.parse::<u64>().unwrap() - 1;
     let undo = format!("undo {before}..{latest} --wait=100s");
-    torii(playground, &undo).await.unwrap();
-    first.assert_served(playground).await;
+    torii(deployment, &undo).await.unwrap();
+    first.assert_served(deployment).await;
 
     // A zone's own Secret wins, and only that one can be deleted there.
     let arguments = ["apply", "-f", "-"];
     let own = second.secret();
-    playground.torii_in("east", &arguments, &own).await.unwrap();
-    let listed = torii_in_east(playground, "get tlssecrets").await.unwrap();
+    deployment.torii_in("east", &arguments, &own).await.unwrap();
+    let listed = torii_in_east(deployment, "get tlssecrets").await.unwrap();
     let origins = Vec::from_iter(
         listed
             .lines()
@@ -157,8 +157,8 @@ async fn certificate_is_rotated_and_its_key_stays_hidden() {
     );
     assert_eq!(origins, ["ORIGIN", "zone", "global"]);
     let delete = "delete tlssecret tls -n kuma-demo";
-    torii_in_east(playground, delete).await.unwrap();
-    let stderr = expect_exit_code(1, torii_in_east(playground, delete).await);
+    torii_in_east(deployment, delete).await.unwrap();
+    let stderr = expect_exit_code(1, torii_in_east(deployment, delete).await);
     assert_shows(&stderr, "owned by the global control plane");
 }
 
@@ -194,14 +194,14 @@ spec:
   to: [{targetRef: {kind: Mesh}, default: {local: {http: {requestRate: {num: 1, interval: 1h}}}}}]
 ";
     let options = with_envoy().nodes(1).zones(&ZONES).without_gateways();
-    let playground = &Playground::start(options).await.unwrap();
-    playground.apply(MESH).await.unwrap();
+    let deployment = &LocalDeployment::start(options).await.unwrap();
+    deployment.apply(MESH).await.unwrap();
     let edge = gateway("east");
-    playground.apply(&edge).await.unwrap();
+    deployment.apply(&edge).await.unwrap();
     let explain = "explain http://example.com:8081/shop --gateway kuma-demo/edge";
-    expect_exit_code(3, torii(playground, explain).await);
+    expect_exit_code(3, torii(deployment, explain).await);
 
-    let west = address(playground, "west");
+    let west = address(deployment, "west");
     let ingress = format!(
         "type: ZoneIngress\nname: ingress\nnetworking: \
          {{address: {west}, port: 10001, advertisedAddress: {west}, advertisedPort: 10001}}"
@@ -212,26 +212,26 @@ spec:
          tags: {{kuma.io/service: shelf_stock_svc_80, kuma.io/protocol: http}}}}]"
     );
     let _proxies = [
-        playground.proxy("west", "ingress", &ingress).await.unwrap(),
-        playground.proxy("west", "shelf", &sidecar).await.unwrap(),
-        start_proxy(playground, "east").await,
+        deployment.proxy("west", "ingress", &ingress).await.unwrap(),
+        deployment.proxy("west", "shelf", &sidecar).await.unwrap(),
+        start_proxy(deployment, "east").await,
     ];
     let shop = route("shop", "{name: edge}", "shelf_stock_svc_80")
         .replace("port: 5000", "group: kuma.io, kind: MeshService");
-    let stderr = expect_exit_code(3, apply(playground, &shop).await);
+    let stderr = expect_exit_code(3, apply(deployment, &shop).await);
     assert_shows(&stderr, "RefNotPermitted");
     let granted = format!("{GRANT}---\n{shop}");
-    apply(playground, &granted).await.unwrap();
+    apply(deployment, &granted).await.unwrap();
     wait_until("the other zone responds", DEADLINE, || async {
-        let body = get(playground, "east", "/shop").await;
+        let body = get(deployment, "east", "/shop").await;
         (body == "west").then_some(()).ok_or(body)
     })
     .await
     .unwrap();
 
-    apply(playground, POLICIES).await.unwrap();
-    assert_eq!(get(playground, "east", "/shop").await, "west");
-    assert_eq!(get(playground, "east", "/shop").await, "429");
+    apply(deployment, POLICIES).await.unwrap();
+    assert_eq!(get(deployment, "east", "/shop").await, "west");
+    assert_eq!(get(deployment, "east", "/shop").await, "429");
     for (command, expected) in [
         (explain, "HTTPRoute shop.kuma-demo, rules[0]"),
         ("inspect proxy default/edge-east", "shelf_stock_svc_80"),
@@ -242,12 +242,12 @@ spec:
         ("describe gateway edge -n kuma-demo", "Programmed=True"),
         ("describe httproute shop.kuma-demo", "ResolvedRefs=True"),
     ] {
-        assert_shows(&torii(playground, command).await.unwrap(), expected);
-        assert_shows(&torii_in_east(playground, command).await.unwrap(), expected);
+        assert_shows(&torii(deployment, command).await.unwrap(), expected);
+        assert_shows(&torii_in_east(deployment, command).await.unwrap(), expected);
     }
     let top = "top routes --gateway edge.kuma-demo --route shop.kuma-demo";
     let counted = wait_until("the route is counted", DEADLINE, || async {
-        let output = torii(playground, top).await;
+        let output = torii(deployment, top).await;
         let output = output.map_err(|error| error.to_string())?;
         output
             .contains("8081")
@@ -257,9 +257,9 @@ spec:
     assert_shows(&counted.await.unwrap(), "shop.kuma-demo");
 
     // The other zone has proxies and is connected, but none of the Gateway's zones is.
-    playground.zone("east").unwrap().control_plane.stop().await;
+    deployment.zone("east").unwrap().control_plane.stop().await;
     wait_until("the zone is disconnected", DEADLINE, || async {
-        let output = torii(playground, "describe gateway edge.kuma-demo").await;
+        let output = torii(deployment, "describe gateway edge.kuma-demo").await;
         let output = output.map_err(|error| error.to_string())?;
         let is_unknown = output.contains("Programmed=Unknown (ZoneUnavailable)");
         is_unknown.then_some(()).ok_or(output)
@@ -267,6 +267,6 @@ spec:
     .await
     .unwrap();
     let arguments = ["apply", "-f", "-", "--wait=2s"];
-    let stderr = expect_exit_code(3, playground.torii(&arguments, &shop).await);
+    let stderr = expect_exit_code(3, deployment.torii(&arguments, &shop).await);
     assert_shows(&stderr, "zone east: is not connected");
 }

@@ -3,7 +3,7 @@
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::codec::CompressionEncoding;
-use torii_local::{Playground, wait_until};
+use torii_local::{LocalDeployment, wait_until};
 use torii_proto::kuma::mesh::v1alpha1::global_kds_service_client::GlobalKdsServiceClient;
 use torii_proto::kuma::mesh::v1alpha1::{
     StatsResponse, XdsConfigRequest, XdsConfigResponse, ZoneHealthCheckRequest,
@@ -22,9 +22,9 @@ use crate::{DEADLINE, without_envoy};
 async fn fixture_kuma_zone_is_inspected_through_global() {
     let mut options = without_envoy().nodes(1).zones(&[]);
     options.global_arguments = vec!["--kds-unauthenticated-zone".to_owned(), ZONE.to_owned()];
-    let playground = Playground::start(options).await.unwrap();
-    let global = admin_client(&playground).await;
-    let channel = connect(&playground).await;
+    let deployment = LocalDeployment::start(options).await.unwrap();
+    let global = admin_client(&deployment).await;
+    let channel = connect(&deployment).await;
     let rpcs = load_fixture("kds-admin", "rpcs");
     let event = |method, direction| messages(&rpcs, method, direction).next().unwrap();
     let mut client = GlobalKdsServiceClient::new(channel.clone())
@@ -46,7 +46,7 @@ async fn fixture_kuma_zone_is_inspected_through_global() {
     // The zone counts as connected while it has a global-to-zone stream.
     let kds = load_fixture("kds", "connect");
     let subscriptions = messages(&kds, "GlobalToZoneSync", "client->server").map(message);
-    let _subscriber = FakeKumaZone::join(&playground, &subscriptions.collect::<Vec<_>>()).await;
+    let _subscriber = FakeKumaZone::join(&deployment, &subscriptions.collect::<Vec<_>>()).await;
     let mut zone = FakeZone::open(&channel).await;
     zone.serve(&first_responses(&kds)).await;
     wait_for_dataplanes(&global, &super::NAMES).await;
@@ -90,5 +90,5 @@ async fn fixture_kuma_zone_is_inspected_through_global() {
     let path = format!("/meshes/default/dataplanes/{}/stats", super::NAMES[2]);
     let (response, ()) = tokio::join!(global.send("GET", &path, &[], None), respond);
     assert_eq!(response.body, "server.live: 1");
-    playground.stop().await;
+    deployment.stop().await;
 }

@@ -10,7 +10,7 @@ use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
 use serde_json::{Value, json};
 use tokio::net::TcpListener;
-use torii_local::{Playground, wait_until};
+use torii_local::{LocalDeployment, wait_until};
 use torii_proto::envoy::service::discovery::v3::DeltaDiscoveryRequest;
 
 use super::{FakeZone, NAMES, ZONE, connect, first_responses, wait_for_dataplanes};
@@ -51,17 +51,17 @@ async fn start_kuma_api() -> String {
 async fn zone_with_proxies_is_held_across_restart_until_adopted() {
     let mut options = without_envoy().nodes(1).zones(&[]);
     options.global_arguments = vec!["--kds-unauthenticated-zone".to_owned(), ZONE.to_owned()];
-    let playground = Playground::start(options).await.unwrap();
+    let deployment = LocalDeployment::start(options).await.unwrap();
     let torii = async |arguments: &[&str], input: &str| {
-        let output = playground.torii(arguments, input).await;
+        let output = deployment.torii(arguments, input).await;
         output.map_err(|error| error.to_string())
     };
     let kds = load_fixture("kds", "connect");
-    let mut zone = FakeZone::open(&connect(&playground).await).await;
+    let mut zone = FakeZone::open(&connect(&deployment).await).await;
     zone.serve(&first_responses(&kds)).await;
-    wait_for_dataplanes(&admin_client(&playground).await, &NAMES).await;
+    wait_for_dataplanes(&admin_client(&deployment).await, &NAMES).await;
 
-    playground.global(0).unwrap().restart().await.unwrap();
+    deployment.global(0).unwrap().restart().await.unwrap();
     wait_until("the hold is reported after a restart", DEADLINE, || async {
         let status = torii(&["status", "-o", "json"], "").await?;
         status
@@ -76,11 +76,11 @@ async fn zone_with_proxies_is_held_across_restart_until_adopted() {
         ["Mesh", "Timeout"].contains(&request.type_url.as_str())
     });
     let mut subscriber =
-        FakeKumaZone::subscribe(&playground, &subscriptions.collect::<Vec<_>>()).await;
+        FakeKumaZone::subscribe(&deployment, &subscriptions.collect::<Vec<_>>()).await;
     let review = torii(&["global", "adopt-zone", ZONE], "").await.unwrap();
     let removed = format!("Dataplane default/{}: no MeshGateway selects", NAMES[2]);
     assert!(review.contains(&removed), "{review}");
-    let global = admin_client(&playground).await;
+    let global = admin_client(&deployment).await;
     wait_until("the zone is connected", DEADLINE, || async {
         let status = global.get("/torii/status").await;
         let is_connected = status["zones"][0]["connected"] == true;
@@ -114,5 +114,5 @@ async fn zone_with_proxies_is_held_across_restart_until_adopted() {
     assert!(has_late, "a response preceded the adoption: {timeouts:?}");
     let status = torii(&["status", "-o", "json"], "").await.unwrap();
     assert!(!status.contains("adopt-zone"), "{status}");
-    playground.stop().await;
+    deployment.stop().await;
 }

@@ -9,7 +9,7 @@ use serde_json::Value;
 
 use super::{
     RECORDING, ZONE, bootstrap_request, fetch_bootstrap, issue_token, recorded_exchange,
-    start_playground, xds_port_client,
+    start_deployment, xds_port_client,
 };
 use crate::kuma_fixtures::load_fixture;
 use crate::recorded::{load_recording, text};
@@ -102,14 +102,14 @@ async fn bootstrap_matches_fixture() {
 }
 
 async fn check_bootstrap(recording: &[Value], envoy: Option<&Path>) {
-    let playground = start_playground().await;
-    let token = issue_token(recording, &playground).await;
-    let (response, document) = fetch_bootstrap(recording, &playground, &token).await;
+    let deployment = start_deployment().await;
+    let token = issue_token(recording, &deployment).await;
+    let (response, document) = fetch_bootstrap(recording, &deployment, &token).await;
     let recorded: Value =
         serde_json::from_str(text(recorded_exchange(recording), "response_body_raw")).unwrap();
     let sidecar = "kumaSidecarConfiguration";
     let mut expected = recorded[sidecar].clone();
-    expected["networking"]["address"] = playground.layout().zone_address(0).to_string().into();
+    expected["networking"]["address"] = deployment.layout().zone_address(0).to_string().into();
     for (key, value) in flatten(&expected) {
         assert_eq!(flatten(&response[sidecar]).get(&key), Some(&value), "{key}");
     }
@@ -149,9 +149,9 @@ async fn check_bootstrap(recording: &[Value], envoy: Option<&Path>) {
         "this kuma-dp version does not advertise delta xDS"
     );
     if let Some(envoy) = envoy {
-        validate(envoy, &playground.layout().dir, &document).await;
+        validate(envoy, &deployment.layout().dir, &document).await;
     }
-    playground.stop().await;
+    deployment.stop().await;
 }
 
 /// Validates the bootstrap with `envoy --mode validate`.
@@ -184,15 +184,15 @@ async fn bootstrap_errors_for_fixture_use_status_codes_that_kuma_dp_expects() {
 }
 
 async fn check_errors(recording: &[Value]) {
-    let playground = start_playground().await;
-    let token = issue_token(recording, &playground).await;
-    let zone = xds_port_client(&playground);
+    let deployment = start_deployment().await;
+    let token = issue_token(recording, &deployment).await;
+    let zone = xds_port_client(&deployment);
     let json = [
         ("accept", "application/json"),
         ("content-type", "application/json"),
     ];
     let post = async |modify: fn(&mut Value)| {
-        let mut body = bootstrap_request(recording, &playground, &token);
+        let mut body = bootstrap_request(recording, &deployment, &token);
         modify(&mut body);
         zone.send("POST", "/bootstrap", &json, Some(&body.to_string()))
             .await
@@ -218,12 +218,12 @@ async fn check_errors(recording: &[Value]) {
     let invalid = post(|body| body["dataplaneResource"] = r#"{"type":"Dataplane"}"#.into()).await;
     assert_eq!(invalid.status, 422, "{}", invalid.body);
     // Very old proxies send no `Accept` header and receive the bare bootstrap.
-    let body = bootstrap_request(recording, &playground, &token).to_string();
+    let body = bootstrap_request(recording, &deployment, &token).to_string();
     let legacy = zone.send("POST", "/bootstrap", &[], Some(&body)).await;
     assert_eq!(
         (legacy.status, legacy.header("content-type")),
         (200, "text/x-yaml")
     );
-    assert_eq!(playground.zone(ZONE).unwrap().index, 0);
-    playground.stop().await;
+    assert_eq!(deployment.zone(ZONE).unwrap().index, 0);
+    deployment.stop().await;
 }

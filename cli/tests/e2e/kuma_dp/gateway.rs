@@ -2,10 +2,10 @@
 //! xDS.
 
 use serde_json::Value;
-use torii_local::{Playground, route_with_header, wait_until};
+use torii_local::{LocalDeployment, route_with_header, wait_until};
 
 use super::{
-    PROXY, RECORDING, ZONE, fetch_bootstrap, issue_token, sidecar, start_envoy, start_playground,
+    PROXY, RECORDING, ZONE, fetch_bootstrap, issue_token, sidecar, start_deployment, start_envoy,
 };
 use crate::DEADLINE;
 use crate::endpoint_health::wait_for_output;
@@ -14,10 +14,10 @@ use crate::kuma_fixtures::load_fixture;
 use crate::recorded::load_recording;
 
 /// Waits until the gateway responds with `value` in the `x-change` header.
-async fn wait_until_served(playground: &Playground, value: &str) {
+async fn wait_until_served(deployment: &LocalDeployment, value: &str) {
     let description = format!("the gateway responds with {value:?}");
     wait_until(&description, DEADLINE, || async {
-        let response = playground.request(ZONE, "/").await?;
+        let response = deployment.request(ZONE, "/").await?;
         let actual = (
             response.status.as_u16(),
             response.body.as_str(),
@@ -46,27 +46,27 @@ async fn envoy_with_fixture_bootstrap_serves_route_updates() {
 
 async fn check_gateway(recording: &[Value]) {
     let envoy = torii_testing::envoy();
-    let playground = start_playground().await;
-    let token = issue_token(recording, &playground).await;
-    let (_, document) = fetch_bootstrap(recording, &playground, &token).await;
+    let deployment = start_deployment().await;
+    let token = issue_token(recording, &deployment).await;
+    let (_, document) = fetch_bootstrap(recording, &deployment, &token).await;
     assert_eq!(document["dynamicResources"]["adsConfig"]["apiType"], "GRPC");
-    let mut envoy_process = start_envoy(&envoy, &playground, PROXY, &document);
-    wait_until_served(&playground, "").await;
+    let mut envoy_process = start_envoy(&envoy, &deployment, PROXY, &document);
+    wait_until_served(&deployment, "").await;
 
     // The self-registered Dataplane is synced to the global control plane with the zone's label.
-    let synced = admin_client(&playground)
+    let synced = admin_client(&deployment)
         .await
         .get(&format!("/meshes/default/dataplanes/{PROXY}"))
         .await;
     assert_eq!(synced["labels"]["kuma.io/zone"], ZONE);
     assert_eq!(synced["networking"]["gateway"]["type"], "BUILTIN");
 
-    playground
+    deployment
         .apply_and_wait(&route_with_header("x-change", "one"))
         .await
         .unwrap();
     assert_eq!(
-        playground
+        deployment
             .request(ZONE, "/")
             .await
             .unwrap()
@@ -77,21 +77,21 @@ async fn check_gateway(recording: &[Value]) {
 
     // Envoy reports endpoint health, authenticating with the token in its bootstrap.
     let explain = ["explain", "http://foo.example.com:8080/"];
-    wait_for_output(&playground, Some(ZONE), &explain, " reachable").await;
+    wait_for_output(&deployment, Some(ZONE), &explain, " reachable").await;
 
     // On reconnect, Envoy sends all its requests with their versions. It must keep serving and
     // receive further updates.
-    let control_plane = &playground.zone(ZONE).unwrap().control_plane;
+    let control_plane = &deployment.zone(ZONE).unwrap().control_plane;
     control_plane.restart().await.unwrap();
-    playground.wait_zone_ready(ZONE).await.unwrap();
-    playground
+    deployment.wait_zone_ready(ZONE).await.unwrap();
+    deployment
         .apply(&route_with_header("x-change", "two"))
         .await
         .unwrap();
-    wait_until_served(&playground, "two").await;
+    wait_until_served(&deployment, "two").await;
     assert!(envoy_process.try_wait().unwrap().is_none(), "Envoy exited");
     envoy_process.kill().await.unwrap();
 
-    sidecar::check_service_probe_and_dns(&envoy, &playground, recording).await;
-    playground.stop().await;
+    sidecar::check_service_probe_and_dns(&envoy, &deployment, recording).await;
+    deployment.stop().await;
 }

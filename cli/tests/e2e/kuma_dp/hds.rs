@@ -10,7 +10,7 @@ use torii_proto::envoy::service::health::v3::{
 
 use super::replay::connect;
 use super::sidecar::wait_for_readiness;
-use super::{ZONE, start_playground};
+use super::{ZONE, start_deployment};
 use crate::DEADLINE;
 use crate::kuma_fixtures::load_fixture;
 use crate::recorded::{message, messages};
@@ -35,18 +35,18 @@ async fn fixture_envoy_gets_probe_and_its_results_set_readiness() {
     let events = load_fixture("kuma-dp", "health-checks");
     let mut sent = messages(&events, METHOD, "client->server")
         .map(message::<HealthCheckRequestOrEndpointHealthResponse>);
-    let playground = start_playground().await;
-    let apply = playground.torii_in(ZONE, &["apply", "-f", "-"], SIDECAR);
+    let deployment = start_deployment().await;
+    let apply = deployment.torii_in(ZONE, &["apply", "-f", "-"], SIDECAR);
     apply.await.unwrap();
     let generate = ["generate", "dataplane-token", "--name", "stock-1"];
-    let token = playground.torii_in(ZONE, &generate, "").await.unwrap();
+    let token = deployment.torii_in(ZONE, &generate, "").await.unwrap();
 
     let (requests, queue) = mpsc::channel(1);
     requests.send(sent.next().unwrap()).await.unwrap();
     let mut request = tonic::Request::new(ReceiverStream::new(queue));
     let token = token.trim().parse().unwrap();
     request.metadata_mut().insert("authorization", token);
-    let mut client = HealthDiscoveryServiceClient::new(connect(&playground).await);
+    let mut client = HealthDiscoveryServiceClient::new(connect(&deployment).await);
     let stream = client.stream_health_check(request).await;
     let mut specifiers = stream.unwrap().into_inner();
     let specifier = tokio::time::timeout(DEADLINE, specifiers.message()).await;
@@ -72,7 +72,7 @@ async fn fixture_envoy_gets_probe_and_its_results_set_readiness() {
                 .clone_from(name);
         }
         requests.send(report).await.unwrap();
-        wait_for_readiness(&playground, ready).await;
+        wait_for_readiness(&deployment, ready).await;
     }
-    playground.stop().await;
+    deployment.stop().await;
 }

@@ -9,7 +9,7 @@ use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::transport::{Certificate, Channel, ClientTlsConfig, Endpoint};
 use tonic::{Request, Streaming};
-use torii_local::{Playground, route_with_header};
+use torii_local::{LocalDeployment, route_with_header};
 use torii_proto::envoy::config::cluster::v3::Cluster;
 use torii_proto::envoy::config::listener::v3::Listener;
 use torii_proto::envoy::config::listener::v3::filter::ConfigType;
@@ -20,7 +20,7 @@ use torii_proto::envoy::google::protobuf::value::Kind;
 use torii_proto::envoy::service::discovery::v3::aggregated_discovery_service_client::AggregatedDiscoveryServiceClient;
 use torii_proto::envoy::service::discovery::v3::{DiscoveryRequest, DiscoveryResponse};
 
-use super::{RECORDING, ZONE, issue_token, recorded_dataplane, start_playground};
+use super::{RECORDING, ZONE, issue_token, recorded_dataplane, start_deployment};
 use crate::DEADLINE;
 use crate::kuma_fixtures::load_fixture;
 use crate::recorded::{load_recording, message, messages};
@@ -120,9 +120,9 @@ fn ack(names: &[String], response: &DiscoveryResponse) -> DiscoveryRequest {
     }
 }
 
-pub(super) async fn connect(playground: &Playground) -> Channel {
-    let address = playground.layout().zone_address(0);
-    let ca = std::fs::read(playground.layout().zone_ca(ZONE)).unwrap();
+pub(super) async fn connect(deployment: &LocalDeployment) -> Channel {
+    let address = deployment.layout().zone_address(0);
+    let ca = std::fs::read(deployment.layout().zone_ca(ZONE)).unwrap();
     let tls = ClientTlsConfig::new()
         .ca_certificate(Certificate::from_pem(ca))
         .domain_name(address.to_string());
@@ -141,7 +141,7 @@ pub(super) async fn connect(playground: &Playground) -> Channel {
 /// the node metadata.
 fn recorded_requests(
     events: &[Value],
-    playground: &Playground,
+    deployment: &LocalDeployment,
     recording: &[Value],
 ) -> Vec<DiscoveryRequest> {
     let stream = messages(events, METHOD, "client->server").next().unwrap()["stream"].clone();
@@ -160,7 +160,7 @@ fn recorded_requests(
                 .and_then(|node| node.metadata.as_mut());
             if let Some(metadata) = metadata {
                 let resource = metadata.fields.get_mut("dataplane.resource").unwrap();
-                resource.kind = Some(Kind::StringValue(recorded_dataplane(recording, playground)));
+                resource.kind = Some(Kind::StringValue(recorded_dataplane(recording, deployment)));
             }
             request
         })
@@ -320,17 +320,17 @@ async fn fixture_envoy_gets_expected_responses_on_start_update_and_reconnect() {
 }
 
 async fn check_ads(recording: &[Value], reconnect: &[Value]) {
-    let playground = start_playground().await;
-    let token = issue_token(recording, &playground).await;
-    let channel = connect(&playground).await;
-    let recorded = recorded_requests(recording, &playground, recording);
+    let deployment = start_deployment().await;
+    let token = issue_token(recording, &deployment).await;
+    let channel = connect(&deployment).await;
+    let recorded = recorded_requests(recording, &deployment, recording);
     let mut stream = AdsStream::open(&channel, &token, recorded[0].clone()).await;
     let startup: Vec<_> = recorded.iter().take(10).cloned().collect();
     let mut state = replay_startup(&mut stream, &startup).await;
-    wait_until_acknowledged(&playground).await;
+    wait_until_acknowledged(&deployment).await;
 
     // A route change produces only an RDS response, with a new version.
-    playground
+    deployment
         .apply(&route_with_header("x-change", "one"))
         .await
         .unwrap();
@@ -339,12 +339,12 @@ async fn check_ads(recording: &[Value], reconnect: &[Value]) {
     assert_ne!(routes.version_info, before.version_info);
     stream.send(ack(names, &routes)).await;
     *before = routes;
-    wait_until_acknowledged(&playground).await;
+    wait_until_acknowledged(&deployment).await;
 
     // On reconnect, Envoy requests all types together, with versions but without nonces. Each
     // request must get a response.
     drop(stream);
-    let burst = recorded_requests(reconnect, &playground, recording);
+    let burst = recorded_requests(reconnect, &deployment, recording);
     let burst: Vec<_> = burst
         .into_iter()
         .take(5)
@@ -396,12 +396,12 @@ async fn check_ads(recording: &[Value], reconnect: &[Value]) {
     stream.send(eds_request.unwrap().clone()).await;
     let endpoints = stream.expect(EDS).await;
     stream.send(ack(&state[EDS].0, &endpoints)).await;
-    wait_until_acknowledged(&playground).await;
-    playground.stop().await;
+    wait_until_acknowledged(&deployment).await;
+    deployment.stop().await;
 }
 
 /// Waits until the zone reports that the proxy has acknowledged its configuration.
-async fn wait_until_acknowledged(playground: &Playground) {
+async fn wait_until_acknowledged(deployment: &LocalDeployment) {
     use torii_api_types::status::ProxyState;
     use torii_local::wait_until;
 
@@ -409,7 +409,7 @@ async fn wait_until_acknowledged(playground: &Playground) {
         "the proxy acknowledges its configuration",
         DEADLINE,
         || async {
-            let status = playground
+            let status = deployment
                 .zone_client(ZONE)
                 .unwrap()
                 .status()

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 use tokio::net::{TcpListener, UdpSocket};
-use torii_local::{Playground, wait_until};
+use torii_local::{LocalDeployment, wait_until};
 
 use super::{ZONE, bootstrap_request, fetch_bootstrap_with, start_envoy};
 use crate::DEADLINE;
@@ -23,14 +23,14 @@ const NXDOMAIN: u8 = 3;
 /// Starts a sidecar in a running deployment and checks its service probe and DNS filter.
 pub(super) async fn check_service_probe_and_dns(
     envoy: &Path,
-    playground: &Playground,
+    deployment: &LocalDeployment,
     recording: &[Value],
 ) {
-    let address = playground.layout().zone_address(0);
+    let address = deployment.layout().zone_address(0);
     // These ports are not bound to the deployment's addresses, so their numbers must be unique to
     // it.
     let [admin, inbound, outbound, dns] =
-        [1, 2, 3, 4].map(|port| playground.layout().admin_port(port));
+        [1, 2, 3, 4].map(|port| deployment.layout().admin_port(port));
     let dataplane = json!({
         "type": "Dataplane", "mesh": "default", "name": NAME,
         "networking": {
@@ -52,19 +52,19 @@ pub(super) async fn check_service_probe_and_dns(
         "--tag",
         "kuma.io/service=stock",
     ];
-    let token = playground.torii_in(ZONE, &arguments, "").await.unwrap();
-    let mut body = bootstrap_request(recording, playground, token.trim());
+    let token = deployment.torii_in(ZONE, &arguments, "").await.unwrap();
+    let mut body = bootstrap_request(recording, deployment, token.trim());
     body["name"] = NAME.into();
     body["dataplaneResource"] = dataplane.to_string().into();
     body["dnsPort"] = dns.into();
-    let (_, document) = fetch_bootstrap_with(recording, playground, &body).await;
-    let mut envoy_process = start_envoy(envoy, playground, NAME, &document);
+    let (_, document) = fetch_bootstrap_with(recording, deployment, &body).await;
+    let mut envoy_process = start_envoy(envoy, deployment, NAME, &document);
 
-    wait_for_readiness(playground, false).await;
+    wait_for_readiness(deployment, false).await;
     let _application = TcpListener::bind((address, APPLICATION_PORT))
         .await
         .unwrap();
-    wait_for_readiness(playground, true).await;
+    wait_for_readiness(deployment, true).await;
 
     let addresses = wait_until(
         "the sidecar resolves its own hostname",
@@ -79,7 +79,7 @@ pub(super) async fn check_service_probe_and_dns(
     let [vip] = addresses.await.unwrap()[..] else {
         panic!("expected exactly one address");
     };
-    let output = playground.torii_in(ZONE, &["get", "hostnames", "stock.mesh"], "");
+    let output = deployment.torii_in(ZONE, &["get", "hostnames", "stock.mesh"], "");
     let output = output.await.unwrap();
     let mut fields = output.split_whitespace();
     assert!(
@@ -98,11 +98,11 @@ pub(super) async fn check_service_probe_and_dns(
 
 /// Waits until both readiness fields of the inbound match `ready`. Older Kuma versions read
 /// `health`, and newer ones `state`.
-pub(super) async fn wait_for_readiness(playground: &Playground, ready: bool) {
+pub(super) async fn wait_for_readiness(deployment: &LocalDeployment, ready: bool) {
     let description = format!("the inbound's readiness is {ready}");
     wait_until(&description, DEADLINE, || async {
         let get = ["get", "dataplane", NAME, "-o", "json"];
-        let output = playground.torii_in(ZONE, &get, "").await;
+        let output = deployment.torii_in(ZONE, &get, "").await;
         let output = output.map_err(|error| error.to_string())?;
         let dataplane: Value = serde_json::from_str(&output).unwrap();
         let inbound = &dataplane["networking"]["inbound"][0];

@@ -9,7 +9,7 @@ use tokio::process::{Child, Command};
 use torii_api_types::status::Status;
 use torii_client::RestClient;
 use torii_client::context::{ConnectionFlags, ControlPlaneTarget};
-use torii_local::{Playground, wait_until};
+use torii_local::{LocalDeployment, wait_until};
 use torii_resource::registry;
 
 use super::ZONE;
@@ -40,8 +40,8 @@ fn command(context: &PathBuf) -> Command {
 
 impl ZoneProcess {
     /// Starts a zone in the deployment's directory, on the address reserved for its first zone.
-    pub(crate) async fn start(playground: &Playground, global: &FakeKumaGlobal) -> Self {
-        let layout = playground.layout();
+    pub(crate) async fn start(deployment: &LocalDeployment, global: &FakeKumaGlobal) -> Self {
+        let layout = deployment.layout();
         let (data, log) = (layout.data_dir(ZONE), layout.log(ZONE));
         let context = data.join("context.yaml");
         let address = layout.zone_address(0);

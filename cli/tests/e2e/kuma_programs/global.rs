@@ -145,20 +145,20 @@ async fn moved_zone_keeps_gateway_and_deny_until_adopted() {
 
         forwarding.abort();
         forwarding.await.unwrap_err();
-        let torii_global = host.playground.layout().node_address(0);
+        let torii_global = host.deployment.layout().node_address(0);
         let _forwarding = forward((torii_global, 5685).into()).await;
         host.wait_for_status("configuration from another control plane").await;
         let adopt = ["global", "adopt-zone", KUMA_ZONE, "--accept", "--force"];
-        let review = host.playground.torii(&adopt[..3], "").await.unwrap();
+        let review = host.deployment.torii(&adopt[..3], "").await.unwrap();
         assert!(review.contains("closes all its ports") && review.contains("Deny rules"), "{review}");
 
-        host.playground.apply(&DENY.replace("deny-client", "imported")).await.unwrap();
-        host.playground.apply(DENY).await.unwrap();
+        host.deployment.apply(&DENY.replace("deny-client", "imported")).await.unwrap();
+        host.deployment.apply(DENY).await.unwrap();
         let token = ["generate", "user-token", "--name=jo", "--group=mesh-system:admin"];
-        let token = host.playground.torii(&token, "").await.unwrap();
+        let token = host.deployment.torii(&token, "").await.unwrap();
         let context = format!(
             "config control-planes add --name=torii --address=https://{torii_global}:5682 --ca-cert-file={} --auth-type=tokens --auth-conf=token={}",
-            host.playground.layout().global_ca().display(),
+            host.deployment.layout().global_ca().display(),
             token.trim()
         );
         kumactl(host, &context).unwrap();
@@ -170,12 +170,12 @@ async fn moved_zone_keeps_gateway_and_deny_until_adopted() {
         let proxy = wait_for_line(host, "inspect dataplanes", &["service=web"]).await;
         let proxy = format!("default/{}", proxy.split_whitespace().nth(1).unwrap());
         let inspect = ["inspect", "proxy", &proxy, "--type=policies"];
-        let values = host.playground.torii(&inspect, "").await.unwrap();
+        let values = host.deployment.torii(&inspect, "").await.unwrap();
         assert!(values.contains("deny-client") && values.contains("Deny"), "{values}");
         let new_api = "inspect meshtrafficpermission deny-client --new-api";
         wait_for_line(host, new_api, &["Dataplane", "web-"]).await;
 
-        host.playground.torii(&adopt, "").await.unwrap();
+        host.deployment.torii(&adopt, "").await.unwrap();
         wait_for_response(curl, &[&permissions], "imported").await;
         wait_for_response(curl, &["http://127.0.0.1:8080/"], "curl: (7)").await;
     })
@@ -189,7 +189,7 @@ async fn kuma_global_inspects_proxy_of_torii_zone() {
         "global::kuma_global_inspects_proxy_of_torii_zone",
         async |host| {
             start_kuma_global(host).await;
-            let zone = &host.playground.zone(ZONE).unwrap().control_plane;
+            let zone = &host.deployment.zone(ZONE).unwrap().control_plane;
             zone.set_flag("--global-address", "grpcs://localhost:7685");
             zone.set_flag(
                 "--global-ca-file",
@@ -197,7 +197,7 @@ async fn kuma_global_inspects_proxy_of_torii_zone() {
             );
             zone.restart().await.unwrap();
             let accepted = wait_until("the zone syncs from Kuma", DEADLINE, || async {
-                let torii = |arguments| host.playground.torii_in(ZONE, arguments, "");
+                let torii = |arguments| host.deployment.torii_in(ZONE, arguments, "");
                 let listed = torii(&["get", "meshtrafficpermissions"]).await;
                 if listed.is_ok_and(|listed| listed.contains("deny-client")) {
                     return Ok(());

@@ -67,14 +67,14 @@ async fn start_torii_ingress(host: &mut SidecarHost) {
     ];
     fs::write(
         &token_file,
-        host.playground.torii(&arguments, "").await.unwrap(),
+        host.deployment.torii(&arguments, "").await.unwrap(),
     )
     .unwrap();
     let mut agent = proxy_command();
     agent.arg(host.zone_flag());
     agent
         .arg("--ca-cert-file")
-        .arg(host.playground.layout().zone_ca(ZONE));
+        .arg(host.deployment.layout().zone_ca(ZONE));
     agent.arg("--dataplane-file").arg(file);
     agent.arg("--dataplane-token-file").arg(token_file);
     agent.arg("--work-dir").arg(host.file("ingress.d"));
@@ -93,7 +93,7 @@ async fn sidecars_of_both_products_reach_each_other() {
                 &multi_zone_service("vault", 7001),
                 &multi_zone_service("shop", 7005),
             ];
-            host.playground
+            host.deployment
                 .apply(&resources.join("\n---\n"))
                 .await
                 .unwrap();

@@ -12,7 +12,7 @@ const METRIC: &str = "type: MeshMetric\nmesh: default\nname: all\n\
 async fn gateway_serves_metrics() {
     with_kuma("metrics::gateway_serves_metrics", async |host| {
         let gateway = gateway_resources("default", "{port: 8080, protocol: HTTP}");
-        host.playground
+        host.deployment
             .apply(&format!("{METRIC}---\n{gateway}"))
             .await
             .unwrap();
@@ -36,7 +36,7 @@ async fn redirected_sidecar_serves_metrics_despite_strict_mtls() {
     with_kuma(
         "metrics::redirected_sidecar_serves_metrics_despite_strict_mtls",
         async |host| {
-            host.playground.apply(METRIC).await.unwrap();
+            host.deployment.apply(METRIC).await.unwrap();
             install_kuma_rules(host);
             host.start("vault", kuma_dp(host, "vault", VAULT).await);
             let url = "http://10.77.0.1:5670/metrics";

@@ -10,7 +10,7 @@ use tokio::io::AsyncReadExt as _;
 use tokio::net::TcpListener;
 use tokio::sync::mpsc;
 use tonic::Streaming;
-use torii_local::{Playground, route, wait_until};
+use torii_local::{LocalDeployment, route, wait_until};
 use torii_proto::envoy::config::core::v3::ControlPlane;
 use torii_proto::envoy::service::discovery::v3::{
     DeltaDiscoveryRequest, DeltaDiscoveryResponse, Resource,
@@ -35,9 +35,9 @@ async fn kuma_and_torii_zones_exchange_zone_ingresses() {
     let options = with_envoy();
     let mut options = options.nodes(1).zones(&[TORII_ZONE]);
     options.global_arguments = vec!["--kds-unauthenticated-zone".to_owned(), ZONE.to_owned()];
-    let playground = Playground::start(options).await.unwrap();
+    let deployment = LocalDeployment::start(options).await.unwrap();
     let route = route().replace(APPLICATION, "ledger");
-    playground
+    deployment
         .apply(&format!("{MESH}\n---\n{route}"))
         .await
         .unwrap();
@@ -46,14 +46,14 @@ async fn kuma_and_torii_zones_exchange_zone_ingresses() {
         resource_names_subscribe: vec!["*".to_owned()],
         ..DeltaDiscoveryRequest::default()
     };
-    let mut zone = FakeKumaZone::join(&playground, &[subscription]).await;
+    let mut zone = FakeKumaZone::join(&deployment, &[subscription]).await;
 
-    let address = playground.layout().zone_address(1);
+    let address = deployment.layout().zone_address(1);
     let kuma_listener = TcpListener::bind((address, 10_001)).await.unwrap();
-    let _stream = publish_kuma_ingress(&playground, address).await;
+    let _stream = publish_kuma_ingress(&deployment, address).await;
     let send_requests =
         wait_until::<(), _>("a request reaches the Kuma ingress", DEADLINE, || async {
-            Err(format!("{:?}", playground.request(TORII_ZONE, "/").await))
+            Err(format!("{:?}", deployment.request(TORII_ZONE, "/").await))
         });
     let hello = tokio::select! {
         hello = read_tls_record(&kuma_listener) => hello,
@@ -64,8 +64,8 @@ async fn kuma_and_torii_zones_exchange_zone_ingresses() {
     let has_sni = hello.windows(sni.len()).any(|bytes| bytes == sni);
     assert!(has_sni, "{}", String::from_utf8_lossy(&hello));
 
-    check_torii_ingress_is_synced(&playground, &mut zone).await;
-    playground.stop().await;
+    check_torii_ingress_is_synced(&deployment, &mut zone).await;
+    deployment.stop().await;
 }
 
 /// Accepts a connection and returns the first TLS record.
@@ -82,14 +82,14 @@ async fn read_tls_record(ingress: &TcpListener) -> Vec<u8> {
 /// Sends the Kuma ZoneIngress once the global control plane subscribes. The stream stays open until
 /// the returned halves are dropped.
 async fn publish_kuma_ingress(
-    playground: &Playground,
+    deployment: &LocalDeployment,
     address: Ipv4Addr,
 ) -> (
     mpsc::Sender<DeltaDiscoveryResponse>,
     Streaming<DeltaDiscoveryRequest>,
 ) {
     let (responses, outgoing) = mpsc::channel(1);
-    let requests = connect(playground)
+    let requests = connect(deployment)
         .await
         .zone_to_global_sync(stream_request(outgoing))
         .await;
@@ -172,13 +172,13 @@ fn kuma_ingress(address: Ipv4Addr) -> Resource {
 
 /// Starts an ingress in the Torii zone and waits until the Kuma zone receives it with its services.
 /// The Kuma zone must never receive its own ingress.
-async fn check_torii_ingress_is_synced(playground: &Playground, zone: &mut FakeKumaZone) {
-    let address = playground.layout().zone_address(0);
+async fn check_torii_ingress_is_synced(deployment: &LocalDeployment, zone: &mut FakeKumaZone) {
+    let address = deployment.layout().zone_address(0);
     let document = format!(
         "type: ZoneIngress\nname: ours\nnetworking: {{address: {address}, port: 10001, advertisedAddress: 192.0.2.7, \
          advertisedPort: 443}}\n"
     );
-    let proxy = playground
+    let proxy = deployment
         .proxy(TORII_ZONE, "ours", &document)
         .await
         .unwrap();

@@ -57,7 +57,7 @@ async fn start_crashing_service(address: SocketAddr) -> Arc<AtomicUsize> {
 
 /// Envoy lists an unused cluster and its endpoints, but has not allocated its traffic stats.
 pub(super) async fn cluster_gets_traffic_stats_with_first_request(fixture: &PolicyFixture) {
-    let admin = async |path| fixture.playground.envoy_admin("east", path).await.unwrap();
+    let admin = async |path| fixture.deployment.envoy_admin("east", path).await.unwrap();
     let traffic = "/stats?filter=^cluster.unused-.*upstream_rq_total$";
     let backend = fixture.start_backend(5030).await;
     fixture.register("unused", "unused", "http", &backend).await;

@@ -4,7 +4,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 
 use http::{HeaderName, Method, Request};
-use torii_local::{HttpProbe, Playground, ProbeResponse, gateway, wait_until};
+use torii_local::{HttpProbe, LocalDeployment, ProbeResponse, gateway, wait_until};
 
 use super::backend::Backend;
 use crate::{DEADLINE, with_envoy};
@@ -17,7 +17,7 @@ const HOST: &str = "foo.example.com";
 
 /// A deployment with a gateway in each zone and one backend for [`SERVICE`] in the first zone.
 pub(super) struct PolicyFixture {
-    pub(super) playground: Playground,
+    pub(super) deployment: LocalDeployment,
     pub(super) app: Backend,
 }
 
@@ -25,11 +25,11 @@ impl PolicyFixture {
     pub(super) async fn start(zones: &[&str]) -> Self {
         let mut options = with_envoy().nodes(1).zones(zones);
         options.apps = false;
-        let playground = Playground::start(options).await.unwrap();
-        let address = SocketAddr::from((playground.layout().zone_address(0), 5000));
+        let deployment = LocalDeployment::start(options).await.unwrap();
+        let address = SocketAddr::from((deployment.layout().zone_address(0), 5000));
         let fixture = Self {
             app: Backend::start(address).await,
-            playground,
+            deployment,
         };
         fixture.register("app", SERVICE, "http", &fixture.app).await;
         fixture.wait_for_status_code("/", 200).await;
@@ -37,12 +37,12 @@ impl PolicyFixture {
     }
 
     pub(super) async fn stop(self) {
-        self.playground.stop().await;
+        self.deployment.stop().await;
     }
 
     /// Returns the IP address of the first zone's gateway and backends.
     pub(super) fn address(&self) -> Ipv4Addr {
-        self.playground.layout().zone_address(0)
+        self.deployment.layout().zone_address(0)
     }
 
     /// Starts another backend in the first zone.
@@ -75,8 +75,8 @@ impl PolicyFixture {
             address.ip(),
             address.port()
         );
-        let zone = &self.playground.layout().zones[0];
-        self.playground
+        let zone = &self.deployment.layout().zones[0];
+        self.deployment
             .torii_in(zone, &["apply", "-f", "-"], &dataplane)
             .await
             .unwrap();
@@ -84,8 +84,8 @@ impl PolicyFixture {
 
     /// Deletes the Dataplane of a registered endpoint.
     pub(super) async fn deregister(&self, name: &str) {
-        let zone = &self.playground.layout().zones[0];
-        self.playground
+        let zone = &self.deployment.layout().zones[0];
+        self.deployment
             .torii_in(zone, &["delete", "dataplane", name], "")
             .await
             .unwrap();
@@ -95,7 +95,7 @@ impl PolicyFixture {
     pub(super) async fn apply_example(&self, policy: &str) {
         let dir = example_dir(policy);
         let arguments = ["apply", "-f", dir.to_str().unwrap(), "--wait=60s"];
-        self.playground.torii(&arguments, "").await.unwrap();
+        self.deployment.torii(&arguments, "").await.unwrap();
     }
 
     /// Applies an example after making the `(old, new)` text replacements.
@@ -106,12 +106,12 @@ impl PolicyFixture {
     /// Applies resources and waits until Envoy has them. `--wait` would also fail for the missing and
     /// failing backends that the tests need.
     pub(super) async fn apply(&self, yaml: &str) {
-        self.playground.apply(yaml).await.unwrap();
-        self.playground.wait_for_proxies().await.unwrap();
+        self.deployment.apply(yaml).await.unwrap();
+        self.deployment.wait_for_proxies().await.unwrap();
     }
 
     pub(super) async fn delete(&self, kind: &str, name: &str) {
-        self.playground
+        self.deployment
             .torii(&["delete", kind, name, "--wait=60s"], "")
             .await
             .unwrap();
@@ -134,7 +134,7 @@ impl PolicyFixture {
         headers: &[(HeaderName, &str)],
     ) -> Result<ProbeResponse, String> {
         send(
-            self.playground.probe(),
+            self.deployment.probe(),
             self.address(),
             8080,
             method,
@@ -151,9 +151,9 @@ impl PolicyFixture {
         port: u16,
         path: &str,
     ) -> Result<ProbeResponse, String> {
-        let address = self.playground.layout().zone_address(zone);
+        let address = self.deployment.layout().zone_address(zone);
         send(
-            self.playground.probe(),
+            self.deployment.probe(),
             address,
             port,
             &Method::GET,
@@ -189,7 +189,7 @@ impl PolicyFixture {
 
     /// Returns the output of `torii status`.
     pub(super) async fn status_output(&self) -> String {
-        self.playground.torii(&["status"], "").await.unwrap()
+        self.deployment.torii(&["status"], "").await.unwrap()
     }
 
     /// Waits until a line of `torii status` contains all `fragments`.

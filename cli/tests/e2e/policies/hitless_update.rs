@@ -138,12 +138,12 @@ pub(super) async fn rate_limit_applies_to_wildcard_hosts_with_scoped_routes(
         .await;
     let replacements = [("interval: 10s", "interval: 1h")];
     fixture.apply_modified("rate-limit", &replacements).await;
-    let url = fixture.playground.layout().gateway_url(0);
+    let url = fixture.deployment.layout().gateway_url(0);
     // The last host has its own route configuration, which it reaches with both lookups.
     for hosts in [["foo.example.com"; 2], ["host-1.test", "HOST-1.test"]] {
         for (n, status) in [200, 200, 200, 429, 429].into_iter().enumerate() {
             let host = hosts[n % 2];
-            let response = fixture.playground.probe().get(&url, Some(host)).await;
+            let response = fixture.deployment.probe().get(&url, Some(host)).await;
             assert_eq!(response.unwrap().status.as_u16(), status, "{host} {n}");
         }
     }
@@ -190,7 +190,7 @@ fn tcp_route(weights: [u32; 2]) -> String {
 async fn listener_stats(fixture: &PolicyFixture) -> String {
     let filter = "/stats?filter=^listener_manager.(listener_(added|modified|in_place_updated|removed)|total_.*draining)$";
     fixture
-        .playground
+        .deployment
         .envoy_admin("east", filter)
         .await
         .unwrap()

@@ -23,7 +23,7 @@ fn fault_injection_from_edge(name: &str, service: &str, status: u16) -> String {
 /// Asserts for each `(path, port, status)` that the gateway in every zone returns the status.
 async fn assert_statuses(fixture: &PolicyFixture, case: &str, rows: &[(&str, u16, u16)]) {
     for (path, port, status) in rows {
-        for zone in 0..fixture.playground.zones().len() {
+        for zone in 0..fixture.deployment.zones().len() {
             let actual = fixture.status_code(zone, *port, path).await.unwrap();
             assert_eq!(
                 actual, *status,

@@ -25,7 +25,7 @@ const REJECTED_BY_ENVOY: (&str, &str) = (
 
 pub(super) async fn envoy_nack_is_reported_and_gateway_keeps_serving(fixture: &PolicyFixture) {
     let text = modified_example("proxy-template", &[REJECTED_BY_ENVOY]);
-    let error = fixture.playground.apply_and_wait(&text).await.unwrap_err();
+    let error = fixture.deployment.apply_and_wait(&text).await.unwrap_err();
     let error = error.to_string();
     assert!(error.contains("MaxRequestHeadersKb"), "{error}");
     assert_eq!(fixture.get("/").await.header("server"), "Kuma Gateway");
@@ -81,7 +81,7 @@ pub(super) async fn modifications_are_applied_independently(fixture: &PolicyFixt
 /// Returns the output of Envoy's `/clusters` admin endpoint.
 async fn clusters(fixture: &PolicyFixture) -> String {
     fixture
-        .playground
+        .deployment
         .envoy_admin("east", "/clusters")
         .await
         .unwrap()

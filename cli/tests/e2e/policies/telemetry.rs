@@ -23,7 +23,7 @@ const METRICS_PORTS: [u16; 2] = [5670, 5671];
 #[ignore = "needs Envoy"]
 async fn metrics_port_serves_only_statistics_and_sidecar_logs_over_tcp() {
     let (fixture, _sidecar) = start().await;
-    let (probe, address) = (fixture.playground.probe(), fixture.address());
+    let (probe, address) = (fixture.deployment.probe(), fixture.address());
     for port in METRICS_PORTS {
         let request = async |method, path| send(probe, address, port, &method, path, &[]).await;
         wait_until("the proxy has counted a request", DEADLINE, || async {
@@ -53,7 +53,7 @@ async fn metrics_port_serves_only_statistics_and_sidecar_logs_over_tcp() {
         "--zone",
         "east",
     ];
-    let explanation = fixture.playground.torii(&explain, "").await.unwrap();
+    let explanation = fixture.deployment.torii(&explain, "").await.unwrap();
     for policy in ["MeshAccessLog default/outbound", "MeshTrace default/all"] {
         assert!(explanation.contains(policy), "{explanation}");
     }
@@ -81,7 +81,7 @@ async fn metrics_port_serves_only_statistics_and_sidecar_logs_over_tcp() {
 #[ignore = "run by `make test-telemetry`"]
 async fn prometheus_and_opentelemetry_receiver_get_telemetry() {
     let (fixture, _sidecar) = start().await;
-    let (layout, address) = (fixture.playground.layout(), fixture.address());
+    let (layout, address) = (fixture.deployment.layout(), fixture.address());
     let received = layout.file("otlp.jsonl");
     let python = Path::new(env!("CARGO_MANIFEST_DIR")).join("../target/tools/telemetry/bin/python");
     let mut receiver = Command::new(python);
@@ -103,7 +103,7 @@ async fn prometheus_and_opentelemetry_receiver_get_telemetry() {
         let query = format!("envoy_http_downstream_rq_total{{{labels}}}");
         let url = format!("http://{address}:9090/api/v1/query?query={query}");
         wait_until(&query, DEADLINE, || async {
-            let body = fixture.playground.probe().get(&url, None).await?.body;
+            let body = fixture.deployment.probe().get(&url, None).await?.body;
             let answer: Value = serde_json::from_str(&body).map_err(|_| body.clone())?;
             let count = answer["data"]["result"][0]["value"][1].as_str();
             count
@@ -127,7 +127,7 @@ async fn start() -> (PolicyFixture, Server) {
          outbound: [{{address: {address}, port: 5101, tags: {{kuma.io/service: {SERVICE}}}}}]\n"
     );
     let sidecar = fixture
-        .playground
+        .deployment
         .proxy("east", "web", &dataplane)
         .await
         .unwrap();
@@ -161,7 +161,7 @@ fn spawn(command: &mut Command) -> Child {
 }
 
 fn start_prometheus(fixture: &PolicyFixture) -> Child {
-    let (layout, address) = (fixture.playground.layout(), fixture.address());
+    let (layout, address) = (fixture.deployment.layout(), fixture.address());
     let targets = METRICS_PORTS.map(|port| format!("{address}:{port}"));
     let config = json!({ "scrape_configs": [{
         "job_name": "proxies",

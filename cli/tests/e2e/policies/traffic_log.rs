@@ -112,12 +112,12 @@ pub(super) async fn unwritable_log_file_fails_no_requests(fixture: &PolicyFixtur
     fixture.add_tcp_listener(SERVICE).await;
     let policy = modified_example("traffic-log", &[("/tmp/torii-access.log", file)]);
     let error = fixture
-        .playground
+        .deployment
         .apply_and_wait(&policy)
         .await
         .unwrap_err();
     assert!(error.to_string().contains(file), "{error}");
-    let gateway = fixture.playground.gateway("east").unwrap();
+    let gateway = fixture.deployment.gateway("east").unwrap();
     gateway.restart().await.unwrap();
     fixture.wait_for_status_code("/", 200).await;
     wait_until("the TCP listener responds", DEADLINE, || {

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 
 use serde_json::{Value, json};
 use torii_api_types::status::ProxyState;
-use torii_local::{Playground, Server, wait_until};
+use torii_local::{LocalDeployment, Server, wait_until};
 
 use super::application::CaseApplications;
 use super::case::{CaseAnswer, CaseRequest, RecordedCase};
@@ -19,7 +19,7 @@ const KUMA_DEFAULTS: &str = include_str!("kuma-defaults.yaml");
 const EXTERNAL_APPLICATION: (&str, &str) = ("weather", "127.0.0.16:7107");
 
 pub(super) struct CaseDeployment {
-    playground: Playground,
+    local: LocalDeployment,
     proxies: Vec<Server>,
     dataplanes: Vec<String>,
     applications: CaseApplications,
@@ -35,10 +35,10 @@ impl CaseDeployment {
     pub(super) async fn start(fixture: &str, proxies: &str) -> Self {
         let mut options = with_envoy().nodes(1).zones(&[ZONE]).without_gateways();
         options.apps = false;
-        let playground = Playground::start(options).await.unwrap();
-        let [a, b, c, _] = playground.layout().zone_address(0).octets();
+        let local = LocalDeployment::start(options).await.unwrap();
+        let [a, b, c, _] = local.layout().zone_address(0).octets();
         let mut deployment = Self {
-            playground,
+            local,
             proxies: Vec::new(),
             dataplanes: Vec::new(),
             applications: CaseApplications::default(),
@@ -101,7 +101,7 @@ impl CaseDeployment {
         }
         let name = proxy["name"].as_str().unwrap();
         let server = self
-            .playground
+            .local
             .stopped_proxy(ZONE, name, document)
             .await
             .unwrap();
@@ -127,7 +127,7 @@ impl CaseDeployment {
 
     /// Waits until no pooled connection between the proxies can have the filters of an earlier case.
     async fn wait_until_drained(&self) -> Result<(), String> {
-        let client = self.playground.client().unwrap();
+        let client = self.local.client().unwrap();
         let drained = wait_until("no listener is draining", DEADLINE, || async {
             for name in &self.dataplanes {
                 let filter = [("filter", "^listener_manager.total_.*_draining$")];
@@ -172,15 +172,13 @@ impl CaseDeployment {
         }
         if !others.is_empty() {
             let others: Vec<_> = others.iter().map(Value::to_string).collect();
-            let applied = self.playground.apply(&others.join("\n---\n")).await;
+            let applied = self.local.apply(&others.join("\n---\n")).await;
             applied.map_err(|error| error.to_string())?;
         }
         for mut service in services {
             service["labels"]["kuma.io/origin"] = "zone".into();
             let service = service.to_string();
-            let applied = self
-                .playground
-                .torii_in(ZONE, &["apply", "-f", "-"], &service);
+            let applied = self.local.torii_in(ZONE, &["apply", "-f", "-"], &service);
             applied.await.map_err(|error| error.to_string())?;
         }
         Ok(())
@@ -189,8 +187,8 @@ impl CaseDeployment {
     async fn delete(&self, kind: &str, name: &str) -> Result<(), String> {
         let arguments = ["delete", kind, name];
         let deleted = match kind {
-            "MeshService" => self.playground.torii_in(ZONE, &arguments, "").await,
-            _ => self.playground.torii(&arguments, "").await,
+            "MeshService" => self.local.torii_in(ZONE, &arguments, "").await,
+            _ => self.local.torii(&arguments, "").await,
         };
         deleted.map(drop).map_err(|error| error.to_string())
     }
@@ -198,9 +196,9 @@ impl CaseDeployment {
     /// Waits until the zone has generated its MeshServices, and every proxy has acknowledged the
     /// latest revision.
     async fn wait_until_served(&self) -> Result<(), String> {
-        let text = |error: torii_local::PlaygroundError| error.to_string();
+        let text = |error: torii_local::LocalError| error.to_string();
         let served = wait_until("all proxies are configured", DEADLINE, || async {
-            let status = self.playground.status().await.map_err(text)?;
+            let status = self.local.status().await.map_err(text)?;
             let is_acknowledged = status.zones.iter().all(|zone| {
                 let mut proxies = zone.proxies.iter();
                 zone.has_revision(status.epoch, status.revision)
@@ -218,7 +216,7 @@ impl CaseDeployment {
     async fn wait_for_mesh_services(&self) -> Result<(), String> {
         let get = async |arguments: &[&str]| {
             let arguments = [&["get"], arguments, &["-o", "json"]].concat();
-            let output = self.playground.torii(&arguments, "").await;
+            let output = self.local.torii(&arguments, "").await;
             output.map_err(|error| error.to_string())
         };
         let mesh: Value = serde_json::from_str(&get(&["mesh", "default"]).await?).unwrap();
@@ -250,7 +248,7 @@ impl CaseDeployment {
 
     pub(super) async fn stop(self) {
         drop(self.proxies);
-        self.playground.stop().await;
+        self.local.stop().await;
     }
 }
 

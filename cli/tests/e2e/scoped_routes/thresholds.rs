@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use torii_local::{HttpProbe, Playground, wait_until};
+use torii_local::{HttpProbe, LocalDeployment, wait_until};
 
 use super::{BackgroundClient, GATEWAY, NO_ROUTE, many_hosts, marker_at, route, wait_for_markers};
 use crate::{DEADLINE, with_envoy};
@@ -29,14 +29,14 @@ fn many_paths() -> String {
 }
 
 /// Waits until Envoy has or lacks a matcher tree, and until its listener is or is not scoped.
-async fn wait_for_form(playground: &Playground, tree: bool, scoped: bool) {
+async fn wait_for_form(deployment: &LocalDeployment, tree: bool, scoped: bool) {
     for (query, field, expected) in [
         ("dynamic_route_configs", "prefix_match_map", tree),
         ("dynamic_listeners&mask=active_state", "scoped_rds", scoped),
     ] {
         let path = format!("/config_dump?resource={query}");
         wait_until(&format!("{field} is {expected}"), DEADLINE, || async {
-            let dump = playground.envoy_admin("east", &path).await;
+            let dump = deployment.envoy_admin("east", &path).await;
             let dump = dump.map_err(|error| error.to_string())?;
             (dump.contains(field) == expected).then_some(()).ok_or(dump)
         })
@@ -46,38 +46,42 @@ async fn wait_for_form(playground: &Playground, tree: bool, scoped: bool) {
 }
 
 /// Returns Envoy's count of replaced listeners.
-async fn replaced_listeners(playground: &Playground) -> String {
+async fn replaced_listeners(deployment: &LocalDeployment) -> String {
     let path = "/stats?filter=listener_manager.listener_modified";
-    playground.envoy_admin("east", path).await.unwrap()
+    deployment.envoy_admin("east", path).await.unwrap()
 }
 
 /// Runs `switch`, which replaces the listener, and checks that a connection to the old listener
 /// follows a later change.
-async fn check_old_connection(playground: &Playground, marker: &str, switch: impl AsyncFnOnce()) {
+async fn check_old_connection(
+    deployment: &LocalDeployment,
+    marker: &str,
+    switch: impl AsyncFnOnce(),
+) {
     let target = ("changing.example.org", "");
     let old = HttpProbe::new();
-    marker_at(playground, &old, target).await.unwrap();
+    marker_at(deployment, &old, target).await.unwrap();
     switch().await;
     let changed = route("changing", target.0, marker);
-    playground.apply_and_wait(&changed).await.unwrap();
+    deployment.apply_and_wait(&changed).await.unwrap();
     // Envoy acknowledges a change before its worker has it. The worker applies changes in order, so
     // it has this one once it serves a later one.
     let later = route("later", "later.example.org", marker);
-    playground.apply_and_wait(&later).await.unwrap();
-    wait_for_markers(playground, marker, &[("later.example.org", marker)]).await;
+    deployment.apply_and_wait(&later).await.unwrap();
+    wait_for_markers(deployment, marker, &[("later.example.org", marker)]).await;
     // A draining listener closes the connection after this response, so there is one attempt.
-    assert_eq!(marker_at(playground, &old, target).await.unwrap(), marker);
+    assert_eq!(marker_at(deployment, &old, target).await.unwrap(), marker);
 }
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs Envoy"]
 async fn requests_succeed_while_gateway_crosses_thresholds() {
     let options = with_envoy().nodes(1).zones(&["east"]);
-    let playground = Arc::new(Playground::start(options).await.unwrap());
-    let apply = async |yaml: &str| drop(playground.apply_and_wait(yaml).await.unwrap());
+    let deployment = Arc::new(LocalDeployment::start(options).await.unwrap());
+    let apply = async |yaml: &str| drop(deployment.apply_and_wait(yaml).await.unwrap());
     let delete = async |name: &str| {
         let command = ["delete", "meshgatewayroute", name, "--wait=60s"];
-        playground.torii(&command, "").await.unwrap();
+        deployment.torii(&command, "").await.unwrap();
     };
     delete("edge-gateway-route").await;
     let resources = [
@@ -96,41 +100,41 @@ async fn requests_succeed_while_gateway_crosses_thresholds() {
     ];
     for (target, marker) in cases {
         wait_until(&format!("{target:?} is served"), DEADLINE, || async {
-            let actual = marker_at(&playground, playground.probe(), target).await?;
+            let actual = marker_at(&deployment, deployment.probe(), target).await?;
             (actual == marker).then_some(()).ok_or(actual)
         })
         .await
         .unwrap();
     }
     let clients =
-        cases.map(|(target, marker)| BackgroundClient::start(&playground, target, marker));
+        cases.map(|(target, marker)| BackgroundClient::start(&deployment, target, marker));
 
     // The second round switches to scoped routes while a scoped listener still drains.
     for round in 0..2 {
-        let before = replaced_listeners(&playground).await;
+        let before = replaced_listeners(&deployment).await;
         apply(&many_paths()).await;
-        wait_for_form(&playground, true, false).await;
-        assert_eq!(replaced_listeners(&playground).await, before);
+        wait_for_form(&deployment, true, false).await;
+        assert_eq!(replaced_listeners(&deployment).await, before);
 
-        check_old_connection(&playground, &format!("grown-{round}"), async || {
+        check_old_connection(&deployment, &format!("grown-{round}"), async || {
             apply(&many_hosts()).await;
-            wait_for_form(&playground, true, true).await;
+            wait_for_form(&deployment, true, true).await;
         })
         .await;
 
-        let before = replaced_listeners(&playground).await;
+        let before = replaced_listeners(&deployment).await;
         delete("many-paths").await;
-        wait_for_form(&playground, false, true).await;
-        assert_eq!(replaced_listeners(&playground).await, before);
+        wait_for_form(&deployment, false, true).await;
+        assert_eq!(replaced_listeners(&deployment).await, before);
 
-        check_old_connection(&playground, &format!("shrunk-{round}"), async || {
+        check_old_connection(&deployment, &format!("shrunk-{round}"), async || {
             delete("many-hosts").await;
-            wait_for_form(&playground, false, false).await;
+            wait_for_form(&deployment, false, false).await;
         })
         .await;
     }
     for client in clients {
         client.finish().await;
     }
-    Arc::into_inner(playground).unwrap().stop().await;
+    Arc::into_inner(deployment).unwrap().stop().await;
 }

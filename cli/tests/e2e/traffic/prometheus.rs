@@ -6,7 +6,7 @@ use std::time::Duration;
 use futures::{StreamExt as _, stream};
 use serde_json::{Value, json};
 use tokio::process::{Child, Command};
-use torii_local::{Playground, wait_until};
+use torii_local::{LocalDeployment, wait_until};
 
 use super::RATE_LIMIT;
 use crate::with_envoy;
@@ -34,41 +34,41 @@ conf:
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "run by `make test-telemetry`"]
 async fn dashboard_queries_return_data_and_alerts_fire() {
-    let playground = Playground::start(with_envoy()).await.unwrap();
-    let _prometheus = start_prometheus(&playground);
+    let deployment = LocalDeployment::start(with_envoy()).await.unwrap();
+    let _prometheus = start_prometheus(&deployment);
     // At a constant rate. Failing requests are retried, so in sequence they would take minutes to
     // outweigh the successful ones.
     let ticks = stream::repeat(Duration::from_millis(100)).then(tokio::time::sleep);
     let load = ticks.for_each_concurrent(100, |()| async {
         for (zone, index) in [("east", 0), ("west", 1)] {
-            let _ = playground.request(zone, "/").await;
-            let url = playground.layout().gateway_url(index);
-            let _ = playground.probe().get(&url, Some("unknown.test")).await;
+            let _ = deployment.request(zone, "/").await;
+            let url = deployment.layout().gateway_url(index);
+            let _ = deployment.probe().get(&url, Some("unknown.test")).await;
         }
     });
     tokio::select! {
         () = load => {}
-        () = Box::pin(check(&playground)) => {}
+        () = Box::pin(check(&deployment)) => {}
     }
-    playground.stop().await;
+    deployment.stop().await;
 }
 
-async fn check(playground: &Playground) {
-    wait_for_data(playground, "count(up == 1) == 5").await;
+async fn check(deployment: &LocalDeployment) {
+    wait_for_data(deployment, "count(up == 1) == 5").await;
     let dashboard = fs::read_to_string(format!("{DEPLOY}/grafana/torii.json")).unwrap();
     let dashboard: Value = serde_json::from_str(&dashboard).unwrap();
     // The panels about changes show data only after a change, and one after a rejected change.
     let changed = torii_local::route_with_header("x-change", "1");
-    playground.apply_and_wait(&changed).await.unwrap();
+    deployment.apply_and_wait(&changed).await.unwrap();
     for alert in [
         "ToriiGatewayErrors",
         "ToriiRouteFailing",
         "ToriiConfigRejected",
     ] {
-        let firing = query(playground, &format!("ALERTS{{alertname='{alert}'}}")).await;
+        let firing = query(deployment, &format!("ALERTS{{alertname='{alert}'}}")).await;
         assert_eq!(firing, Ok(Vec::new()), "{alert} fires without a cause");
     }
-    playground.apply(REJECTED_TEMPLATE).await.unwrap();
+    deployment.apply(REJECTED_TEMPLATE).await.unwrap();
     for target in dashboard["panels"]
         .as_array()
         .unwrap()
@@ -77,37 +77,37 @@ async fn check(playground: &Playground) {
     {
         let expression = target["expr"].as_str().unwrap();
         let expression = expression.replace("$__rate_interval", "10m");
-        wait_for_data(playground, &expression.replace("$gateway", ".*")).await;
+        wait_for_data(deployment, &expression.replace("$gateway", ".*")).await;
     }
 
-    wait_for_alert(playground, "ToriiConfigRejected").await;
-    wait_for_alert(playground, "ToriiGatewayNoRoute").await;
+    wait_for_alert(deployment, "ToriiConfigRejected").await;
+    wait_for_alert(deployment, "ToriiGatewayNoRoute").await;
     let delete = ["delete", "proxytemplate", "rejected"];
-    playground.torii(&delete, "").await.unwrap();
-    for zone in playground.zones() {
+    deployment.torii(&delete, "").await.unwrap();
+    for zone in deployment.zones() {
         zone.app.as_ref().unwrap().kill9().await;
     }
     for alert in ["ToriiGatewayErrors", "ToriiRouteFailing", "ToriiOutage"] {
-        wait_for_alert(playground, alert).await;
+        wait_for_alert(deployment, alert).await;
     }
-    playground.apply(RATE_LIMIT).await.unwrap();
-    wait_for_alert(playground, "ToriiGatewayRateLimited").await;
-    playground.gateway("west").unwrap().kill9().await;
-    wait_for_alert(playground, "ToriiProxyDisconnected").await;
-    for node in playground.globals() {
+    deployment.apply(RATE_LIMIT).await.unwrap();
+    wait_for_alert(deployment, "ToriiGatewayRateLimited").await;
+    deployment.gateway("west").unwrap().kill9().await;
+    wait_for_alert(deployment, "ToriiProxyDisconnected").await;
+    for node in deployment.globals() {
         node.kill9().await;
     }
-    wait_for_alert(playground, "ToriiZoneDisconnected").await;
+    wait_for_alert(deployment, "ToriiZoneDisconnected").await;
 
-    let rules = get(playground, "rules").await.unwrap();
+    let rules = get(deployment, "rules").await.unwrap();
     for rule in rules["groups"][0]["rules"].as_array().unwrap() {
         assert_eq!(rule["health"], "ok", "{rule}");
     }
 }
 
 /// Starts Prometheus with the shipped rules, without their `for` delays of several minutes.
-fn start_prometheus(playground: &Playground) -> Child {
-    let layout = playground.layout();
+fn start_prometheus(deployment: &LocalDeployment) -> Child {
+    let layout = deployment.layout();
     let rules = fs::read_to_string(format!("{DEPLOY}/alerts/torii.yaml")).unwrap();
     let rules = rules
         .lines()
@@ -140,10 +140,10 @@ fn start_prometheus(playground: &Playground) -> Child {
 }
 
 /// Returns the `data` of a response of Prometheus's API.
-async fn get(playground: &Playground, path: &str) -> Result<Value, String> {
-    let address = playground.layout().zone_address(0);
+async fn get(deployment: &LocalDeployment, path: &str) -> Result<Value, String> {
+    let address = deployment.layout().zone_address(0);
     let url = format!("http://{address}:9090/api/v1/{path}");
-    let body = playground.probe().get(&url, None).await?.body;
+    let body = deployment.probe().get(&url, None).await?.body;
     let mut answer: Value = serde_json::from_str(&body).map_err(|_| body.clone())?;
     assert_ne!(answer["errorType"], "bad_data", "{body}");
     (answer["status"] == "success")
@@ -152,9 +152,9 @@ async fn get(playground: &Playground, path: &str) -> Result<Value, String> {
 }
 
 /// Returns the values of an instant query that are numbers.
-async fn query(playground: &Playground, expression: &str) -> Result<Vec<f64>, String> {
+async fn query(deployment: &LocalDeployment, expression: &str) -> Result<Vec<f64>, String> {
     let parameters = serde_urlencoded::to_string([("query", expression)]).unwrap();
-    let data = get(playground, &format!("query?{parameters}")).await?;
+    let data = get(deployment, &format!("query?{parameters}")).await?;
     let values = data["result"]
         .as_array()
         .unwrap()
@@ -163,15 +163,15 @@ async fn query(playground: &Playground, expression: &str) -> Result<Vec<f64>, St
     Ok(values.filter(|value: &f64| !value.is_nan()).collect())
 }
 
-async fn wait_for_data(playground: &Playground, expression: &str) {
+async fn wait_for_data(deployment: &LocalDeployment, expression: &str) {
     let check = || async {
-        let has_data = !query(playground, expression).await?.is_empty();
+        let has_data = !query(deployment, expression).await?.is_empty();
         has_data.then_some(()).ok_or_else(|| "no data".to_owned())
     };
     wait_until(expression, TIMEOUT, check).await.unwrap();
 }
 
-async fn wait_for_alert(playground: &Playground, alert: &str) {
+async fn wait_for_alert(deployment: &LocalDeployment, alert: &str) {
     let firing = format!("ALERTS{{alertname='{alert}',alertstate='firing'}}");
-    wait_for_data(playground, &firing).await;
+    wait_for_data(deployment, &firing).await;
 }

@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use torii_local::{Playground, Server, wait_until};
+use torii_local::{LocalDeployment, Server, wait_until};
 
 use super::assert_contains;
 use crate::{DEADLINE, without_envoy};
@@ -13,9 +13,9 @@ const EARLIER_RELEASE: &str = "cluster-version-1=return";
 
 /// Runs `torii global finalize-upgrade` until its output or error contains `expected`. A node that
 /// has just restarted may not be reachable yet.
-async fn finalize(playground: &Playground, expected: &str) {
+async fn finalize(local: &LocalDeployment, expected: &str) {
     wait_until(expected, DEADLINE, || async {
-        let output = playground.torii(&["global", "finalize-upgrade"], "").await;
+        let output = local.torii(&["global", "finalize-upgrade"], "").await;
         let output = output.unwrap_or_else(|error| error.to_string());
         output.contains(expected).then_some(()).ok_or(output)
     })
@@ -23,11 +23,11 @@ async fn finalize(playground: &Playground, expected: &str) {
     .unwrap();
 }
 
-async fn upgrade_node(playground: &Playground, index: usize) {
-    let node = playground.global(index).unwrap();
+async fn upgrade_node(local: &LocalDeployment, index: usize) {
+    let node = local.global(index).unwrap();
     node.set_variable(FAILPOINTS, None);
     node.restart().await.unwrap();
-    playground.wait_global_ready(index).await.unwrap();
+    local.wait_global_ready(index).await.unwrap();
 }
 
 async fn assert_refuses_to_run(server: &Server, expected: &str) {
@@ -44,16 +44,16 @@ async fn assert_refuses_to_run(server: &Server, expected: &str) {
 async fn version_is_raised_only_when_all_nodes_support_it_and_then_excludes_older_nodes() {
     let mut options = without_envoy().zones(&[]);
     options.global_environment = vec![(FAILPOINTS.into(), EARLIER_RELEASE.into())];
-    let mut playground = Playground::start(options).await.unwrap();
+    let mut local = LocalDeployment::start(options).await.unwrap();
     for index in [0, 1] {
-        upgrade_node(&playground, index).await;
+        upgrade_node(&local, index).await;
     }
-    finalize(&playground, "version 2 is not supported by global-3").await;
-    playground.global(2).unwrap().stop().await;
-    finalize(&playground, "failed to read the version of node global-3").await;
-    upgrade_node(&playground, 2).await;
+    finalize(&local, "version 2 is not supported by global-3").await;
+    local.global(2).unwrap().stop().await;
+    finalize(&local, "failed to read the version of node global-3").await;
+    upgrade_node(&local, 2).await;
     wait_until("the status suggests finalizing", DEADLINE, || async {
-        let status = playground.torii(&["status"], "").await;
+        let status = local.torii(&["status"], "").await;
         let status = status.map_err(|error| error.to_string())?;
         let is_pending =
             status.contains("cluster version 1") && status.contains("finalize-upgrade");
@@ -61,36 +61,36 @@ async fn version_is_raised_only_when_all_nodes_support_it_and_then_excludes_olde
     })
     .await
     .unwrap();
-    finalize(&playground, "the cluster is at version 2").await;
-    let audit = playground.torii(&["audit"], "").await.unwrap();
+    finalize(&local, "the cluster is at version 2").await;
+    let audit = local.torii(&["audit"], "").await.unwrap();
     assert_contains(&audit, "ClusterVersion 2");
 
     // A member that is rolled back too late keeps its data.
-    let member = playground.global(2).unwrap();
+    let member = local.global(2).unwrap();
     member.set_variable(FAILPOINTS, Some(EARLIER_RELEASE));
     assert_refuses_to_run(member, "node global-3 is too old").await;
-    upgrade_node(&playground, 2).await;
-    let data = playground.layout().data_dir("global-3");
+    upgrade_node(&local, 2).await;
+    let data = local.layout().data_dir("global-3");
     assert!(!data.join("store.damaged-1").exists());
 
-    let index = playground.add_stopped_node();
-    let joining = playground.global(index).unwrap();
+    let index = local.add_stopped_node();
+    let joining = local.global(index).unwrap();
     joining.set_variable(FAILPOINTS, Some(EARLIER_RELEASE));
-    playground.start_joining(index).await.unwrap_err();
-    let log = fs::read_to_string(playground.layout().log("global-4")).unwrap();
+    local.start_joining(index).await.unwrap_err();
+    let log = fs::read_to_string(local.layout().log("global-4")).unwrap();
     assert_contains(&log, "node global-4 is too old");
-    assert_eq!(playground.status().await.unwrap().nodes.len(), 3);
+    assert_eq!(local.status().await.unwrap().nodes.len(), 3);
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn data_of_newer_version_is_refused_and_left_in_place() {
     let mut options = without_envoy().zones(&["east"]);
     options.apps = false;
-    let playground = Playground::start(options).await.unwrap();
-    let zone = &playground.zone("east").unwrap().control_plane;
-    for server in [playground.global(2).unwrap(), zone] {
+    let local = LocalDeployment::start(options).await.unwrap();
+    let zone = &local.zone("east").unwrap().control_plane;
+    for server in [local.global(2).unwrap(), zone] {
         server.stop().await;
-        let data = playground.layout().data_dir(server.name());
+        let data = local.layout().data_dir(server.name());
         let snapshot = data.join("store/snapshots/current.snapshot");
         let contents = "TORIISN9 with unknown contents";
         fs::write(&snapshot, contents).unwrap();

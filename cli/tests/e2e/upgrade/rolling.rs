@@ -10,7 +10,7 @@ use tokio::sync::RwLock;
 use tokio::time::sleep;
 
 use torii_client::RestClient;
-use torii_local::{HttpProbe, Playground, Server, route_with_header, wait_until};
+use torii_local::{HttpProbe, LocalDeployment, Server, route_with_header, wait_until};
 use torii_resource::Kind as _;
 use torii_resource::kinds::Timeout;
 
@@ -60,7 +60,7 @@ struct GatewayReplica<'a> {
 
 /// A deployment under continuous writes and requests, none of which may fail.
 struct LoadedDeployment<'a> {
-    playground: &'a Playground,
+    local: &'a LocalDeployment,
     gateways: Vec<GatewayReplica<'a>>,
     /// The load balancer's targets: an index into `gateways`, and its persistent connections.
     targets: RwLock<BTreeMap<usize, HttpProbe>>,
@@ -71,7 +71,7 @@ struct LoadedDeployment<'a> {
 impl LoadedDeployment<'_> {
     /// Creates markers and changes the route. Never returns.
     async fn write(&self) {
-        let client = self.playground.client().unwrap();
+        let client = self.local.client().unwrap();
         for number in 0.. {
             let route = route_with_header("x-write", &number.to_string());
             let documents = format!("{}---\n{route}", marker(number));
@@ -123,34 +123,34 @@ impl LoadedDeployment<'_> {
             self.wait_for_new_write(gateway).await;
         }
         let writes = self.writes.load(Ordering::Relaxed);
-        wait_for_markers(&self.playground.client().unwrap(), writes).await;
-        for zone in &self.playground.layout().zones {
-            wait_for_markers(&self.playground.zone_client(zone).unwrap(), writes).await;
+        wait_for_markers(&self.local.client().unwrap(), writes).await;
+        for zone in &self.local.layout().zones {
+            wait_for_markers(&self.local.zone_client(zone).unwrap(), writes).await;
         }
         for cli in [earlier_binary(), binary()] {
             let mut status = tokio::process::Command::new(cli);
-            status.env("TORII_CONFIG", self.playground.layout().global_context());
+            status.env("TORII_CONFIG", self.local.layout().global_context());
             let output = status.arg("status").output().await.unwrap();
             assert!(output.status.success(), "{output:?}");
         }
-        self.playground.check().await.unwrap();
+        self.local.check().await.unwrap();
     }
 
     async fn replace_nodes(&self, binary: &Path) {
-        for (index, node) in self.playground.globals().iter().enumerate() {
+        for (index, node) in self.local.globals().iter().enumerate() {
             node.set_binary(binary);
             node.restart().await.unwrap();
-            self.playground.wait_global_ready(index).await.unwrap();
+            self.local.wait_global_ready(index).await.unwrap();
             self.verify().await;
         }
     }
 
     async fn replace_zones(&self, binary: &Path) {
-        for zone in self.playground.zones() {
+        for zone in self.local.zones() {
             let zone = &zone.control_plane;
             zone.set_binary(binary);
             zone.restart().await.unwrap();
-            self.playground.wait_zone_ready(zone.name()).await.unwrap();
+            self.local.wait_zone_ready(zone.name()).await.unwrap();
             self.verify().await;
         }
     }
@@ -188,7 +188,7 @@ impl LoadedDeployment<'_> {
         self.replace_agents(new).await;
         self.replace_zones(new).await;
         self.replace_nodes(new).await;
-        let finalize = self.playground.torii(&["global", "finalize-upgrade"], "");
+        let finalize = self.local.torii(&["global", "finalize-upgrade"], "");
         print!("{}", finalize.await.unwrap());
         self.verify().await;
     }
@@ -200,26 +200,26 @@ async fn upgrade_and_rollback_lose_no_write_and_fail_no_request() {
     let (old, new) = (earlier_binary(), binary());
     let mut options = with_envoy();
     options.binary.clone_from(&old);
-    let mut playground = Playground::start(options).await.unwrap();
-    let layout = playground.layout().clone();
+    let mut local = LocalDeployment::start(options).await.unwrap();
+    let layout = local.layout().clone();
     let mut second_agents = Vec::new();
     for (zone, host) in layout.zones.iter().zip(31..) {
         let address = Ipv4Addr::new(127, 0, layout.net, host);
         let name = format!("gateway-{zone}-2");
         let document = torii_local::gateway_dataplane(&name, address);
-        let agent = playground.proxy(zone, &name, &document).await.unwrap();
+        let agent = local.proxy(zone, &name, &document).await.unwrap();
         second_agents.push((agent, format!("http://{address}:8080")));
     }
-    playground.set_binary(&new);
+    local.set_binary(&new);
     let mut gateways = Vec::new();
     for (index, (zone, (agent, url))) in layout.zones.iter().zip(&second_agents).enumerate() {
-        let first = (playground.gateway(zone).unwrap(), layout.gateway_url(index));
+        let first = (local.gateway(zone).unwrap(), layout.gateway_url(index));
         for (agent, url) in [first, (agent, url.clone())] {
             gateways.push(GatewayReplica { zone, url, agent });
         }
     }
     let deployment = LoadedDeployment {
-        playground: &playground,
+        local: &local,
         gateways,
         targets: RwLock::default(),
         writes: AtomicUsize::new(0),
@@ -232,7 +232,7 @@ async fn upgrade_and_rollback_lose_no_write_and_fail_no_request() {
     }
     let (writes, requests) = (deployment.writes, deployment.requests);
     println!("{writes:?} writes and {requests:?} requests, none lost or failed");
-    for node in playground.globals() {
+    for node in local.globals() {
         let data = layout.data_dir(node.name());
         assert!(!data.join("store.damaged-1").exists());
     }
@@ -245,9 +245,9 @@ async fn backup_of_earlier_binary_restores_into_new_cluster() {
     let path = |name| dir.path().join(name).display().to_string();
     let (backup, keys) = (path("global.backup"), path("backup.keys"));
     let mut options = without_envoy().nodes(1).zones(&[]);
-    let new = Playground::start(options.clone()).await.unwrap();
+    let new = LocalDeployment::start(options.clone()).await.unwrap();
     options.binary = earlier_binary();
-    let old = Playground::start(options).await.unwrap();
+    let old = LocalDeployment::start(options).await.unwrap();
     let markers: Vec<String> = (0..100).map(marker).collect();
     old.apply(&markers.join("---\n")).await.unwrap();
     let save = ["global", "snapshot", "save", &backup, "--key-file", &keys];

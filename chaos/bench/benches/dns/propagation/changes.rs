@@ -57,7 +57,7 @@ impl Fixture {
         changes: usize,
         results: &mut Results,
     ) -> Result<(), Box<dyn Error>> {
-        let gateway = self.playground.gateway("east")?.id().await;
+        let gateway = self.deployment.gateway("east")?.id().await;
         let gateway = TimedSpan::LastHop(gateway.ok_or("gateway is not running")?);
         let client = TimedSpan::LastHop(self.client.0.id());
         let (envoys, mut envoy_cpu) = (self.envoy_pids().await?, 0.0);
@@ -145,7 +145,7 @@ impl Fixture {
         first: usize,
         second: Option<usize>,
     ) -> Result<f64, Box<dyn Error>> {
-        let client = self.playground.zone_client("west")?;
+        let client = self.deployment.zone_client("west")?;
         let document = shelf_dataplane(self.west_address, first, second);
         let write = async {
             client.apply(document, |n, _| n.to_string()).await?;
@@ -159,7 +159,7 @@ impl Fixture {
     /// Removes the second service, so that every change starts from the same state.
     async fn remove_second_service(&self) -> Result<(), Box<dyn Error>> {
         tokio::time::sleep(SETTLE_TIME).await;
-        let client = self.playground.zone_client("west")?;
+        let client = self.deployment.zone_client("west")?;
         let document = shelf_dataplane(self.west_address, 0, None);
         client.apply(document, |n, _| n.to_string()).await?;
         Ok(())
@@ -172,7 +172,7 @@ impl Fixture {
         span: TimedSpan,
         change: usize,
     ) -> Result<f64, Box<dyn Error>> {
-        let client = self.playground.client()?;
+        let client = self.deployment.client()?;
         let value = change.to_string();
         let route = torii_local::route_with_header("x-change", &value);
         let write = async {
@@ -181,7 +181,7 @@ impl Fixture {
         };
         let started = span.begin(write).await?;
         while started.elapsed() < CHANGE_TIMEOUT {
-            let response = self.playground.request("east", "/").await?;
+            let response = self.deployment.request("east", "/").await?;
             if response.status != 200 {
                 return Err(format!(
                     "gateway returned status {}: {}",

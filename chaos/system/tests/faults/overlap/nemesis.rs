@@ -10,7 +10,7 @@ use tempfile::TempDir;
 use tokio::sync::Mutex;
 use tokio::time::sleep;
 use torii_chaos::ConnectionFault;
-use torii_local::{PlaygroundError, wait_until};
+use torii_local::{LocalError, wait_until};
 
 use super::clock::Clocks;
 use super::schedule::{Connections, Fault, Scheduled, Tier};
@@ -78,7 +78,7 @@ impl Nemesis {
     }
 
     /// Injects and heals the faults under writes, and waits until the deployment has converged.
-    pub(super) async fn run(&self, episode: &[Scheduled]) -> Result<(), PlaygroundError> {
+    pub(super) async fn run(&self, episode: &[Scheduled]) -> Result<(), LocalError> {
         let backup = self.workload.last_change();
         if episode
             .iter()
@@ -124,7 +124,7 @@ impl Nemesis {
     async fn snapshot_command(&self, arguments: &[&str]) {
         let arguments = [&["global", "snapshot"], arguments].concat();
         wait_until(&arguments.join(" "), DEADLINE, || async {
-            let result = self.site.playground.torii(&arguments, "").await;
+            let result = self.site.deployment.torii(&arguments, "").await;
             result.map_err(|error| error.to_string())
         })
         .await

@@ -40,8 +40,8 @@ pub(super) async fn round(site: &TwoZoneSite, number: usize) {
         } else {
             "default".to_owned()
         },
-        global: site.playground.client().unwrap(),
-        zone_api: site.playground.zone_client(ZONES[zone]).unwrap(),
+        global: site.deployment.client().unwrap(),
+        zone_api: site.deployment.zone_client(ZONES[zone]).unwrap(),
     };
     if has_new_mesh {
         round.apply(&[site::mesh(&round.mesh, "1h")]).await;
@@ -121,7 +121,7 @@ impl Round<'_> {
 
     /// Returns a Dataplane with an address of its own.
     fn dataplane(&self, name: &str, mut networking: Value) -> Value {
-        let net = self.site.playground.layout().net;
+        let net = self.site.deployment.layout().net;
         networking["address"] = json!(format!(
             "127.{}.{net}.{}",
             1 + self.number / 250 % 250,
@@ -169,7 +169,7 @@ impl Round<'_> {
         };
         let issue = || self.global.issue_dataplane_token(&request);
         let token = retry("issue a dataplane token", issue).await;
-        let layout = self.site.playground.layout();
+        let layout = self.site.deployment.layout();
         let address = (layout.zone_address(self.zone), 5678).into();
         let port = Port::secure(address, &layout.zone_ca(ZONES[self.zone]), None);
         let connect = || SimulatedProxy::connect(&port, dataplane, &token);
@@ -179,9 +179,9 @@ impl Round<'_> {
 
     /// Runs an agent with a real Envoy until it has acknowledged its configuration.
     async fn run_envoy(&self) {
-        let (name, playground) = (self.name("envoy"), &self.site.playground);
+        let (name, deployment) = (self.name("envoy"), &self.site.deployment);
         let document = self.sidecar(&name).0.to_string();
-        let agent = playground.stopped_proxy(ZONES[self.zone], &name, &document);
+        let agent = deployment.stopped_proxy(ZONES[self.zone], &name, &document);
         let agent = agent.await.unwrap();
         agent.set_flag("--drain-time", "1s");
         agent.start().await.unwrap();

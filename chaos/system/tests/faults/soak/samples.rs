@@ -46,7 +46,7 @@ impl Samples {
         for process in SiteProcess::all() {
             site.server(process).check().await.unwrap();
             let pid = site.server(process).id().await.unwrap();
-            let data_dir = site.playground.layout().data_dir(&process.name());
+            let data_dir = site.deployment.layout().data_dir(&process.name());
             self.add(process.name(), pid, disk_bytes(&data_dir) / 1024);
             if process.is_agent() {
                 self.add(format!("{process:?}/envoy"), child(pid), 0);

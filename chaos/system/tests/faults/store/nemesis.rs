@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use torii_chaos::ConnectionFault as Network;
-use torii_local::{Playground, Server, wait_until};
+use torii_local::{LocalDeployment, Server, wait_until};
 use torii_store::metrics::DISK_FULL;
 
 use super::clients::Clients;
@@ -68,7 +68,7 @@ pub(super) const FAULTS: [Fault; 20] = [
 
 /// Fault injector.
 pub(super) struct Nemesis<'a> {
-    pub(super) playground: &'a Playground,
+    pub(super) deployment: &'a LocalDeployment,
     pub(super) links: &'a Links,
     pub(super) clients: &'a Clients,
     pub(super) run: &'a mut Run,
@@ -77,8 +77,8 @@ pub(super) struct Nemesis<'a> {
 impl Nemesis<'_> {
     /// Injects a fault. Returns once it is healed and the node is ready again.
     pub(super) async fn inject(&mut self, fault: Fault) {
-        let node = self.run.random_below(self.playground.globals().len());
-        let server = &self.playground.globals()[node];
+        let node = self.run.random_below(self.deployment.globals().len());
+        let server = &self.deployment.globals()[node];
         self.clients.rotate_keys();
         self.run.record(&fault, server.name());
         match fault {
@@ -90,9 +90,9 @@ impl Nemesis<'_> {
             Fault::KillThenCutLeader => {
                 server.kill9().await;
                 self.clients.wait_for_writes(PROGRESS_WRITES).await;
-                let leader = self.playground.leader().await.unwrap();
+                let leader = self.deployment.leader().await.unwrap();
                 self.start(node).await;
-                self.playground.wait_global_ready(node).await.unwrap();
+                self.deployment.wait_global_ready(node).await.unwrap();
                 self.inject_network_fault(Network::Cut, |from, _| from == leader)
                     .await;
             }
@@ -113,13 +113,13 @@ impl Nemesis<'_> {
             Fault::FullDisk => self.inject_full_disk(node).await,
         }
         self.start(node).await;
-        self.playground.wait_global_ready(node).await.unwrap();
+        self.deployment.wait_global_ready(node).await.unwrap();
         self.clients.wait_for_writes(PROGRESS_WRITES).await;
     }
 
     /// Starts a node unless it is running.
     async fn start(&self, node: usize) {
-        let server = &self.playground.globals()[node];
+        let server = &self.deployment.globals()[node];
         if !server.is_running().await {
             self.clients.record_restart(node);
             server.start().await.unwrap();
@@ -127,7 +127,7 @@ impl Nemesis<'_> {
     }
 
     async fn kill_at(&mut self, failpoint: &str, node: usize) {
-        let server = &self.playground.globals()[node];
+        let server = &self.deployment.globals()[node];
         server.kill9().await;
         let passes = match failpoint {
             "before-log-sync" | "after-log-sync" | "before-apply" => self.run.random_below(60),
@@ -138,12 +138,12 @@ impl Nemesis<'_> {
             self.clients.wait_for_writes(4 * SNAPSHOT_EVERY).await;
         }
         let settings = format!("{FAILPOINT_SETTINGS};{failpoint}={passes}*off->return");
-        self.links.set_failpoints(self.playground, node, &settings);
+        self.links.set_failpoints(self.deployment, node, &settings);
         self.start(node).await;
         let exit = wait_for_exit(server, failpoint).await;
         assert!(exit.contains("signal: 9"), "{exit}");
         self.links
-            .set_failpoints(self.playground, node, FAILPOINT_SETTINGS);
+            .set_failpoints(self.deployment, node, FAILPOINT_SETTINGS);
         self.clients.wait_for_writes(PROGRESS_WRITES).await;
     }
 
@@ -157,21 +157,21 @@ impl Nemesis<'_> {
     }
 
     async fn inject_full_disk(&self, node: usize) {
-        let server = &self.playground.globals()[node];
-        let data_dir = self.playground.layout().data_dir(server.name());
+        let server = &self.deployment.globals()[node];
+        let data_dir = self.deployment.layout().data_dir(server.name());
         server.stop().await;
         let disk = SmallDisk::from_dir(&data_dir);
         server.set_flag("--data-dir", &disk.path().display().to_string());
         self.start(node).await;
-        self.playground.wait_global_ready(node).await.unwrap();
+        self.deployment.wait_global_ready(node).await.unwrap();
         self.clients.wait_for_writes(PROGRESS_WRITES).await;
         disk.fill();
         let metrics = format!(
             "http://{}:5680/metrics",
-            self.playground.layout().node_address(node)
+            self.deployment.layout().node_address(node)
         );
         wait_until("node reports a full disk", DEADLINE, || async {
-            let response = self.playground.probe().get(&metrics, None).await?;
+            let response = self.deployment.probe().get(&metrics, None).await?;
             let full = response
                 .body
                 .lines()
@@ -182,13 +182,13 @@ impl Nemesis<'_> {
         .unwrap();
         // A leader with a full disk rejects writes. If the node is a follower, the others continue
         // without it.
-        if self.playground.leader().await.unwrap() != node {
+        if self.deployment.leader().await.unwrap() != node {
             self.clients.wait_for_writes(PROGRESS_WRITES).await;
         }
         server.check().await.unwrap();
         disk.free();
         self.start(node).await;
-        self.playground.wait_global_ready(node).await.unwrap();
+        self.deployment.wait_global_ready(node).await.unwrap();
         self.clients.wait_for_writes(PROGRESS_WRITES).await;
         server.stop().await;
         disk.copy_back(&data_dir);

@@ -38,12 +38,12 @@ struct State {
 impl Register {
     /// Returns the route, which is written to each global node in turn.
     pub(super) fn route(site: &TwoZoneSite) -> Self {
-        Self::new(Rest::for_playground(&site.playground), None)
+        Self::new(Rest::for_deployment(&site.deployment), None)
     }
 
     /// Returns a Dataplane without a proxy, which is written to a zone.
     pub(super) fn dataplane(site: &TwoZoneSite, zone: usize) -> Self {
-        let layout = site.playground.layout();
+        let layout = site.deployment.layout();
         let address = std::iter::once(layout.zone_address(zone));
         let rest = Rest::new(layout.zone_context(ZONES[zone]), address);
         Self::new(rest.for_dataplanes(), Some(zone))
@@ -120,7 +120,7 @@ impl Register {
         site: &TwoZoneSite,
         change: u64,
     ) -> Result<(), String> {
-        let rest = Rest::for_playground(&site.playground).for_dataplanes();
+        let rest = Rest::for_deployment(&site.deployment).for_dataplanes();
         let rest = rest.with_timeout(DEADLINE);
         // The name of a copy has a suffix.
         let query = format!("?name={}", self.name());

@@ -9,7 +9,7 @@ use http::Method;
 use http_body_util::BodyExt as _;
 use serde_json::{Value, json};
 use torii_client::context::{ConnectionFlags, ControlPlaneTarget};
-use torii_local::{Playground, wait_until};
+use torii_local::{LocalDeployment, wait_until};
 use torii_resource::Scope;
 
 use torii_system_tests::raw_client::{Port, full_body};
@@ -71,10 +71,10 @@ impl Callers {
 
     /// Issues all tokens as an operator would. Returns once the short-lived tokens have expired and
     /// the revocations have reached the zone.
-    pub(crate) async fn issue(playground: &Playground, global: &Port) -> Self {
-        let admin = context_token(&playground.layout().global_context());
+    pub(crate) async fn issue(deployment: &LocalDeployment, global: &Port) -> Self {
+        let admin = context_token(&deployment.layout().global_context());
         let other = "type: Mesh\nname: other\n";
-        playground.apply(other).await.unwrap();
+        deployment.apply(other).await.unwrap();
         let issuer = Issuer {
             port: global,
             admin: &admin,
@@ -84,7 +84,7 @@ impl Callers {
             (Caller::Malformed, Some("nonsense".to_owned())),
             (
                 Caller::ZoneAdmin,
-                Some(context_token(&playground.layout().zone_context(ZONE))),
+                Some(context_token(&deployment.layout().zone_context(ZONE))),
             ),
         ];
         let user = |valid_for| json!({"name": "test-user", "groups": [], "validFor": valid_for});
@@ -121,21 +121,21 @@ impl Callers {
         ] {
             tokens.push((caller, Some(issuer.token(path, &body).await)));
         }
-        let join_token = playground
+        let join_token = deployment
             .torii(&["global", "members", "add", "new-node=127.0.0.99"], "")
             .await
             .unwrap();
         tokens.push((Caller::Joining, Some(join_token.trim().to_owned())));
-        let connection = playground.client().unwrap().zone_connection(ZONE).await;
+        let connection = deployment.client().unwrap().zone_connection(ZONE).await;
         tokens.push((Caller::AdminInZone, Some(connection.unwrap().token)));
         tokens.push((Caller::Admin, Some(admin.clone())));
         let callers = Self(tokens);
-        callers.revoke(playground).await;
+        callers.revoke(deployment).await;
         callers.wait_for_expiry().await;
         callers
     }
 
-    async fn revoke(&self, playground: &Playground) {
+    async fn revoke(&self, deployment: &LocalDeployment) {
         let id = |caller| {
             let id = claims(self.token(caller).unwrap())["jti"].clone();
             STANDARD.encode(id.as_str().unwrap())
@@ -148,8 +148,8 @@ impl Callers {
             id(Caller::RevokedZone),
             id(Caller::RevokedProxy),
         );
-        playground.apply(&lists).await.unwrap();
-        let zone = playground.zone_client(ZONE).unwrap();
+        deployment.apply(&lists).await.unwrap();
+        let zone = deployment.zone_client(ZONE).unwrap();
         let secrets = torii_resource::registry::by_name("Secret").unwrap();
         assert_eq!(secrets.descriptor.scope, Scope::Mesh);
         wait_until("the revocations reach the zone", DEADLINE, || async {

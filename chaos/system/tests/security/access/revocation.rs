@@ -3,7 +3,7 @@
 use http::Method;
 use http_body_util::BodyExt as _;
 use tokio::task::JoinHandle;
-use torii_local::Playground;
+use torii_local::LocalDeployment;
 
 use super::Ports;
 use super::callers::{PROXY, ZONE};
@@ -66,8 +66,8 @@ async fn open_stream(port: &Port, path: &str, token: &str, first: Option<Vec<u8>
 #[tokio::test(flavor = "multi_thread")]
 async fn long_lived_streams_close_when_token_is_revoked() {
     let options = without_envoy().nodes(1).zones(&[ZONE]);
-    let playground = Playground::start(options).await.unwrap();
-    let ports = Ports::new(&playground);
+    let deployment = LocalDeployment::start(options).await.unwrap();
+    let ports = Ports::new(&deployment);
     let user = [
         "generate",
         "user-token",
@@ -76,12 +76,12 @@ async fn long_lived_streams_close_when_token_is_revoked() {
         "--valid-for",
         "1h",
     ];
-    let global_token = playground.torii(&user, "").await.unwrap();
-    let zone_user_token = playground.torii_in(ZONE, &user, "").await.unwrap();
+    let global_token = deployment.torii(&user, "").await.unwrap();
+    let zone_user_token = deployment.torii_in(ZONE, &user, "").await.unwrap();
     let zone = ["generate", "zone-token", "--zone", REVOKED_ZONE];
-    let zone = playground.torii(&zone, "").await.unwrap();
+    let zone = deployment.torii(&zone, "").await.unwrap();
     let proxy = ["generate", "dataplane-token", "--name", PROXY];
-    let proxy = playground.torii(&proxy, "").await.unwrap();
+    let proxy = deployment.torii(&proxy, "").await.unwrap();
 
     let mut streams = Vec::new();
     for (server_port, path, token) in [
@@ -145,10 +145,10 @@ async fn long_lived_streams_close_when_token_is_revoked() {
     );
     for name in [REVOKED_ZONE, REVOKED_USER, PROXY] {
         let revoke = ["tokens", "revoke", "--name", name];
-        playground.torii(&revoke, "").await.unwrap();
+        deployment.torii(&revoke, "").await.unwrap();
     }
     let revoke = ["tokens", "revoke", "--name", REVOKED_USER];
-    playground.torii_in(ZONE, &revoke, "").await.unwrap();
+    deployment.torii_in(ZONE, &revoke, "").await.unwrap();
     for OpenStream { path, closed } in streams {
         let result = tokio::time::timeout(DEADLINE, closed).await;
         assert!(result.is_ok(), "{path} is still open after the revocation");
@@ -157,5 +157,5 @@ async fn long_lived_streams_close_when_token_is_revoked() {
         let expected = (!path.starts_with("/torii/")).then_some("16");
         assert_eq!(status.as_deref(), expected, "{path}");
     }
-    playground.stop().await;
+    deployment.stop().await;
 }

@@ -10,7 +10,7 @@ use prost::Message as _;
 use serde_json::{Value, json};
 use torii_api_types::tokens::DataplaneTokenRequest;
 use torii_auth::tls::Ca;
-use torii_local::{Playground, wait_until};
+use torii_local::{LocalDeployment, wait_until};
 use torii_proto::envoy::config::core::v3::Node;
 use torii_proto::envoy::google::protobuf::value::Kind;
 use torii_proto::envoy::google::protobuf::{self, Struct};
@@ -69,16 +69,16 @@ struct AdmittedStream {
 }
 
 struct SecretsFixture {
-    playground: Playground,
+    deployment: LocalDeployment,
     xds: Port,
 }
 
 impl SecretsFixture {
     async fn start() -> Self {
         let options = without_envoy().nodes(1).zones(&[ZONE]);
-        let playground = Playground::start(options).await.unwrap();
-        let xds = Ports::new(&playground).port(ServerPort::Xds);
-        let fixture = Self { playground, xds };
+        let deployment = LocalDeployment::start(options).await.unwrap();
+        let xds = Ports::new(&deployment).port(ServerPort::Xds);
+        let fixture = Self { deployment, xds };
         for (secret, selector) in SECRETS {
             fixture.apply_gateway(secret, selector).await;
         }
@@ -96,10 +96,10 @@ impl SecretsFixture {
              {{type: MeshGateway, mesh: default, name: {name}, selectors: [{{match: {selector}}}], conf: {{listeners: \
              [{{port: 8443, protocol: HTTPS, hostname: a.test, tls: {{mode: TERMINATE, certificates: [{{secret: {name}}}]}}}}]}}}}\n"
         );
-        self.playground.apply(&resources).await.unwrap();
+        self.deployment.apply(&resources).await.unwrap();
         wait_until("the zone has the MeshGateway", DEADLINE, || async {
             let get = ["get", "meshgateway", name];
-            let found = self.playground.torii_in(ZONE, &get, "").await;
+            let found = self.deployment.torii_in(ZONE, &get, "").await;
             found.map_err(|error| error.to_string())
         })
         .await
@@ -108,14 +108,14 @@ impl SecretsFixture {
 
     async fn token_for_file(&self, document: &str) -> String {
         let generate = ["generate", "dataplane-token", "--dataplane-file", "-"];
-        self.playground.torii(&generate, document).await.unwrap()
+        self.deployment.torii(&generate, document).await.unwrap()
     }
 
     /// Issues a token with the fields of `POST /tokens/dataplane`, as `kumactl` and `torii-kube` do.
     async fn token(&self, mut request: Value) -> String {
         request["mesh"] = "default".into();
         let request: DataplaneTokenRequest = serde_json::from_value(request).unwrap();
-        let client = self.playground.client().unwrap();
+        let client = self.deployment.client().unwrap();
         client.issue_dataplane_token(&request).await.unwrap()
     }
 
@@ -259,20 +259,20 @@ async fn token_registers_only_proxies_and_obtains_only_keys_that_it_was_issued_f
             }
         }
     }
-    fixture.playground.stop().await;
+    fixture.deployment.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn token_cannot_take_over_running_or_precreated_gateway() {
     let fixture = SecretsFixture::start().await;
-    let playground = &fixture.playground;
+    let deployment = &fixture.deployment;
     let own = fixture
         .token_for_file(&dataplane("running", EDGE_SHOP))
         .await;
     let running = fixture.connect(&own, "running", Some(EDGE_SHOP)).await;
     let running = running.unwrap();
     let applied = dataplane("applied", EDGE_SHOP);
-    playground
+    deployment
         .torii_in(ZONE, &["apply", "-f", "-"], &applied)
         .await
         .unwrap();
@@ -307,7 +307,7 @@ async fn token_cannot_take_over_running_or_precreated_gateway() {
         }
         for scope in ["cp", "ingress", "egress"] {
             let generate = ["generate", "zone-token", "--zone", ZONE, "--scope", scope];
-            let token = playground.torii(&generate, "").await.unwrap();
+            let token = deployment.torii(&generate, "").await.unwrap();
             tokens.push((scope.to_owned(), token, false));
         }
         let generate = [
@@ -318,7 +318,7 @@ async fn token_cannot_take_over_running_or_precreated_gateway() {
             "--group",
             "mesh-system:admin",
         ];
-        let user = playground.torii(&generate, "").await.unwrap();
+        let user = deployment.torii(&generate, "").await.unwrap();
         tokens.push(("admin".to_owned(), user, false));
         for (case, token, allowed) in tokens {
             let keys = fixture
@@ -333,7 +333,7 @@ async fn token_cannot_take_over_running_or_precreated_gateway() {
         }
     }
     assert!(!running.ended.is_finished());
-    fixture.playground.stop().await;
+    fixture.deployment.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -362,5 +362,5 @@ async fn untyped_token_loses_its_stream_when_wildcard_selector_starts_to_match()
     let again = fixture.connect(&token, "edge-2", Some(EDGE)).await.unwrap();
     assert_eq!(again.keys, own_key(EDGE));
     assert!(!edge.ended.is_finished());
-    fixture.playground.stop().await;
+    fixture.deployment.stop().await;
 }
