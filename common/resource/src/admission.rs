@@ -7,7 +7,7 @@ use std::fmt;
 
 use bytes::Bytes;
 
-use crate::compact_map::CompactMap;
+use crate::CompactMap;
 use crate::format::ParsedResource;
 use crate::kind::{AdmissionContext, Mode};
 use crate::meta::Resource;

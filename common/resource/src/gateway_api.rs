@@ -46,6 +46,7 @@ pub use stream_route::{StreamRule, TCPRoute, TLSRoute, UDPRoute};
 pub use supporting::{
     BackendEndpoint, BackendPort, BackendService, CABundle, KubernetesNamespace, TLSSecret,
 };
+pub use torii_core::gateway_api::{KINDS, SUPPORTING_KINDS, copy_name, is_kind, original_name};
 
 /// The API group of the kinds.
 pub const GROUP: &str = "gateway.networking.k8s.io";
@@ -60,37 +61,6 @@ pub const GLOBAL_CLASS: &str = "torii-global";
 /// The gateway tag with which a Dataplane names its Gateway, as `NAMESPACE/NAME`.
 pub const GATEWAY_TAG: &str = "torii.io/gateway";
 
-/// No Kubernetes name has an underscore, so a name with this suffix is never that of a zone's own
-/// object.
-const COPY_SUFFIX: &str = "_global";
-
-/// The kinds of the API group.
-pub const KINDS: [&str; 10] = [
-    "BackendTLSPolicy",
-    "GRPCRoute",
-    "Gateway",
-    "GatewayClass",
-    "HTTPRoute",
-    "ListenerSet",
-    "ReferenceGrant",
-    "TCPRoute",
-    "TLSRoute",
-    "UDPRoute",
-];
-
-/// The kinds that hold what Torii reads from the core Kubernetes objects that [`KINDS`] refer to.
-pub const SUPPORTING_KINDS: [&str; 4] = [
-    "BackendService",
-    "CABundle",
-    "KubernetesNamespace",
-    "TLSSecret",
-];
-
-/// Returns whether a kind is one of [`KINDS`] or [`SUPPORTING_KINDS`].
-pub fn is_kind(kind: &str) -> bool {
-    KINDS.contains(&kind) || SUPPORTING_KINDS.contains(&kind)
-}
-
 /// Returns the `kuma.io/service` of a Gateway's proxies, which is their identity in the mesh.
 ///
 /// Kubernetes names have no underscores, so no other Gateway, Service or MeshGatewayInstance has
@@ -104,18 +74,6 @@ pub fn service_name(gateway: &NamespacedName) -> String {
 pub fn claimed_gateway(tags: &Tags) -> Option<NamespacedName> {
     let name = NamespacedName::parse(tags.get(GATEWAY_TAG)?)?;
     (*tags.get(SERVICE)? == service_name(&name)).then_some(name)
-}
-
-/// Returns the name under which zones store an object of the global control plane.
-pub fn copy_name(name: &str) -> String {
-    format!("{name}{COPY_SUFFIX}")
-}
-
-/// Returns the name that a stored resource of any kind was written with, which is the one to show to
-/// users. Reverses [`copy_name`].
-pub fn original_name<'a>(kind: &str, stored: &'a str) -> &'a str {
-    let original = stored.strip_suffix(COPY_SUFFIX);
-    original.filter(|_| is_kind(kind)).unwrap_or(stored)
 }
 
 /// Describes a namespaced kind that users write on either control plane.

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::compact_map::CompactMap;
+use crate::CompactMap;
 use crate::kind::{ComputedLabels, Descriptor, KindEntry, Mode, Scope};
 use crate::kinds::{Dataplane, ExternalService};
 use crate::meta::{ResourceKey, label};

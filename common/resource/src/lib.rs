@@ -6,27 +6,18 @@
 //! [`Descriptor`].
 
 pub mod admission;
-pub mod audit;
-mod compact_map;
 pub mod defaults;
-pub mod digest;
-pub mod duration;
 pub mod format;
 pub mod gateway_api;
 pub mod gateway_warnings;
-pub mod hostname;
-pub mod http_match;
-pub mod http_path;
 pub mod json_kind;
 pub mod kind;
 pub mod kinds;
 pub mod labels;
 pub mod membership;
 pub mod mesh_ca;
-pub mod meta;
 pub mod name;
 pub mod namespace;
-mod outcome;
 pub mod policy;
 pub mod re2;
 pub mod redact;
@@ -34,22 +25,21 @@ pub mod registry;
 pub mod schema;
 pub mod secret_refs;
 pub mod service_state;
-pub mod tags;
 pub mod targetref;
 pub mod tunnel;
 mod validation;
-pub mod violation;
 pub mod zone_scope;
 
 pub use admission::{Admitted, admit};
-pub use compact_map::{CompactMap, CompactMapIter};
 pub use format::{Document, DocumentFormat, FormatError, ParsedResource};
 pub use json_kind::JsonKind;
 pub use kind::{
     Access, AdmissionContext, ComputedLabels, Descriptor, Kind, KindEntry, Mode, Scope, SyncFlags,
     ValidatedSpec,
 };
-pub use meta::{KindName, Resource, ResourceKey, Revision, Stamp};
-pub use outcome::Outcome;
-pub use violation::{Violation, Violations};
+pub use torii_core::{
+    CompactMap, CompactMapIter, KindName, Outcome, Resource, ResourceKey, Revision, Stamp,
+    Violation, Violations, audit, digest, duration, hostname, http_match, http_path, meta, tags,
+    violation,
+};
 pub use zone_scope::ZoneSelection;

@@ -7,7 +7,7 @@ use serde_json::{Map, Value, json};
 use torii_proto::kuma::mesh::v1alpha1::dataplane::networking::Inbound;
 use torii_proto::kuma::mesh::v1alpha1::dataplane::networking::inbound::State;
 
-use crate::compact_map::CompactMap;
+use crate::CompactMap;
 use crate::kinds::Dataplane;
 use crate::kinds::mesh_service::{MeshServicePort, MeshServiceSpec, MeshServiceState};
 use crate::meta::Resource;

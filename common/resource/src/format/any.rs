@@ -12,7 +12,7 @@ use torii_proto::kuma::mesh::v1alpha1::{KumaResource, kuma_resource};
 
 use super::proto_json::{self, Strictness};
 use super::spec;
-use crate::compact_map::CompactMap;
+use crate::CompactMap;
 use crate::kind::KindEntry;
 use crate::meta::{Resource, ResourceKey, Revision, Stamp};
 use crate::registry;

@@ -12,7 +12,7 @@ use super::lines::KeyLines;
 use super::node::DocumentNode;
 use super::yaml::Parsed;
 use super::{Strictness, kubernetes, non_resource, universal, yaml};
-use crate::compact_map::CompactMap;
+use crate::CompactMap;
 use crate::kind::KindEntry;
 use crate::labels;
 use crate::meta::ResourceKey;

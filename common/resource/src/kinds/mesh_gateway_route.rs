@@ -1,7 +1,6 @@
 //! MeshGatewayRoute: routes the requests and connections that a MeshGateway's listeners accept.
 
 mod header;
-mod route_match;
 mod shadowed;
 #[cfg(test)]
 mod tests;

@@ -1,7 +1,7 @@
 //! The resources and destinations that references are compared with (targetref §2.5, §3.6).
 
 use super::{TargetKind, TargetRef};
-use crate::compact_map::CompactMap;
+use crate::CompactMap;
 use crate::meta::{Resource, label};
 use crate::tags::service_namespace;
 

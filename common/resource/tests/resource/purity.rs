@@ -2,7 +2,8 @@
 
 use std::path::Path;
 
-const NO_IO_CRATES: [&str; 9] = [
+const NO_IO_CRATES: [&str; 10] = [
+    "common/core",
     "common/resource",
     "common/vip",
     "zone/explain",

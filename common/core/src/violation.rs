@@ -92,7 +92,7 @@ impl Violations {
 }
 
 /// Truncates `text` to at most `max_bytes` bytes, and appends an ellipsis if it was longer.
-pub(crate) fn truncate(mut text: String, max_bytes: usize) -> String {
+pub fn truncate(mut text: String, max_bytes: usize) -> String {
     if text.len() > max_bytes {
         text.truncate(text.floor_char_boundary(max_bytes));
         text.shrink_to_fit();

@@ -23,7 +23,7 @@ pub const ANY: &str = "*";
 
 /// Returns the Kubernetes namespace of a service whose tag is `NAME_NAMESPACE_svc[_PORT]`, or
 /// `NAME_NAMESPACE_gateway` for a Gateway. Kubernetes names have no underscores.
-pub(crate) fn service_namespace(service: &str) -> Option<&str> {
+pub fn service_namespace(service: &str) -> Option<&str> {
     let (namespace, suffix) = service.split_once('_')?.1.split_once('_')?;
     let port = suffix.strip_prefix("svc_");
     (matches!(suffix, "svc" | "gateway") || port.is_some_and(|port| port.parse::<u16>().is_ok()))

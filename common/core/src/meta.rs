@@ -233,7 +233,7 @@ pub mod label {
     /// Set by a zone on a ZoneIngress whose proxy is disconnected, so that other zones stop using it.
     pub const DISCONNECTED: &str = "torii.io/disconnected";
     /// On a ZoneIngress: the port on which it accepts reverse tunnels from ingresses without
-    /// inbound connectivity ([`crate::tunnel`]).
+    /// inbound connectivity.
     pub const TUNNEL_PORT: &str = "torii.io/tunnel-port";
     /// On a ZoneIngress without inbound connectivity: the zone whose ingress accepts its tunnels.
     pub const TUNNEL_TARGET_ZONE: &str = "torii.io/tunnel-target-zone";

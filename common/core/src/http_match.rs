@@ -2,6 +2,8 @@
 //! virtual host, where the first match wins (gateway-xds §3.4 and its DO lines), and detects matches
 //! that no request can reach.
 
+mod mesh_gateway_route;
+
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::ops::Bound;

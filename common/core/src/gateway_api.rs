@@ -1,0 +1,44 @@
+//! The names of Gateway API's kinds, and of the copies that zones keep of global objects.
+
+/// No Kubernetes name has an underscore, so a name with this suffix is never that of a zone's own
+/// object.
+const COPY_SUFFIX: &str = "_global";
+
+/// The kinds of the API group.
+pub const KINDS: [&str; 10] = [
+    "BackendTLSPolicy",
+    "GRPCRoute",
+    "Gateway",
+    "GatewayClass",
+    "HTTPRoute",
+    "ListenerSet",
+    "ReferenceGrant",
+    "TCPRoute",
+    "TLSRoute",
+    "UDPRoute",
+];
+
+/// The kinds that hold what Torii reads from the core Kubernetes objects that [`KINDS`] refer to.
+pub const SUPPORTING_KINDS: [&str; 4] = [
+    "BackendService",
+    "CABundle",
+    "KubernetesNamespace",
+    "TLSSecret",
+];
+
+/// Returns whether a kind is one of [`KINDS`] or [`SUPPORTING_KINDS`].
+pub fn is_kind(kind: &str) -> bool {
+    KINDS.contains(&kind) || SUPPORTING_KINDS.contains(&kind)
+}
+
+/// Returns the name under which zones store an object of the global control plane.
+pub fn copy_name(name: &str) -> String {
+    format!("{name}{COPY_SUFFIX}")
+}
+
+/// Returns the name that a stored resource of any kind was written with, which is the one to show to
+/// users. Reverses [`copy_name`].
+pub fn original_name<'a>(kind: &str, stored: &'a str) -> &'a str {
+    let original = stored.strip_suffix(COPY_SUFFIX);
+    original.filter(|_| is_kind(kind)).unwrap_or(stored)
+}

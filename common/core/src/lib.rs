@@ -1,0 +1,28 @@
+//! The types that every part of Torii shares, and that do not depend on any resource kind: keys,
+//! revisions, tags, durations, request matches and validation errors.
+//!
+//! The store and the renderer depend on this crate instead of `torii-resource`, so that they cannot
+//! use a kind, and editing a kind does not rebuild them. `torii-resource` re-exports these modules
+//! for the code that uses both.
+//!
+//! Pure: no I/O, clock, randomness or unordered maps.
+
+pub mod audit;
+mod compact_map;
+pub mod digest;
+pub mod duration;
+pub mod gateway_api;
+pub mod hostname;
+pub mod http_match;
+pub mod http_path;
+pub mod kind;
+pub mod meta;
+mod outcome;
+pub mod tags;
+pub mod violation;
+
+pub use compact_map::{CompactMap, CompactMapIter};
+pub use kind::Kind;
+pub use meta::{KindName, Resource, ResourceKey, Revision, Stamp};
+pub use outcome::Outcome;
+pub use violation::{Violation, Violations};
