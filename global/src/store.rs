@@ -87,6 +87,7 @@ fn store_config(config: &GlobalConfig, node_dir: &NodeDir) -> StoreConfig {
     let keys = node_dir.store_keys.clone();
     let mut store = StoreConfig::replicated(&local, members, config.store_dir(), keys);
     store.join = join;
+    store.is_user_kind = torii_resource::registry::is_user_kind;
     store.timeouts = config.raft_timeouts;
     // A request must be able to outlast an election.
     store.request_timeout = store.request_timeout.max(store.timeouts.election() * 3);

@@ -121,7 +121,11 @@ pub async fn run(
     if let Some(path) = config.token_file.as_ref().filter(|_| !store_dir.exists()) {
         token::from_file(path)?;
     }
-    let store = Store::open(StoreConfig::single(&config.name, store_dir), None).await?;
+    let store_config = StoreConfig {
+        is_user_kind: torii_resource::registry::is_user_kind,
+        ..StoreConfig::single(&config.name, store_dir)
+    };
+    let store = Store::open(store_config, None).await?;
     // A zone with cached configuration starts even with a bad token file. The file is read again on
     // every connection.
     if let Some(path) = config

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use torii_resource::Revision;
+use torii_core::Revision;
 use torii_store::{Batch, StoreEvent, View};
 
 /// Keys changed by a batch, with their new values. `None` means deleted.

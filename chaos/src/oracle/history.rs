@@ -3,7 +3,7 @@
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use torii_resource::Revision;
+use torii_core::Revision;
 
 /// A client operation on one key. Each value is written only once, by one client.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use torii_resource::Revision;
+use torii_core::Revision;
 
 use crate::oracle::feed::ObservedBatches;
 use crate::oracle::history::History;

@@ -6,7 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
-use torii_resource::{ResourceKey, Revision};
+use torii_core::{ResourceKey, Revision};
 use torii_store::{Change, Committed, Error, IdempotencyKey, KeyPrecondition, Op, Proposal, Store};
 
 use crate::oracle::feed::{ObservedBatches, view_contents};

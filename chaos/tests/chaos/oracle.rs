@@ -5,7 +5,7 @@ use torii_chaos::oracle::history::{
     AcknowledgedWrite, ClientOp, ClientResult, History, Operation, StoreRead,
 };
 use torii_chaos::oracle::{linearizability, revisions};
-use torii_resource::Revision;
+use torii_core::Revision;
 
 fn operation(action: ClientOp, start: u64, end: u64, result: ClientResult) -> Operation {
     Operation {

@@ -10,8 +10,8 @@ use tokio::sync::Notify;
 use torii_chaos::sim::cluster::{SimCluster, SimNode};
 use torii_chaos::sim::process::NodeOptions;
 use torii_chaos::sim::trace::Trace;
+use torii_core::ResourceKey;
 use torii_reconcile::{ReconcilePlan, ReconcileStatus, Reconciler};
-use torii_resource::ResourceKey;
 use torii_store::{Change, KeyPrecondition, Op, Proposal, ResourceChange, Store, View};
 
 /// Number of resources that the reconciler creates.

@@ -5,7 +5,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 use tokio::sync::Notify;
 use tokio::time::Instant;
-use torii_resource::Revision;
+use torii_core::Revision;
 use torii_runtime::{Backoff, clock};
 use torii_store::{Error, Proposal, Store, StoreEvent, View, Watch};
 

@@ -5,7 +5,7 @@ use std::collections::HashMap;
 use std::time::Duration;
 
 use tokio::time::Instant;
-use torii_resource::ResourceKey;
+use torii_core::ResourceKey;
 use torii_store::{Change, Op};
 
 /// Burst allowance. A reconciler is throttled once the accumulated cost of its writes exceeds this.

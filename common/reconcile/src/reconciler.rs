@@ -1,7 +1,7 @@
 //! The `Reconciler` trait and the plan that it returns.
 
 use jiff::Timestamp;
-use torii_resource::ResourceKey;
+use torii_core::ResourceKey;
 use torii_store::{Proposal, ResourceChange, View};
 
 /// Computes the changes that bring part of the store to its desired state. Implementations must be

@@ -10,8 +10,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use jiff::Timestamp;
 use tokio::sync::Notify;
+use torii_core::ResourceKey;
 use torii_reconcile::{BlockedReason, ReconcilePlan, ReconcileStatus, Reconciler, run};
-use torii_resource::ResourceKey;
 use torii_store::{
     Change, KeyPrecondition, Op, Proposal, ResourceChange, Store, StoreConfig, StoreEvent, View,
 };

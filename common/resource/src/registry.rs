@@ -2,6 +2,7 @@
 
 use crate::format::proto_json::nearest;
 use crate::kind::{Access, KindEntry};
+use crate::meta::KindName;
 use crate::{gateway_api, kinds};
 
 /// Every kind that this build supports, sorted by name.
@@ -115,4 +116,10 @@ pub fn similar_to(name: &str) -> Option<&'static KindEntry> {
     let suggestion =
         nearest(&name, plurals()).or_else(|| nearest(&format!("{name}s"), plurals()))?;
     by_plural(suggestion)
+}
+
+/// Returns whether operators write resources of a kind, unlike those that only describe a zone's
+/// proxies and services. False for a kind that this build does not know.
+pub fn is_user_kind(kind: &KindName) -> bool {
+    by_name(kind.as_str()).is_some_and(|entry| !entry.descriptor.sync.is_zone_owned())
 }

@@ -12,7 +12,7 @@ use std::io::{self, Read, Write};
 use jiff::Timestamp;
 use lz4_flex::frame::{FrameDecoder, FrameEncoder};
 use serde::{Deserialize, Serialize};
-use torii_resource::{Resource, Revision};
+use torii_core::{Resource, Revision};
 
 use crate::disk::encryption::StoreKeys;
 use crate::raft::snapshot::encrypted::{DecryptingReader, EncryptingWriter};
@@ -233,7 +233,7 @@ impl<R: Read> Read for Hashing<R> {
 mod tests {
     use std::sync::Arc;
 
-    use torii_resource::{ResourceKey, Stamp};
+    use torii_core::{ResourceKey, Stamp};
 
     use super::*;
     use crate::state::State;

@@ -3,6 +3,8 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
+use torii_core::KindName;
+
 use crate::cluster::members::{Member, node_id};
 use crate::disk::encryption::StoreKeys;
 
@@ -34,6 +36,10 @@ pub struct StoreConfig {
     pub history_max_bytes: usize,
     /// Maximum age of a retained batch, relative to the newest batch. `None` means no limit.
     pub history_max_age: Option<Duration>,
+    /// Returns whether operators write a kind. Changes of other kinds do not evict theirs from the
+    /// history that [`Store::user_view_at`](crate::Store::user_view_at) reads. By default, operators
+    /// write every kind.
+    pub is_user_kind: fn(&KindName) -> bool,
     /// Number of log entries between snapshots.
     pub snapshot_interval_entries: u64,
     /// Number of log entries retained before a snapshot, so that slightly lagging followers can
@@ -70,6 +76,7 @@ impl StoreConfig {
             history_max_batches: 4096,
             history_max_bytes: 64 << 20,
             history_max_age: None,
+            is_user_kind: |_| true,
             snapshot_interval_entries: 5_000,
             snapshot_retained_entries: 1_000,
             snapshot_chunk_bytes: 1 << 20,

@@ -4,7 +4,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
-use torii_resource::{ResourceKey, Revision};
+use torii_core::{ResourceKey, Revision};
 
 use crate::version::NewerFormat;
 

@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
+use torii_core::Revision;
 use torii_proto::torii::peer::v1::raft_peer_server::RaftPeerServer;
-use torii_resource::Revision;
 
 use crate::cluster::consistency_check::ConsistencyCheck;
 use crate::cluster::leader::ProposalBatcher;
@@ -327,7 +327,7 @@ impl Store {
 
     /// Like [`Store::view_at`], but accurate only for operator-written kinds, whose history is not
     /// evicted by proxy registrations (see
-    /// [`is_zone_owned`](torii_resource::kind::SyncFlags::is_zone_owned)).
+    /// [`StoreConfig::is_user_kind`](crate::StoreConfig::is_user_kind)).
     ///
     /// # Errors
     /// See [`Store::view_at`].

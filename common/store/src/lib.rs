@@ -10,7 +10,7 @@
 //! ```
 //! use std::collections::BTreeMap;
 //!
-//! use torii_resource::ResourceKey;
+//! use torii_core::ResourceKey;
 //! use torii_store::{Change, KeyPrecondition, Op, Proposal, Store, StoreConfig, StoreEvent};
 //!
 //! # #[tokio::main]

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use torii_resource::Revision;
+use torii_core::Revision;
 
 /// Histogram: seconds from proposing a write to applying it on the proposing node.
 pub const COMMIT_DURATION_SECONDS: &str = "torii_store_commit_duration_seconds";

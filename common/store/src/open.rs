@@ -114,6 +114,7 @@ pub(crate) async fn open(
         max_batches: failpoint::retention(config.history_max_batches),
         max_bytes: config.history_max_bytes,
         max_age: config.history_max_age,
+        is_user_kind: config.is_user_kind,
     });
     let snapshots = Arc::clone(&snapshot_store);
     let state_machine = StateMachine::new(

@@ -15,7 +15,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use imbl::OrdMap;
-use torii_resource::{KindName, Resource, ResourceKey, Revision};
+use torii_core::{KindName, Resource, ResourceKey, Revision};
 
 use crate::error::Error;
 use crate::state::audit::AuditLog;

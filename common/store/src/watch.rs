@@ -13,7 +13,7 @@ use bytes::Bytes;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
-use torii_resource::{Resource, ResourceKey, Revision};
+use torii_core::{Resource, ResourceKey, Revision};
 
 use crate::metrics;
 use crate::state::View;

@@ -12,7 +12,7 @@ use tonic::server::Grpc;
 use tonic::transport::Server;
 use tonic::{Request, Response, Status, Streaming};
 use tonic_prost::ProstCodec;
-use torii_resource::ResourceKey;
+use torii_core::ResourceKey;
 use torii_store::{
     Change, KeyPrecondition, Member, Op, PeerTransport, Proposal, Store, StoreConfig, StoreEvent,
     StoreKeys, Watch,

@@ -10,7 +10,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
-use torii_resource::{CompactMap, Resource, ResourceKey, Revision, Stamp};
+use torii_core::{CompactMap, Resource, ResourceKey, Revision, Stamp};
 
 use crate::raft::snapshot::framing::{invalid_data, read_frame, write_frame};
 

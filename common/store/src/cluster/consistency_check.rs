@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
-use torii_resource::Revision;
+use torii_core::Revision;
 
 use crate::cluster::members::{Membership, Node};
 use crate::cluster::peer::client::Peers;

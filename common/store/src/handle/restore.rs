@@ -1,7 +1,7 @@
 //! Online restore: atomically replaces the state of all nodes with a backup.
 
 use jiff::Timestamp;
-use torii_resource::{Resource, ResourceKey, Revision};
+use torii_core::{Resource, ResourceKey, Revision};
 
 use crate::error::Error;
 use crate::handle::Store;

@@ -1,6 +1,6 @@
 //! Read-modify-write updates that retry on conflict.
 
-use torii_resource::Revision;
+use torii_core::Revision;
 
 use crate::error::Error;
 use crate::handle::Store;

@@ -10,7 +10,7 @@ use openraft::storage::{EntryResponder, RaftStateMachine};
 use openraft::{EntryPayload, OptionalSend, RaftSnapshotBuilder};
 use tokio::sync::watch;
 use tokio::time::sleep;
-use torii_resource::Revision;
+use torii_core::Revision;
 
 use crate::disk::encryption::StoreKeys;
 use crate::env::run_blocking;

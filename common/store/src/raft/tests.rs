@@ -41,6 +41,7 @@ impl StoreBuilder<Types, LogStore, StateMachine, TempDir> for Builder {
                 max_batches: 16,
                 max_bytes: 1 << 20,
                 max_age: None,
+                is_user_kind: |kind| kind.as_str() == "Mesh",
             }),
             StoreKeys::from_secret([7; 32]),
             false,
@@ -67,6 +68,7 @@ async fn snapshot_waits_for_disk_space_until_store_stops() {
         max_batches: 1,
         max_bytes: 1,
         max_age: None,
+        is_user_kind: |kind| kind.as_str() == "Mesh",
     };
     let watch_hub = WatchHub::new(limits);
     let mut state_machine = StateMachine::new(Arc::new(snapshots), None, watch_hub, keys, true);

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use jiff::SignedDuration;
-use torii_resource::{Resource, ResourceKey, Revision, Stamp};
+use torii_core::{Resource, ResourceKey, Revision, Stamp};
 
 use crate::error::Error;
 use crate::state::State;

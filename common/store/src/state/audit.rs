@@ -7,7 +7,7 @@
 use std::sync::Arc;
 
 use imbl::Vector;
-pub use torii_resource::audit::{AuditEntry, AuditRecord, BrokenChain, verify};
+pub use torii_core::audit::{AuditEntry, AuditRecord, BrokenChain, verify};
 
 use crate::sim::failpoint::retention;
 use crate::state::digest::Digest;
@@ -81,7 +81,7 @@ fn weight(record: &AuditRecord) -> usize {
 #[cfg(test)]
 mod tests {
     use jiff::Timestamp;
-    use torii_resource::{Outcome, ResourceKey, Revision};
+    use torii_core::{Outcome, ResourceKey, Revision};
 
     use super::*;
 

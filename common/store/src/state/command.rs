@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
-pub use torii_resource::Outcome;
-use torii_resource::{CompactMap, Resource, ResourceKey, Revision, Stamp};
+pub use torii_core::Outcome;
+use torii_core::{CompactMap, Resource, ResourceKey, Revision, Stamp};
 
 use crate::state::idempotency::IdempotencyKey;
 use crate::version::ClusterVersion;

@@ -1,7 +1,7 @@
 //! Order-independent hashes of the stored resources, used to compare replicas.
 
-pub use torii_resource::digest::Digest;
-use torii_resource::{Resource, ResourceKey};
+pub use torii_core::digest::Digest;
+use torii_core::{Resource, ResourceKey};
 
 /// Hash of one resource, as a number that can be summed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

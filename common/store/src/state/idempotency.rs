@@ -119,7 +119,7 @@ impl IdempotencyCache {
 
 #[cfg(test)]
 mod tests {
-    use torii_resource::Revision;
+    use torii_core::Revision;
 
     use super::*;
 

@@ -6,7 +6,7 @@ use std::ops::RangeFrom;
 use std::sync::Arc;
 
 use imbl::OrdSet;
-use torii_resource::{Resource, ResourceKey};
+use torii_core::{Resource, ResourceKey};
 
 use crate::state::digest::{Digest, ResourceHash, ResourceHashSum};
 
@@ -100,7 +100,7 @@ impl Ord for HashedResource {
 #[cfg(test)]
 mod tests {
 
-    use torii_resource::Stamp;
+    use torii_core::Stamp;
 
     use super::*;
 

@@ -6,14 +6,14 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use jiff::{SignedDuration, Timestamp};
-use torii_resource::{Resource, Revision};
+use torii_core::{KindName, Resource, Revision};
 
 use crate::state::{State, View};
 use crate::watch::Batch;
 use crate::watch::user_history::UserHistory;
 
 /// Limits on retained batches. Batches are evicted as soon as any limit is exceeded.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug)]
 pub(crate) struct RetentionLimits {
     /// Maximum number of batches. At least 1.
     pub(crate) max_batches: usize,
@@ -21,6 +21,8 @@ pub(crate) struct RetentionLimits {
     pub(crate) max_bytes: usize,
     /// Maximum time between the oldest and the newest batch, by the proposers' clocks.
     pub(crate) max_age: Option<Duration>,
+    /// Selects the kinds whose changes are kept in the [`UserHistory`].
+    pub(crate) is_user_kind: fn(&KindName) -> bool,
 }
 
 /// Retained batches, in the form that is saved in snapshots.

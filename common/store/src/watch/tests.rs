@@ -9,6 +9,7 @@ fn hub(batches: usize, bytes: usize) -> WatchHub {
         max_batches: batches,
         max_bytes: bytes,
         max_age: age,
+        is_user_kind: |kind| kind.as_str() == "Mesh",
     })
 }
 
@@ -146,6 +147,7 @@ fn batches_are_evicted_by_age() {
         max_batches: 100,
         max_bytes: usize::MAX,
         max_age: Some(Duration::from_secs(10)),
+        is_user_kind: |kind| kind.as_str() == "Mesh",
     });
     for (revision, second) in [(1, 0), (2, 8), (3, 15), (4, 18)] {
         let mut batch = batch(revision);
@@ -177,8 +179,8 @@ fn registrations_do_not_evict_operator_writes() {
             key,
             labels: [("was".to_owned(), was.to_owned())].into(),
             spec: Bytes::new(),
-            created: torii_resource::Stamp::default(),
-            modified: torii_resource::Stamp::default(),
+            created: torii_core::Stamp::default(),
+            modified: torii_core::Stamp::default(),
         })
     };
     let mut state = State::default();

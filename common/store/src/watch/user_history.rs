@@ -8,7 +8,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use jiff::Timestamp;
-use torii_resource::{Revision, registry};
+use torii_core::Revision;
 
 use crate::state::View;
 use crate::watch::Batch;
@@ -58,7 +58,8 @@ impl UserHistory {
         limits: RetentionLimits,
         now: Timestamp,
     ) {
-        if has_operator_write(&batch) {
+        let mut kinds = batch.changes.iter().map(|change| &change.key.kind);
+        if kinds.any(limits.is_user_kind) {
             self.bytes += size;
             self.batches.push_back((batch, size));
         }
@@ -96,12 +97,4 @@ impl UserHistory {
             self.since = batch.revision;
         }
     }
-}
-
-/// Returns whether a batch changes any kind that operators write.
-fn has_operator_write(batch: &Batch) -> bool {
-    batch.changes.iter().any(|change| {
-        registry::by_name(change.key.kind.as_str())
-            .is_some_and(|kind| !kind.descriptor.sync.is_zone_owned())
-    })
 }

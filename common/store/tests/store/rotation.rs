@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use tokio::time::timeout;
-use torii_resource::Revision;
+use torii_core::Revision;
 use torii_store::{Error, KeyRotationError, Member, Store, StoreConfig};
 
 use crate::support::{Cluster, eventually, put, write_with_retry};

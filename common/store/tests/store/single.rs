@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use torii_resource::Revision;
+use torii_core::Revision;
 use torii_store::{
     Error, KeyPrecondition, KeyRotationError, OpenError, Outcome, Proposal, StoreEvent,
 };

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use tokio::runtime::Runtime;
 use tonic::transport::Server;
 use tonic::transport::server::TcpIncoming;
-use torii_resource::ResourceKey;
+use torii_core::ResourceKey;
 use torii_store::{
     Change, Committed, Error, KeyPrecondition, Member, Op, OpenError, PeerTransport, Proposal,
     Store, StoreConfig, StoreKeys,

@@ -62,6 +62,7 @@ async fn leader_detects_and_reports_inconsistent_replica() {
         max_batches: 1,
         max_bytes: 1,
         max_age: None,
+        is_user_kind: |_| false,
     });
     watch_hub.publish(view(0), Vec::new());
     let members = Membership {

@@ -14,9 +14,9 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout_at};
 use tonic::transport::Channel;
 use tonic::{ConnectError, Status, Streaming};
+use torii_core::Revision;
 use torii_proto::torii::peer::v1 as pb;
 use torii_proto::torii::peer::v1::raft_peer_client::RaftPeerClient;
-use torii_resource::Revision;
 
 use crate::cluster::leader::{ProposeResult, ReadIndex};
 use crate::cluster::members::{Member, Node};

@@ -3,7 +3,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep, timeout};
-use torii_resource::{Outcome, Revision};
+use torii_core::{Outcome, Revision};
 
 use super::*;
 use crate::config::StoreConfig;

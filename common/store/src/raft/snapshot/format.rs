@@ -12,7 +12,7 @@ use bytes::Bytes;
 use imbl::OrdMap;
 use lz4_flex::frame::{FrameDecoder, FrameEncoder};
 use serde::{Deserialize, Serialize};
-use torii_resource::{Resource, Revision};
+use torii_core::{Resource, Revision};
 
 use crate::disk::codec;
 use crate::disk::encryption::StoreKeys;

@@ -1,7 +1,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use torii_resource::{Resource, ResourceKey, Revision, Stamp};
+use torii_core::{Resource, ResourceKey, Revision, Stamp};
 
 use std::path::Path;
 

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use imbl::OrdMap;
-use torii_resource::{ResourceKey, Revision};
+use torii_core::{ResourceKey, Revision};
 
 use super::{AppliedCommand, Effect, applied_command};
 use crate::error::Error;
@@ -94,10 +94,7 @@ pub(super) fn apply(
     Ok(applied_command(state, effect))
 }
 
-fn replace_resources(
-    state: &mut State,
-    resources: OrdMap<ResourceKey, Arc<torii_resource::Resource>>,
-) {
+fn replace_resources(state: &mut State, resources: OrdMap<ResourceKey, Arc<torii_core::Resource>>) {
     state.resources = ResourceSet::default();
     for (_, resource) in resources {
         state.resources.put(resource);
@@ -123,7 +120,7 @@ fn staged_before(before: Option<Staged>, restore: u64, part: u32) -> Result<Stag
 mod tests {
 
     use jiff::Timestamp;
-    use torii_resource::{Resource, Stamp};
+    use torii_core::{Resource, Stamp};
 
     use super::*;
     use crate::state::apply::tests::{ApplyResult, apply};
