@@ -250,7 +250,7 @@ fn listeners() -> impl Strategy<Value = String> {
     prop::collection::vec((hostname, any::<bool>()), 1..4).prop_map(|listeners| {
         let listeners = listeners.iter().enumerate().map(|(n, (hostname, secure))| {
             let hostname = hostname.map(|name| format!(", hostname: {name}"));
-            let port = if secure {
+            let port = if *secure {
                 "port: 443, protocol: HTTPS, tls: {certificateRefs: [{name: cert}]}"
             } else {
                 "port: 80, protocol: HTTP"

@@ -137,7 +137,7 @@ pub fn apply_probe_results(dataplane: &mut DataplaneSpec, report: &EndpointHealt
         else {
             continue;
         };
-        let (state, health) = if is_unhealthy {
+        let (state, health) = if *is_unhealthy {
             // Older Kuma versions read `health` instead of `state`.
             (State::NotReady, Some(Health { ready: false }))
         } else {
