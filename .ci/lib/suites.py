@@ -49,7 +49,14 @@ SUITES = [
     Suite("status", "make test-status", "status", short="make test-status TORII_STATUS_SCENARIOS=24"),
     Suite("overlap", "make chaos-overlap MINUTES=60", "faults", FAULTS, short="make chaos-overlap MINUTES=1"),
     Suite("mutants", "make chaos-mutants", "mutants"),
-    Suite("gateway-api-scale", "make test-gateway-api-scale", "gateway-api-scale", ("Kubernetes", "Go")),
+    Suite("gateway-api-scale", "make test-gateway-api-scale", "scale", ("Kubernetes", "Go")),
+    Suite(
+        "kubernetes-scale",
+        "make test-kubernetes SCENARIOS=scale",
+        "scale",
+        CLUSTER,
+        short="make test-kubernetes SCENARIOS=scale TORII_INSTANCES=250",
+    ),
     Suite(
         "oldest-envoy",
         f"make test-all {OLDEST_ENVOY}",

@@ -1,12 +1,14 @@
-"""Creates 1,000 MeshGatewayInstances whose pods are simulated."""
+"""Creates 1,000 MeshGatewayInstances, or TORII_INSTANCES, whose pods are simulated."""
 
+import os
 import threading
 
 from api import Informer
 from chart import GATEWAY, KUMA_API
 from simulated_node import SimulatedNode
 
-INSTANCE_COUNT = 1000
+# A multiple of 250.
+INSTANCE_COUNT = int(os.environ.get("TORII_INSTANCES", 1000))
 # Name of the namespace, the MeshGateway and its service.
 BULK_NAME = "bulk"
 BULK_INSTANCES_PATH = f"{KUMA_API}/namespaces/{BULK_NAME}/meshgatewayinstances"

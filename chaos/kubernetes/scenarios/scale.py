@@ -1,4 +1,4 @@
-"""1,000 instances become ready, route changes still propagate, and deleting the instances leaves nothing behind."""
+"""Many instances become ready, route changes still propagate, and deleting the instances leaves nothing behind."""
 
 import observations
 from bulk_instances import BULK_INSTANCES_PATH, BULK_NAME, INSTANCE_COUNT, BulkInstances
