@@ -7,7 +7,7 @@ use torii_resource::{gateway_api as api, hostname};
 
 use crate::backend::RouteBackends;
 use crate::model::{
-    BackendTarget, ResolvedBackend, ResolvedMirror, ResolvedRedirect, ResolvedRule,
+    BackendTarget, BackendUse, ResolvedBackend, ResolvedMirror, ResolvedRedirect, ResolvedRule,
 };
 use crate::reference::ApiFailure;
 use crate::rule::matches::literal_path;
@@ -139,10 +139,12 @@ fn edit_headers(
         }
         other => return Err(format!("{field}.type: {other:?} is not supported here")),
     };
-    let host_fix = if filter.r#type == "RequestHeaderModifier" {
-        "set hostname in a URLRewrite filter of the rule instead"
-    } else {
+    let host_fix = if filter.r#type == "ResponseHeaderModifier" {
         "responses have none, so remove this entry"
+    } else if backends.usage == BackendUse::Grpc {
+        "remove this entry, or use an HTTPRoute and set hostname in a URLRewrite filter"
+    } else {
+        "set hostname in a URLRewrite filter of the rule instead"
     };
     let check_name = |name: &str, field: String| {
         if is_host(name) {

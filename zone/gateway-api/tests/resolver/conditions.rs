@@ -97,6 +97,20 @@ fn error_for_host_header_names_fix() {
 }
 
 #[test]
+fn error_for_host_header_of_grpc_route_names_kind_that_has_url_rewrite() {
+    let route = "GRPCRoute sales/calls";
+    let filter =
+        "{type: RequestHeaderModifier, requestHeaderModifier: {set: [{name: host, value: a}]}}";
+    let mut zone = zone();
+    zone.put(
+        route,
+        &format!("{PARENT}\nrules: [{{filters: [{filter}]}}, {{}}]"),
+    );
+    let message = &zone.condition(route, PARTIALLY_INVALID).message;
+    assert!(message.contains("use an HTTPRoute"), "{message}");
+}
+
+#[test]
 fn header_values_are_literal() {
     let mut zone = zone();
     let filter = "{type: RequestHeaderModifier, requestHeaderModifier: {set: [{name: a, value: '%HOSTNAME% 5%'}]}}";
