@@ -9,6 +9,8 @@ from typing import Optional
 
 # What the short forms of one turn may take together, in seconds, on two cores.
 SLOT_SECONDS = 8 * 60
+# A slow host may overrun the slot, but a turn that hangs fails.
+TURN_TIMEOUT_SECONDS = 20 * 60
 CLUSTER = ("a cluster host",)
 FAULTS = ("root", "iptables", "libfaketime")
 # Naming the binary keeps `make` from using an Envoy on PATH.
@@ -95,12 +97,10 @@ def turn_of_commit():
 def run_turn(steps, turn):
     """Runs the short forms of a turn as `steps`."""
     print(f"== the slot has the turn {turn}; `.ci/nightly --turn {turn}` repeats it", flush=True)
-    # A slow host may overrun the slot, but a suite that hangs fails.
-    results = [
-        steps.run(suite.short or suite.command, suite.needs, timeout=2 * SLOT_SECONDS)
-        for suite in SUITES
-        if suite.turn == turn
-    ]
-    seconds = sum(result.seconds for result in results)
+    seconds = 0
+    for suite in SUITES:
+        if suite.turn == turn:
+            remaining = max(round(TURN_TIMEOUT_SECONDS - seconds), 1)
+            seconds += steps.run(suite.short or suite.command, suite.needs, timeout=remaining).seconds
     if seconds > SLOT_SECONDS:
         print(f"warning: the turn {turn} took {seconds:.0f} of {SLOT_SECONDS} s; split it in {__file__}", flush=True)
