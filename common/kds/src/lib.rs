@@ -23,7 +23,6 @@ pub mod receiver;
 pub mod scope;
 pub mod sender;
 pub mod services;
-pub mod subscription;
 pub mod version;
 
 pub use key::WireKey;

@@ -21,7 +21,7 @@
 //! };
 //! use torii_proto::envoy::config::cluster::v3::Cluster;
 //! use torii_render::{TypeUrl, XdsResource, XdsSnapshot};
-//! use torii_resource::Revision;
+//! use torii_core::Revision;
 //!
 //! let mut session = Session::new(XdsVariant::Delta);
 //! session.handle(SessionEvent::Request(SessionRequest::new(TypeUrl::Cluster)));
@@ -54,6 +54,7 @@ mod session;
 mod sotw;
 mod status;
 mod stream;
+mod subscription;
 
 pub use access_log_pipe::access_log_path;
 pub use message::{

@@ -5,8 +5,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use torii_core::Revision;
 use torii_render::{TypeUrl, XdsResource, XdsSnapshot};
-use torii_resource::Revision;
 
 /// Configuration that a proxy should have.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -3,8 +3,8 @@
 use std::collections::VecDeque;
 use std::time::Instant;
 
+use torii_core::Revision;
 use torii_render::TypeUrl;
-use torii_resource::Revision;
 
 use crate::message::ProxyProgress;
 

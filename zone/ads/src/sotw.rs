@@ -5,7 +5,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use torii_kds::subscription::WILDCARD;
 use torii_proto::envoy::config::core::v3::{ControlPlane, Node};
 use torii_proto::envoy::service::discovery::v3::{DiscoveryRequest, DiscoveryResponse};
 use torii_render::{TypeUrl, XdsResourceVersion};
@@ -15,6 +14,7 @@ use crate::frames::FramedMessage;
 use crate::message::{SessionRequest, SessionResponse};
 use crate::session::{XdsVariant, is_wildcard_type};
 use crate::stream::XdsProtocol;
+use crate::subscription::WILDCARD;
 
 /// Subscribed names, and the latest sent and acknowledged nonces, of one type.
 #[derive(Debug, Default)]

@@ -9,8 +9,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use tokio::sync::watch;
 
+use torii_core::Revision;
 use torii_ir::ProxyId;
-use torii_resource::Revision;
 
 use crate::message::{AnsweredConfig, ProxyEvent, ProxyProgress, Rejection};
 

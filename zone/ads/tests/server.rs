@@ -16,13 +16,13 @@ use tonic::transport::{Channel, Server};
 use tonic::{Code, Request, Status, Streaming};
 
 use torii_ads::{Admission, AdsServer, DesiredConfig, FirstRequest, ProxyStatusTable, ProxyStream};
+use torii_core::Revision;
 use torii_ir::ProxyId;
 use torii_proto::envoy::config::cluster::v3::Cluster;
 use torii_proto::envoy::config::core::v3::Node;
 use torii_proto::envoy::service::discovery::v3::aggregated_discovery_service_client::AggregatedDiscoveryServiceClient;
 use torii_proto::envoy::service::discovery::v3::{DeltaDiscoveryRequest, DeltaDiscoveryResponse};
 use torii_render::{TypeUrl, XdsResource, XdsSnapshot};
-use torii_resource::Revision;
 
 const TIMEOUT: Duration = Duration::from_secs(30);
 

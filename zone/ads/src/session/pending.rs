@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
-use torii_kds::subscription::Diff;
 use torii_render::{TypeUrl, XdsSnapshot};
 
 use super::type_state::{AckedVersion, TypeState};
+use crate::subscription::Diff;
 
 impl TypeState {
     /// Marks resources whose desired version, or Envoy's subscription or version, changed.

@@ -6,8 +6,8 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
+use torii_core::Revision;
 use torii_render::{TypeUrl, XdsResource, XdsSnapshot};
-use torii_resource::Revision;
 
 use crate::message::{ProxyEvent, ProxyProgress, Rejection, SessionAction};
 

@@ -14,6 +14,7 @@ mod warming_timeout;
 use std::sync::Arc;
 use std::time::Duration;
 
+use torii_core::Revision;
 use torii_proto::envoy::config::cluster::v3::Cluster;
 use torii_proto::envoy::config::cluster::v3::cluster::{ClusterDiscoveryType, DiscoveryType};
 use torii_proto::envoy::config::core::v3::TypedExtensionConfig;
@@ -24,7 +25,6 @@ use torii_proto::envoy::extensions::transport_sockets::tls::v3::Secret;
 use torii_proto::envoy::google::protobuf::Any;
 use torii_proto::envoy::service::runtime::v3::Runtime;
 use torii_render::{TypeUrl, XdsMessage, XdsResource, XdsSnapshot};
-use torii_resource::Revision;
 
 use super::{Session, XdsVariant};
 use crate::message::{

@@ -6,11 +6,11 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
-use torii_kds::subscription::{Diff, SubscriptionState, WILDCARD};
+use torii_core::Revision;
 use torii_render::{TypeUrl, XdsResource, XdsResourceVersion, XdsSnapshot};
-use torii_resource::Revision;
 
 use crate::message::SessionRequest;
+use crate::subscription::{Diff, SubscriptionState, WILDCARD};
 
 use super::XdsVariant;
 use super::ack::lacks_reason;

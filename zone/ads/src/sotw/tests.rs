@@ -6,6 +6,7 @@ use std::sync::Arc;
 use base64::Engine as _;
 use prost::Message as _;
 
+use torii_core::Revision;
 use torii_proto::envoy::config::cluster::v3::Cluster;
 use torii_proto::envoy::config::endpoint::v3::ClusterLoadAssignment;
 use torii_proto::envoy::config::listener::v3::Listener;
@@ -13,7 +14,6 @@ use torii_proto::envoy::config::route::v3::RouteConfiguration;
 use torii_proto::envoy::google::rpc::Status;
 use torii_proto::envoy::service::runtime::v3::Runtime;
 use torii_render::{XdsResource, XdsSnapshot};
-use torii_resource::Revision;
 
 use super::*;
 use crate::message::{DesiredConfig, SessionAction, SessionEvent};

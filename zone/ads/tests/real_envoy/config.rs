@@ -50,7 +50,7 @@ use torii_proto::envoy::google::protobuf::{Any, Duration, Struct, UInt32Value};
 use torii_proto::envoy::r#type::v3::FractionalPercent;
 use torii_proto::envoy::service::runtime::v3::Runtime;
 use torii_render::{XdsResource, XdsSnapshot, TypeUrl, XdsMessage};
-use torii_resource::Revision;
+use torii_core::Revision;
 
 pub(crate) type TypedResource = (TypeUrl, XdsResource);
 

@@ -16,8 +16,8 @@ use tonic::transport::Server;
 use torii_ads::{
     Admission, AdsServer, DesiredConfig, FirstRequest, ProxyStatus, ProxyStatusTable, ProxyStream,
 };
+use torii_core::Revision;
 use torii_ir::ProxyId;
-use torii_resource::Revision;
 
 use crate::backend::{self, Client, HttpResponse};
 use crate::config::{TypedResource, cluster, desired_config, endpoints, listener, route, runtime};

@@ -6,8 +6,8 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 use torii_ads::ProxyStatus;
+use torii_core::Revision;
 use torii_render::TypeUrl;
-use torii_resource::Revision;
 
 use crate::backend::{Client, HttpResponse};
 use crate::config::{

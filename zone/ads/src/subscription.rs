@@ -1,5 +1,5 @@
 //! Tracks a delta xDS peer's subscriptions and resource versions for one type, and diffs them
-//! against the desired state. Used by the KDS sender and the ADS session.
+//! against the desired state.
 //!
 //! This module does not handle nonces, ordering between types or resource bodies. The caller
 //! decides whether the peer has a version once it is sent or once it is acknowledged, and calls
@@ -9,11 +9,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 /// The explicit xDS wildcard, which subscribes to all resources of a type.
-pub const WILDCARD: &str = "*";
+pub(crate) const WILDCARD: &str = "*";
 
 /// A peer's subscriptions and resource versions for one type.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct SubscriptionState {
+pub(crate) struct SubscriptionState {
     has_requested: bool,
     wildcard: bool,
     names: BTreeSet<Arc<str>>,
@@ -24,26 +24,21 @@ pub struct SubscriptionState {
 
 /// The updates that bring a peer to the desired state. Both lists are sorted.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Diff {
+pub(crate) struct Diff {
     /// Names that the peer lacks or has at a different version.
-    pub upserts: Vec<Arc<str>>,
+    pub(crate) upserts: Vec<Arc<str>>,
     /// Names that the peer has or requested, but that do not exist.
-    pub removals: Vec<Arc<str>>,
+    pub(crate) removals: Vec<Arc<str>>,
 }
 
 impl Diff {
     /// Returns whether there is nothing to send.
-    pub fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.upserts.is_empty() && self.removals.is_empty()
     }
 }
 
 impl SubscriptionState {
-    /// Creates the state of a peer that has not sent a request yet.
-    pub fn new() -> Self {
-        Self::default()
-    }
-
     /// Applies a delta request and returns whether it needs a response, that is, whether it
     /// subscribes to anything.
     ///
@@ -53,7 +48,7 @@ impl SubscriptionState {
     ///
     /// A name that is subscribed without an initial version needs a response even if it was sent
     /// before, because the peer may have dropped the resource and is waiting for it.
-    pub fn on_request<S: AsRef<str>>(
+    pub(crate) fn on_request<S: AsRef<str>>(
         &mut self,
         subscribe: &[S],
         unsubscribe: &[S],
@@ -116,38 +111,38 @@ impl SubscriptionState {
     }
 
     /// Returns whether the peer has sent any request for this type.
-    pub fn has_requested(&self) -> bool {
+    pub(crate) fn has_requested(&self) -> bool {
         self.has_requested
     }
 
     /// Returns whether the peer has a wildcard subscription.
-    pub fn is_wildcard(&self) -> bool {
+    pub(crate) fn is_wildcard(&self) -> bool {
         self.wildcard
     }
 
     /// Returns the explicitly subscribed names, sorted.
-    pub fn names(&self) -> impl Iterator<Item = &Arc<str>> {
+    pub(crate) fn names(&self) -> impl Iterator<Item = &Arc<str>> {
         self.names.iter()
     }
 
     /// Returns whether the peer is subscribed to `name`.
-    pub fn is_subscribed(&self, name: &str) -> bool {
+    pub(crate) fn is_subscribed(&self, name: &str) -> bool {
         self.wildcard || self.names.contains(name)
     }
 
     /// Returns the peer's version of `name`.
-    pub fn version(&self, name: &str) -> Option<&Arc<str>> {
+    pub(crate) fn version(&self, name: &str) -> Option<&Arc<str>> {
         self.versions.get(name)
     }
 
     /// Returns the peer's versions by name.
-    pub fn versions(&self) -> &BTreeMap<Arc<str>, Arc<str>> {
+    pub(crate) fn versions(&self) -> &BTreeMap<Arc<str>, Arc<str>> {
         &self.versions
     }
 
     /// Diffs the peer's subscribed resources against `desired`, the name and version of every
     /// existing resource.
-    pub fn diff<'a, N, V>(&self, desired: impl IntoIterator<Item = (&'a N, &'a V)>) -> Diff
+    pub(crate) fn diff<'a, N, V>(&self, desired: impl IntoIterator<Item = (&'a N, &'a V)>) -> Diff
     where
         N: AsRef<str> + ?Sized + 'a,
         V: AsRef<str> + ?Sized + 'a,
@@ -174,7 +169,7 @@ impl SubscriptionState {
 
     /// Like [`Self::diff`], but only for the given names, each with its desired version or `None` if
     /// the resource does not exist. The names must be sorted.
-    pub fn diff_names<'a>(
+    pub(crate) fn diff_names<'a>(
         &self,
         desired: impl IntoIterator<Item = (Arc<str>, Option<&'a str>)>,
     ) -> Diff {
@@ -193,20 +188,20 @@ impl SubscriptionState {
     }
 
     /// Records that the peer has this version.
-    pub fn set(&mut self, name: impl Into<Arc<str>>, version: impl Into<Arc<str>>) {
+    pub(crate) fn set(&mut self, name: impl Into<Arc<str>>, version: impl Into<Arc<str>>) {
         let name = name.into();
         self.pending_names.remove(&name);
         self.versions.insert(name, version.into());
     }
 
     /// Records that the peer does not have `name`, and clears any pending response for it.
-    pub fn unset(&mut self, name: &str) {
+    pub(crate) fn unset(&mut self, name: &str) {
         self.pending_names.remove(name);
         self.versions.remove(name);
     }
 
     /// Forces `name` to be sent again, regardless of the peer's version.
-    pub fn invalidate(&mut self, name: &str) {
+    pub(crate) fn invalidate(&mut self, name: &str) {
         if self.is_subscribed(name) {
             self.versions.remove(name);
             self.pending_names.insert(Arc::from(name));
@@ -214,22 +209,22 @@ impl SubscriptionState {
     }
 
     /// Returns the subscribed names that still need a response, sorted.
-    pub fn pending_names(&self) -> BTreeSet<Arc<str>> {
+    pub(crate) fn pending_names(&self) -> BTreeSet<Arc<str>> {
         self.pending_names.clone()
     }
 
     /// Returns whether an explicit subscription to `name` still needs a response.
-    pub fn is_pending(&self, name: &str) -> bool {
+    pub(crate) fn is_pending(&self, name: &str) -> bool {
         self.pending_names.contains(name)
     }
 
     /// Returns whether a subscription needs a response, even an empty one.
-    pub fn response_due(&self) -> bool {
+    pub(crate) fn response_due(&self) -> bool {
         self.response_due
     }
 
     /// Records that a response of this type was sent.
-    pub fn on_response_sent(&mut self) {
+    pub(crate) fn on_response_sent(&mut self) {
         self.response_due = false;
     }
 }
@@ -251,7 +246,7 @@ mod tests {
 
     #[test]
     fn first_request_without_names_is_wildcard() {
-        let mut state = SubscriptionState::new();
+        let mut state = SubscriptionState::default();
         assert!(state.on_request::<&str>(&[], &[], []));
         assert!(state.is_wildcard() && state.response_due());
         let diff = state.diff(&map(&[("b", "1"), ("a", "1")]));
@@ -266,7 +261,7 @@ mod tests {
 
     #[test]
     fn initial_versions_are_not_resent_and_deleted_names_are_removed() {
-        let mut state = SubscriptionState::new();
+        let mut state = SubscriptionState::default();
         state.on_request(&[], &[], [("a", "1"), ("b", "1"), ("c", "1")]);
         let diff = state.diff(&map(&[("a", "1"), ("b", "2"), ("d", "1")]));
         assert_eq!(names(&diff.upserts), ["b", "d"]);
@@ -275,7 +270,7 @@ mod tests {
 
     #[test]
     fn resubscribed_name_is_resent() {
-        let mut state = SubscriptionState::new();
+        let mut state = SubscriptionState::default();
         state.on_request(&["a"], &[], []);
         state.set("a", "1");
         assert!(state.diff(&map(&[("a", "1")])).is_empty());
@@ -285,7 +280,7 @@ mod tests {
 
     #[test]
     fn missing_name_is_reported_as_removed_once() {
-        let mut state = SubscriptionState::new();
+        let mut state = SubscriptionState::default();
         state.on_request(&["ghost"], &[], []);
         assert_eq!(
             names(&state.diff(&map(&[("other", "1")])).removals),
@@ -302,7 +297,7 @@ mod tests {
 
     #[test]
     fn unsubscribed_name_is_dropped_unless_wildcard_covers_it() {
-        let mut state = SubscriptionState::new();
+        let mut state = SubscriptionState::default();
         state.on_request(&["a"], &[], []);
         state.set("a", "1");
         assert!(!state.on_request(&[], &["a"], []));
@@ -318,7 +313,7 @@ mod tests {
 
     #[test]
     fn initial_version_satisfies_named_subscription() {
-        let mut state = SubscriptionState::new();
+        let mut state = SubscriptionState::default();
         assert!(state.on_request(&["a", "b"], &[], [("a", "1")]));
         assert_eq!(
             names(&state.diff(&map(&[("a", "1"), ("b", "1")])).upserts),
