@@ -18,6 +18,7 @@ pub mod http_path;
 pub mod kind;
 pub mod meta;
 mod outcome;
+mod source;
 pub mod tags;
 pub mod violation;
 
@@ -25,4 +26,5 @@ pub use compact_map::{CompactMap, CompactMapIter};
 pub use kind::Kind;
 pub use meta::{KindName, Resource, ResourceKey, Revision, Stamp};
 pub use outcome::Outcome;
+pub use source::{ResourceRef, Source};
 pub use violation::{Violation, Violations};

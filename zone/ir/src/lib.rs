@@ -35,13 +35,14 @@ mod retry;
 mod route;
 mod route_order;
 mod secret;
-mod source;
+mod sourced;
 mod telemetry;
 pub mod tls;
 mod traffic;
 mod value;
 
-pub use torii_resource::http_match::{HeaderMatch, HttpMatch, PathMatch, QueryMatch, ValueMatch};
+pub use torii_core::http_match::{HeaderMatch, HttpMatch, PathMatch, QueryMatch, ValueMatch};
+pub use torii_core::{ResourceRef, Source};
 pub use torii_resource::kinds::mesh_tls::{MeshTlsVersion, MeshTlsVersions};
 
 pub use access::{AccessRule, AccessRules, ClientCondition, SpiffeIdPattern};
@@ -78,7 +79,7 @@ pub use route::{
 };
 pub use route_order::RouteOrder;
 pub use secret::{Certificate, Secret, SecretContent, SecretName, SecretString};
-pub use source::{ResourceRef, Source, Sourced};
+pub use sourced::Sourced;
 pub use telemetry::{
     AccessLog, AdminAddress, AgentTelemetry, CertificateFiles, Collector, LogCondition, LogSink,
     LogValue, MetricsListener, SpanTag, Tracing, TracingProvider,

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value};
+use torii_core::{ResourceRef, Source};
 
 use super::{PolicyItem, TargetRefPolicy};
 
@@ -49,6 +50,12 @@ pub struct FieldOrigin<'a> {
     pub policy: &'a TargetRefPolicy,
     /// The path of the field, such as `spec.to[0].default.http.requestTimeout`.
     pub field: String,
+}
+
+impl From<FieldOrigin<'_>> for Source {
+    fn from(origin: FieldOrigin<'_>) -> Self {
+        ResourceRef::from(origin.policy).field(origin.field)
+    }
 }
 
 /// A configuration that was merged from at least one item.

@@ -7,6 +7,7 @@ use std::fmt;
 use bytes::Bytes;
 use serde::Deserialize;
 use serde_json::Value;
+use torii_core::ResourceRef;
 
 use super::{BackendRef, InboundMatch, ResourceIdentity, TargetKind, TargetRef, TargetRefKind};
 use crate::json_kind;
@@ -275,6 +276,16 @@ impl TargetRefPolicy {
             is_dataplane && !target.name.is_empty(),
             is_dataplane && !target.section_name.is_empty(),
         )
+    }
+}
+
+impl From<&TargetRefPolicy> for ResourceRef {
+    fn from(policy: &TargetRefPolicy) -> Self {
+        Self {
+            kind: policy.kind,
+            mesh: policy.key.mesh.as_str().into(),
+            name: policy.key.name.as_str().into(),
+        }
     }
 }
 

@@ -1,4 +1,4 @@
-//! The link from an IR node back to what the user wrote.
+//! The link from a translated value back to what the user wrote.
 
 use std::borrow::Cow;
 use std::fmt;
@@ -6,8 +6,7 @@ use std::sync::Arc;
 
 use serde::{Serialize, Serializer};
 
-use torii_resource::targetref::{FieldOrigin, TargetRefPolicy};
-use torii_resource::{Kind, ResourceKey};
+use crate::{Kind, ResourceKey};
 
 /// Identifies a resource. Unlike [`ResourceKey`], it is cloned without allocating.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -49,16 +48,6 @@ impl ResourceRef {
     }
 }
 
-impl From<&TargetRefPolicy> for ResourceRef {
-    fn from(policy: &TargetRefPolicy) -> Self {
-        Self {
-            kind: policy.kind,
-            mesh: policy.key.mesh.as_str().into(),
-            name: policy.key.name.as_str().into(),
-        }
-    }
-}
-
 impl fmt::Display for ResourceRef {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.key().fmt(f)
@@ -71,27 +60,11 @@ impl Serialize for ResourceRef {
     }
 }
 
-/// The resource and field that a node was translated from.
+/// The resource and field that a value was translated from.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 pub struct Source {
     /// The resource.
     pub resource: ResourceRef,
     /// Path of the field, such as `conf.http.rules[0].matches[1]`.
     pub field: Cow<'static, str>,
-}
-
-impl From<FieldOrigin<'_>> for Source {
-    fn from(origin: FieldOrigin<'_>) -> Self {
-        ResourceRef::from(origin.policy).field(origin.field)
-    }
-}
-
-/// A value and the policy field that set it.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub struct Sourced<T> {
-    /// The value.
-    pub value: T,
-    /// `None` if no policy sets the value, so that it is Torii's default.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub source: Option<Source>,
 }
