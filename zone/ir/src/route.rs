@@ -7,11 +7,10 @@ use std::sync::Arc;
 use imbl::OrdMap;
 use serde::{Serialize, Serializer};
 
-use torii_resource::Stamp;
+use torii_core::{PolicyRank, Stamp};
 use torii_resource::gateway_api::original_name;
 use torii_resource::hostname::specificity;
 use torii_resource::http_match::{self, HttpMatch, MatchRank};
-use torii_resource::targetref::TargetRefPolicy;
 
 use crate::name::UNRESOLVED_CLUSTER;
 use crate::{
@@ -152,8 +151,8 @@ pub enum TieBreak {
     Policy {
         /// The hostname in the route, or `*`.
         hostname: Arc<str>,
-        /// The route.
-        policy: Arc<TargetRefPolicy>,
+        /// The precedence of the route.
+        rank: PolicyRank,
         /// Index in the route's `to`.
         item: usize,
     },
@@ -172,21 +171,21 @@ impl TieBreak {
             (
                 Self::Policy {
                     hostname,
-                    policy,
+                    rank,
                     item,
                 },
                 Self::Policy {
                     hostname: other_hostname,
-                    policy: other_policy,
+                    rank: other_rank,
                     item: other_item,
                 },
             ) => {
                 if hostname != other_hostname {
                     let order = specificity(hostname).cmp(&specificity(other_hostname));
                     (order, "the more specific hostname comes first")
-                } else if policy.key != other_policy.key {
+                } else if rank != other_rank {
                     let reason = "the route with the more specific targetRef comes first, and then the first by name";
-                    (other_policy.cmp_precedence(policy), reason)
+                    (other_rank.cmp(rank), reason)
                 } else {
                     (
                         other_item.cmp(item),

@@ -1,13 +1,13 @@
 //! A stored targetRef policy of any kind, decoded once.
 
 use std::any::Any;
-use std::cmp::{Ordering, Reverse};
+use std::cmp::Ordering;
 use std::fmt;
 
 use bytes::Bytes;
 use serde::Deserialize;
 use serde_json::Value;
-use torii_core::ResourceRef;
+use torii_core::{PolicyRank, ResourceRef};
 
 use super::{BackendRef, InboundMatch, ResourceIdentity, TargetKind, TargetRef, TargetRefKind};
 use crate::json_kind;
@@ -163,6 +163,7 @@ pub struct TargetRefPolicy {
     pub invalid: Option<Violations>,
     /// The paths of the fields that this version does not know.
     pub unknown_fields: Vec<String>,
+    rank: PolicyRank,
     encoded: Bytes,
     spec: Option<Box<dyn Any + Send + Sync>>,
 }
@@ -182,17 +183,21 @@ impl TargetRefPolicy {
         let unknown_fields = json_kind::unknown_fields(schema, &fields);
         // Kuma ignores the parts that the kind does not have.
         let part = |name: &str| schema["properties"].get(name).and_then(|_| valid.get(name));
+        let origin = match resource.label(label::ORIGIN) {
+            Some("global") => PolicyOrigin::Global,
+            Some("zone") => PolicyOrigin::Zone,
+            _ => PolicyOrigin::Unknown,
+        };
+        let role = PolicyRole::of(resource, schema, &fields);
+        let target = TargetRef::deserialize(&fields["targetRef"]).unwrap_or_default();
         Self {
             key: resource.key.clone(),
             kind: K::DESCRIPTOR.name,
             identity: ResourceIdentity::of(resource),
-            origin: match resource.label(label::ORIGIN) {
-                Some("global") => PolicyOrigin::Global,
-                Some("zone") => PolicyOrigin::Zone,
-                _ => PolicyOrigin::Unknown,
-            },
-            role: PolicyRole::of(resource, schema, &fields),
-            target: TargetRef::deserialize(&fields["targetRef"]).unwrap_or_default(),
+            rank: rank(resource, &target, origin, role),
+            origin,
+            role,
+            target,
             to: items("to", part("to")),
             from: items("from", part("from")),
             rules: items("rules", part("rules")),
@@ -251,31 +256,17 @@ impl TargetRefPolicy {
     /// Compares how specifically two policies select proxies (targetref §2.4, without listener tags
     /// and names).
     pub(super) fn specificity(&self) -> impl Ord + use<> {
-        (self.target_rank(), self.origin, self.role)
+        (target_rank(&self.target), self.origin, self.role)
+    }
+
+    /// Returns the policy's position in the [order of precedence](Self::cmp_precedence).
+    pub fn rank(&self) -> &PolicyRank {
+        &self.rank
     }
 
     /// Orders policies so that later ones override earlier ones (targetref §2.4).
     pub fn cmp_precedence(&self, other: &Self) -> Ordering {
-        fn key(policy: &TargetRefPolicy) -> impl Ord + '_ {
-            let is_gateway = policy.target.kind == TargetKind::MeshGateway;
-            (
-                (policy.target_rank(), policy.origin),
-                is_gateway.then_some(policy.target.tags.len()),
-                policy.role,
-                Reverse((&policy.identity.name, &policy.key.name)),
-            )
-        }
-        key(self).cmp(&key(other))
-    }
-
-    fn target_rank(&self) -> (TargetKind, bool, bool) {
-        let target = &self.target;
-        let is_dataplane = target.kind == TargetKind::Dataplane;
-        (
-            target.kind,
-            is_dataplane && !target.name.is_empty(),
-            is_dataplane && !target.section_name.is_empty(),
-        )
+        self.rank.cmp(&other.rank)
     }
 }
 
@@ -302,6 +293,39 @@ impl fmt::Debug for TargetRefPolicy {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_tuple("TargetRefPolicy").field(&self.key).finish()
     }
+}
+
+/// Defines the order of precedence (targetref §2.4).
+fn rank(
+    resource: &Resource,
+    target: &TargetRef,
+    origin: PolicyOrigin,
+    role: PolicyRole,
+) -> PolicyRank {
+    let (kind, names_dataplane, names_section) = target_rank(target);
+    let listener_tags = if kind == TargetKind::MeshGateway {
+        target.tags.len()
+    } else {
+        0
+    };
+    let criteria = [
+        kind as usize,
+        usize::from(names_dataplane),
+        usize::from(names_section),
+        origin as usize,
+        listener_tags,
+        role as usize,
+    ];
+    PolicyRank::new(&criteria, resource.display_name(), &resource.key.name)
+}
+
+fn target_rank(target: &TargetRef) -> (TargetKind, bool, bool) {
+    let is_dataplane = target.kind == TargetKind::Dataplane;
+    (
+        target.kind,
+        is_dataplane && !target.name.is_empty(),
+        is_dataplane && !target.section_name.is_empty(),
+    )
 }
 
 fn elements(list: &Value) -> &[Value] {

@@ -91,7 +91,7 @@ pub(crate) fn translate<'a>(
             source,
             tie_break: TieBreak::Policy {
                 hostname: host_rule.hostname.clone(),
-                policy: origin.policy.clone(),
+                rank: origin.policy.rank().clone(),
                 item: origin.item,
             },
             matcher: criteria.into(),
