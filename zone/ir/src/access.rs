@@ -2,8 +2,7 @@
 
 use serde::Serialize;
 
-use torii_resource::kinds::mesh_traffic_permission::PermissionAction;
-use torii_resource::tags::{SERVICE, Tags};
+use torii_core::tags::{SERVICE, Tags};
 
 use crate::{Source, is_default};
 
@@ -24,6 +23,17 @@ pub struct AccessRule {
     pub action: PermissionAction,
     /// The clients.
     pub client: ClientCondition,
+}
+
+/// What happens to a client.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+pub enum PermissionAction {
+    /// The client may connect.
+    Allow,
+    /// HTTP requests get 403, and other connections are closed.
+    Deny,
+    /// The client may connect, and Envoy counts it in `rbac.shadow_denied`.
+    AllowWithShadowDeny,
 }
 
 /// Conditions on a client, all of which must hold. The default matches every client.

@@ -4,8 +4,7 @@ use std::sync::Arc;
 
 use serde::Serialize;
 
-use torii_resource::CompactMap;
-use torii_resource::kinds::mesh_tls::{MeshTlsVersion, MeshTlsVersions};
+use torii_core::CompactMap;
 
 use crate::{
     Certificate, CircuitBreaker, Endpoint, HealthCheck, SecretName, SecretString, Source, Timeouts,
@@ -174,6 +173,36 @@ pub struct TlsLimits {
     /// The cipher suites of TLS 1.2. Empty selects Envoy's defaults.
     #[serde(skip_serializing_if = "is_default")]
     pub ciphers: Vec<String>,
+}
+
+/// A range of TLS versions.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
+pub struct MeshTlsVersions {
+    /// The lowest version.
+    pub min: MeshTlsVersion,
+    /// The highest version.
+    pub max: MeshTlsVersion,
+}
+
+/// A TLS version.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+pub enum MeshTlsVersion {
+    /// Envoy's default.
+    #[default]
+    #[serde(rename = "TLSAuto")]
+    Auto,
+    /// TLS 1.0.
+    #[serde(rename = "TLS10")]
+    Tls10,
+    /// TLS 1.1.
+    #[serde(rename = "TLS11")]
+    Tls11,
+    /// TLS 1.2.
+    #[serde(rename = "TLS12")]
+    Tls12,
+    /// TLS 1.3.
+    #[serde(rename = "TLS13")]
+    Tls13,
 }
 
 /// Matches a subject alternative name in a certificate.

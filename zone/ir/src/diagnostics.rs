@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use torii_core::ResourceKey;
 use torii_proto::torii::status::v1::{Category, Severity};
-use torii_resource::ResourceKey;
 
 /// A problem in a proxy's input resources. The rest of its configuration is still served.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, thiserror::Error)]

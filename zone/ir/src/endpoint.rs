@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use serde::Serialize;
 
-use torii_resource::CompactMap;
-use torii_resource::tags::ZONE;
+use torii_core::CompactMap;
+use torii_core::tags::ZONE;
 
 use crate::{Localities, Source, is_default};
 

@@ -43,13 +43,12 @@ mod value;
 
 pub use torii_core::http_match::{HeaderMatch, HttpMatch, PathMatch, QueryMatch, ValueMatch};
 pub use torii_core::{ResourceRef, Source};
-pub use torii_resource::kinds::mesh_tls::{MeshTlsVersion, MeshTlsVersions};
 
-pub use access::{AccessRule, AccessRules, ClientCondition, SpiffeIdPattern};
+pub use access::{AccessRule, AccessRules, ClientCondition, PermissionAction, SpiffeIdPattern};
 pub use balancing::{Affinity, HashInput, HashKey, Localities, RequestHash};
 pub use cluster::{
-    Balancer, Cluster, ExternalEndpoint, HashFunction, MeshTls, OriginateTls, Protocol, SanMatch,
-    ServerValidation, ServiceTls, TlsLimits, Upstream,
+    Balancer, Cluster, ExternalEndpoint, HashFunction, MeshTls, MeshTlsVersion, MeshTlsVersions,
+    OriginateTls, Protocol, SanMatch, ServerValidation, ServiceTls, TlsLimits, Upstream,
 };
 pub use cors::CorsRules;
 pub use diagnostics::{Diagnostic, DiagnosticLocation, Diagnostics};
@@ -65,7 +64,7 @@ pub use listener::{
     Traffic,
 };
 pub use outbound::{OutboundHostRewrite, OutboundPathRewrite, OutboundRule, StringMatch};
-pub use passthrough::{Passthrough, PassthroughRule, PassthroughTarget};
+pub use passthrough::{Passthrough, PassthroughProtocol, PassthroughRule, PassthroughTarget};
 pub use patch::{
     FilterOperation, Patch, PatchTarget, Patches, ResourceOperation, ResourceSelector,
 };

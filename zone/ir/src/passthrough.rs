@@ -3,8 +3,6 @@
 use ipnet::IpNet;
 use serde::{Serialize, Serializer};
 
-use torii_resource::kinds::mesh_passthrough::PassthroughProtocol;
-
 use crate::Source;
 
 /// The handling of redirected connections that match no outbound.
@@ -27,6 +25,31 @@ pub struct PassthroughRule {
     pub port: Option<u32>,
     /// For a domain, TLS or a version of HTTP.
     pub protocol: PassthroughProtocol,
+}
+
+/// The protocol that the application speaks to a destination.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub enum PassthroughProtocol {
+    /// Any protocol other than TLS in which the client sends first.
+    Tcp,
+    /// TLS that the application originates.
+    Tls,
+    /// gRPC without TLS.
+    Grpc,
+    /// HTTP/1.1.
+    Http,
+    /// HTTP/2 without TLS.
+    Http2,
+    /// A protocol in which the server sends first.
+    Mysql,
+}
+
+impl PassthroughProtocol {
+    /// Returns whether the proxy handles the connection as HTTP.
+    pub fn is_http(self) -> bool {
+        matches!(self, Self::Grpc | Self::Http | Self::Http2)
+    }
 }
 
 /// How a destination is recognized.

@@ -5,7 +5,7 @@
 
 use serde::Serialize;
 
-use torii_resource::tags::Tags;
+use torii_core::tags::Tags;
 
 use crate::{SecretString, Source, is_default};
 

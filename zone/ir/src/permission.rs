@@ -2,8 +2,8 @@
 
 use serde::Serialize;
 
-use torii_resource::CompactMap;
-use torii_resource::tags::Tags;
+use torii_core::CompactMap;
+use torii_core::tags::Tags;
 
 use crate::{Source, is_default};
 

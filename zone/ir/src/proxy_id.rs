@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use torii_resource::ResourceKey;
+use torii_core::ResourceKey;
 
 // The kinds of the resources that define a proxy.
 const DATAPLANE: &str = "Dataplane";

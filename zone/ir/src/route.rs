@@ -7,10 +7,10 @@ use std::sync::Arc;
 use imbl::OrdMap;
 use serde::{Serialize, Serializer};
 
+use torii_core::gateway_api::original_name;
+use torii_core::hostname::specificity;
+use torii_core::http_match::{self, HttpMatch, MatchRank};
 use torii_core::{PolicyRank, Stamp};
-use torii_resource::gateway_api::original_name;
-use torii_resource::hostname::specificity;
-use torii_resource::http_match::{self, HttpMatch, MatchRank};
 
 use crate::name::UNRESOLVED_CLUSTER;
 use crate::{

@@ -4,8 +4,8 @@
 use std::cmp::{Ordering, Reverse};
 use std::sync::Arc;
 
-use torii_resource::hostname::specificity;
-use torii_resource::http_match::{self, PathMatch};
+use torii_core::hostname::specificity;
+use torii_core::http_match::{self, PathMatch};
 
 use crate::Route;
 

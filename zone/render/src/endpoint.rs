@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use prost::Message as _;
 
+use torii_core::tags::SERVICE;
 use torii_ir::{Affinity, Endpoint, Endpoints, ExternalEndpoint, Localities, name};
 use torii_proto::envoy::config::core::v3::Locality;
 use torii_proto::envoy::config::endpoint::v3::cluster_load_assignment::Policy;
@@ -16,7 +17,6 @@ use torii_proto::envoy::config::endpoint::v3::{
     ClusterLoadAssignment, Endpoint as EnvoyEndpoint, LbEndpoint, LocalityLbEndpoints,
 };
 use torii_proto::envoy::google::protobuf::value::Kind;
-use torii_resource::tags::SERVICE;
 
 use crate::resource::XdsResource;
 use crate::wire;

@@ -5,9 +5,10 @@ use std::net::IpAddr;
 
 use torii_api_types::explain::{BackendProblem, OutboundQuery, default_port};
 use torii_index::{SidecarView, UpstreamView};
-use torii_ir::{Diagnostics, Endpoint, PassthroughRule, PassthroughTarget, Source};
-use torii_resource::kinds::mesh_passthrough::PassthroughProtocol;
-use torii_resource::kinds::mesh_traffic_permission::PermissionAction;
+use torii_ir::{
+    Diagnostics, Endpoint, PassthroughProtocol, PassthroughRule, PassthroughTarget,
+    PermissionAction, Source,
+};
 use torii_resource::kinds::{Mesh, MeshPassthrough};
 use torii_resource::{Kind as _, hostname};
 use torii_translate::policy::passthrough;

@@ -218,14 +218,14 @@ fn envoy_accepts_every_tls_context() {
     let plain = ir::OriginateTls {
         sni: "httpbin.com".to_owned(),
         allow_renegotiation: false,
-        versions: kinds::mesh_tls::MeshTlsVersions::default(),
+        versions: ir::MeshTlsVersions::default(),
         validation: None,
         client_certificate: None,
     };
     let verified = |sni: &str, subject_name: Option<&str>| ir::OriginateTls {
         sni: sni.to_owned(),
         allow_renegotiation: true,
-        versions: kinds::mesh_tls::MeshTlsVersions::default(),
+        versions: ir::MeshTlsVersions::default(),
         validation: Some(ir::ServerValidation {
             ca: Some(SecretString::new(&ca)),
             subject_name: subject_name.map(str::to_owned),

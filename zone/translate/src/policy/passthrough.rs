@@ -1,8 +1,10 @@
 //! Translates MeshPassthrough and the Mesh's `networking.outbound.passthrough`.
 
 use torii_index::SidecarView;
-use torii_ir::{Diagnostics, Passthrough, PassthroughRule, PassthroughTarget, ResourceRef};
-use torii_resource::kinds::mesh_passthrough::PassthroughMode;
+use torii_ir::{
+    self as ir, Diagnostics, Passthrough, PassthroughRule, PassthroughTarget, ResourceRef,
+};
+use torii_resource::kinds::mesh_passthrough::{PassthroughMode, PassthroughProtocol};
 use torii_resource::kinds::{Mesh, MeshPassthrough};
 
 use crate::policy::enforcement::check;
@@ -62,8 +64,19 @@ fn rules(view: &SidecarView) -> Vec<PassthroughRule> {
                 None => PassthroughTarget::Domain(entry.value.to_ascii_lowercase()),
             },
             port: entry.port,
-            protocol: entry.protocol,
+            protocol: protocol(entry.protocol),
         }));
     }
     rules
+}
+
+fn protocol(protocol: PassthroughProtocol) -> ir::PassthroughProtocol {
+    match protocol {
+        PassthroughProtocol::Tcp => ir::PassthroughProtocol::Tcp,
+        PassthroughProtocol::Tls => ir::PassthroughProtocol::Tls,
+        PassthroughProtocol::Grpc => ir::PassthroughProtocol::Grpc,
+        PassthroughProtocol::Http => ir::PassthroughProtocol::Http,
+        PassthroughProtocol::Http2 => ir::PassthroughProtocol::Http2,
+        PassthroughProtocol::Mysql => ir::PassthroughProtocol::Mysql,
+    }
 }

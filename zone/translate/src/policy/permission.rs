@@ -9,10 +9,12 @@ pub mod cross_mesh;
 use std::sync::Arc;
 
 use torii_index::{BackendAccess, MeshAccess, MeshSettings, SidecarProxy, UpstreamView};
-use torii_ir::{AccessRule, AccessRules, ClientCondition, Endpoint, ResourceRef, Source};
+use torii_ir::{
+    AccessRule, AccessRules, ClientCondition, Endpoint, PermissionAction, ResourceRef, Source,
+};
 use torii_proto::kuma::mesh::v1alpha1::mesh::mesh_services::Mode as ServicesMode;
 use torii_resource::json_kind::JsonKind as _;
-use torii_resource::kinds::mesh_traffic_permission::PermissionAction;
+use torii_resource::kinds::mesh_traffic_permission::PermissionAction as SpecAction;
 use torii_resource::kinds::{
     Dataplane, Mesh, MeshIdentity, MeshTrafficPermission, TrafficPermission, ZoneEgress,
 };
@@ -304,7 +306,10 @@ fn access_rules(
         for (index, item) in spec.from.iter().enumerate().rev() {
             by_tags.push(AccessRule {
                 source: resource.field(format!("spec.from[{index}]")),
-                action: item.default.action.unwrap_or(PermissionAction::Deny),
+                action: item
+                    .default
+                    .action
+                    .map_or(PermissionAction::Deny, translate_action),
                 client: tagged_clients(&item.target_ref),
             });
         }
@@ -312,7 +317,7 @@ fn access_rules(
             for (list, action, clients) in rule.default.lists() {
                 by_identity.extend(clients.iter().enumerate().map(|(n, client)| AccessRule {
                     source: resource.field(format!("spec.rules[{index}].default.{list}[{n}]")),
-                    action,
+                    action: translate_action(action),
                     client: identified_clients(client),
                 }));
             }
@@ -327,6 +332,14 @@ fn access_rules(
         PermissionAction::Allow => 2,
     });
     AccessRules { rules: by_identity }
+}
+
+fn translate_action(action: SpecAction) -> PermissionAction {
+    match action {
+        SpecAction::Allow => PermissionAction::Allow,
+        SpecAction::Deny => PermissionAction::Deny,
+        SpecAction::AllowWithShadowDeny => PermissionAction::AllowWithShadowDeny,
+    }
 }
 
 /// Returns the policies whose `from` items have no effect, because another policy of the same

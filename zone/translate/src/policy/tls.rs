@@ -1,7 +1,7 @@
 //! Translates MeshTLS into the mTLS mode of an inbound and the TLS parameters of mesh connections
 //! (targetref §4.11).
 
-use torii_ir::{Source, TlsLimits};
+use torii_ir::{self as ir, Source, TlsLimits};
 use torii_resource::kinds::MeshTLS;
 use torii_resource::kinds::mesh_tls::{MeshTlsMode, MeshTlsVersion, MeshTlsVersions};
 use torii_resource::targetref::MatchedPolicies;
@@ -58,13 +58,31 @@ pub fn limits(matched: &MatchedPolicies) -> Option<TlsLimits> {
     };
     Some(TlsLimits {
         source: merged.origin(field).into(),
-        min,
+        min: version(min),
         // Envoy's default for clients is TLS 1.2, which would leave no version.
         max: if min == MeshTlsVersion::Tls13 {
-            min
+            version(min)
         } else {
-            max
+            version(max)
         },
         ciphers,
     })
+}
+
+/// Translates a range of TLS versions.
+pub(crate) fn versions(range: MeshTlsVersions) -> ir::MeshTlsVersions {
+    ir::MeshTlsVersions {
+        min: version(range.min),
+        max: version(range.max),
+    }
+}
+
+fn version(version: MeshTlsVersion) -> ir::MeshTlsVersion {
+    match version {
+        MeshTlsVersion::Auto => ir::MeshTlsVersion::Auto,
+        MeshTlsVersion::Tls10 => ir::MeshTlsVersion::Tls10,
+        MeshTlsVersion::Tls11 => ir::MeshTlsVersion::Tls11,
+        MeshTlsVersion::Tls12 => ir::MeshTlsVersion::Tls12,
+        MeshTlsVersion::Tls13 => ir::MeshTlsVersion::Tls13,
+    }
 }

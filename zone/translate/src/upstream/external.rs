@@ -17,7 +17,6 @@ use torii_proto::kuma::system::v1alpha1::DataSource;
 use torii_proto::kuma::system::v1alpha1::data_source::Type;
 use torii_resource::json_kind::JsonKind as _;
 use torii_resource::kinds::mesh_external_service::ExternalSanType;
-use torii_resource::kinds::mesh_tls::MeshTlsVersions;
 use torii_resource::kinds::{ExternalService, MeshExternalService};
 use torii_resource::tags::{EXTERNAL_SERVICE, Tags};
 
@@ -163,7 +162,7 @@ fn endpoint(
 
 /// Adds the TLS settings that only a MeshExternalService has.
 fn add_listed_settings(listed: &ListedEndpoint, tls: &mut ir::OriginateTls) {
-    tls.versions = listed.tls_versions;
+    tls.versions = crate::policy::tls::versions(listed.tls_versions);
     let validation = tls.validation.as_mut();
     if let Some(validation) = validation.filter(|validation| validation.subject_name.is_some()) {
         // Envoy rejects an empty prefix.
@@ -235,7 +234,7 @@ fn originate_tls(
     Ok(ir::OriginateTls {
         sni: sni.to_owned(),
         allow_renegotiation: tls.allow_renegotiation.unwrap_or_default(),
-        versions: MeshTlsVersions::default(),
+        versions: ir::MeshTlsVersions::default(),
         validation: Some(ir::ServerValidation {
             ca: ca.map(|ca| ir::SecretString::new(ca.as_str())),
             subject_name: (!tls.skip_hostname_verification).then(|| subject_name.to_owned()),

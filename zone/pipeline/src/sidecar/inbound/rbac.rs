@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use torii_ir::{AccessRule, AccessRules, ClientCondition, SpiffeIdPattern};
+use torii_ir::{AccessRule, AccessRules, ClientCondition, PermissionAction, SpiffeIdPattern};
 use torii_proto::envoy::config::listener::v3::Filter;
 use torii_proto::envoy::config::listener::v3::filter::ConfigType;
 use torii_proto::envoy::config::rbac::v3::permission::{self, Rule};
@@ -17,7 +17,6 @@ use torii_proto::envoy::google::protobuf::Any;
 use torii_proto::envoy::r#type::matcher::v3::StringMatcher;
 use torii_proto::envoy::r#type::matcher::v3::string_matcher::MatchPattern;
 use torii_resource::kinds::TrafficPermission;
-use torii_resource::kinds::mesh_traffic_permission::PermissionAction;
 use torii_resource::policy::Policy;
 use torii_resource::tags::{ANY, SERVICE};
 use torii_translate::policy::permission::Authorization;

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use ipnet::IpNet;
 
-use torii_ir::{PassthroughRule, PassthroughTarget};
+use torii_ir::{PassthroughProtocol, PassthroughRule, PassthroughTarget};
 use torii_proto::envoy::config::core::v3::DataSource;
 use torii_proto::envoy::config::core::v3::data_source::Specifier;
 use torii_proto::envoy::config::listener::v3::listener_filter::ConfigType as ListenerFilterConfig;
@@ -30,7 +30,6 @@ use torii_proto::envoy::extensions::filters::network::http_connection_manager::v
 };
 use torii_proto::envoy::google::protobuf::{Any, BoolValue};
 use torii_proto::envoy::r#type::v3::Int32Range;
-use torii_resource::kinds::mesh_passthrough::PassthroughProtocol;
 
 use crate::sidecar::outbound::passthrough::{cidr_range, tcp_proxy_chain};
 use torii_render::tls::inspector::tls_inspector;

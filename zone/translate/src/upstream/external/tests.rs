@@ -39,7 +39,7 @@ fn sni_is_server_name_or_dns_host() {
             ..Tls::default()
         };
         let expected = ir::OriginateTls {
-            versions: MeshTlsVersions::default(),
+            versions: ir::MeshTlsVersions::default(),
             sni: sni.to_owned(),
             allow_renegotiation: renegotiation == Some(true),
             validation: Some(ir::ServerValidation {
