@@ -20,7 +20,6 @@ use torii_resource::ResourceKey;
 use torii_resource::kinds;
 use torii_translate::last_known_good;
 use torii_translate::outbound::AddressOutbound;
-use torii_translate::policy::tracing::legacy::Tracer;
 use torii_translate::tls::CaBundle;
 
 use crate::patch;
@@ -30,10 +29,9 @@ use crate::sidecar::outbound::dns_table::{self, Records};
 use crate::sidecar::outbound::passthrough;
 use crate::sidecar::outbound_cache::OutboundCache;
 use torii_render::ProxyIdentity;
-use torii_render::policy::collector;
 use torii_render::tls::secret;
 use torii_render::{DataplaneFeatures, DnsMode};
-use torii_render::{Rendered, TypeUrl, XdsResource, XdsSnapshot};
+use torii_render::{Rendered, TypeUrl, XdsSnapshot};
 
 use outbounds::RenderedOutbounds;
 pub use renderer::SidecarRenderer;
@@ -78,19 +76,13 @@ impl OwnResources {
         let mut report = Diagnostics::default();
         let mut snapshot = XdsSnapshot::new();
         let key = outbound::dataplane_key(view);
-        let tracer = Tracer::for_sidecar(view);
         let telemetry = SidecarTelemetry::new(view, features, &mut report);
-        add_inbounds(view, (tracer, &telemetry), &key, &mut snapshot, &mut report);
+        add_inbounds(view, &telemetry, &key, &mut snapshot, &mut report);
         check_host(view, features, &key, &mut report);
         if let Some(redirection) = view.proxy.transparent_proxying() {
             passthrough::add_listeners(view, redirection, features, &mut snapshot, &mut report);
         }
         security::report_unused(view, &mut report);
-        if let Some(resource) = tracer
-            .and_then(|tracer| tracing_cluster(view, tracer, (&snapshot, outbounds), &mut report))
-        {
-            snapshot.insert(TypeUrl::Cluster, resource);
-        }
         telemetry.add_resources(view, (&mut snapshot, outbounds), &mut report);
         patch::sidecar::patch_own(&mut snapshot, &telemetry.patches, &mut report);
         // Not patched, because all sidecars of the mesh share the table.
@@ -160,7 +152,7 @@ fn remove_own_addresses(view: &SidecarView, snapshot: &mut XdsSnapshot) {
 
 fn add_inbounds(
     view: &SidecarView,
-    (tracer, telemetry): (Option<Tracer<'_>>, &SidecarTelemetry<'_>),
+    telemetry: &SidecarTelemetry<'_>,
     key: &ResourceKey,
     snapshot: &mut XdsSnapshot,
     report: &mut Diagnostics,
@@ -170,7 +162,7 @@ fn add_inbounds(
         .map(|networking| model::inbounds(networking, key, report))
         .unwrap_or_default();
     for inbound in &inbounds {
-        let mut rules = rules::rules(view, tracer, inbound, report);
+        let mut rules = rules::rules(view, inbound, report);
         let security = security::for_sidecar(view, inbound, &mut rules, report);
         telemetry.apply_to_inbound(view, inbound, &mut rules, report);
         rules.traffic = traffic::resolve(view, inbound);
@@ -179,34 +171,6 @@ fn add_inbounds(
             TypeUrl::Listener,
             listener::build(inbound, &security, &rules),
         );
-    }
-}
-
-/// Returns the tracing collector's cluster if any listener references it.
-fn tracing_cluster(
-    view: &SidecarView,
-    tracer: Tracer<'_>,
-    (snapshot, outbounds): (&XdsSnapshot, &OutboundCache),
-    report: &mut Diagnostics,
-) -> Option<XdsResource> {
-    let name = tracer.cluster_name();
-    match tracer.collector() {
-        Err(reason) => {
-            let location = DiagnosticLocation {
-                xds_name: &name,
-                resource: &ResourceKey::of::<kinds::Mesh>("", &view.mesh.name),
-            };
-            report.error(location, "tracing.backends", reason);
-            None
-        }
-        Ok(node) => {
-            let listeners = snapshot.of_type(TypeUrl::Listener);
-            let is_referenced = listeners
-                .flat_map(|listener| &listener.clusters)
-                .chain(outbounds.dependencies(TypeUrl::Cluster))
-                .any(|referenced| **referenced == *name);
-            is_referenced.then(|| collector::render(&node))
-        }
     }
 }
 

@@ -18,9 +18,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use torii_index::GatewayGroupView;
-use torii_ir::{self as ir, Diagnostic, DiagnosticLocation, Diagnostics, ResourceRef};
-use torii_proto::kuma::mesh::v1alpha1::TracingBackend;
-use torii_resource::{ResourceKey, kinds};
+use torii_ir::{self as ir, Diagnostic, Diagnostics, ResourceRef};
+use torii_resource::kinds;
 
 use crate::gateway_api::{ApiInput, GatewayApiTranslator};
 use crate::kuma::certificate::CertificateCache;
@@ -146,7 +145,8 @@ impl Translator {
             secrets: self.secrets.clone(),
             needs_identity: own_ca || all_cas,
             rate_limits: rate_limit::for_gateway(view),
-            collector: trace.and_then(|backend| collector(backend, &mesh.name, &mut report)),
+            collector: trace
+                .and_then(|backend| tracing::legacy::collector(backend, &mesh.name, &mut report)),
             proxy_patches: proxy_patch::mesh::translate(&view.matched, &mut report),
             patches: policies::template(view)
                 .map(|template| proxy_patch::legacy::translate(template, &mut report)),
@@ -266,23 +266,4 @@ fn can_reuse_cache(previous: &GatewayGroupView, view: &GatewayGroupView) -> bool
         && previous.upstreams.zone == view.upstreams.zone
         && previous.upstreams.ipv6 == view.upstreams.ipv6
         && previous.upstreams.prefers_local_zone() == view.upstreams.prefers_local_zone()
-}
-
-/// Returns the collector of a tracing backend, or reports why the backend is invalid.
-fn collector(
-    backend: &TracingBackend,
-    mesh: &str,
-    report: &mut Diagnostics,
-) -> Option<ir::Collector> {
-    match tracing::legacy::translate(backend, mesh, "") {
-        Ok((_, collector)) => Some(collector),
-        Err(reason) => {
-            let location = DiagnosticLocation {
-                xds_name: &tracing::legacy::cluster_name(backend),
-                resource: &ResourceKey::of::<kinds::Mesh>("", mesh),
-            };
-            report.error(location, "tracing.backends", reason);
-            None
-        }
-    }
 }

@@ -75,7 +75,7 @@ pub(crate) fn build_egress_route(
         probe: None,
     };
     let view = &mesh.sidecar;
-    let mut rules = rules::rules(view, None, &inbound, report);
+    let mut rules = rules::rules(view, &inbound, report);
     rules.traffic = InboundTraffic::for_egress(client, destination);
     // As in Kuma, these policies do not select a MeshExternalService.
     if !client.upstreams.backends.contains_key(service.as_str()) {

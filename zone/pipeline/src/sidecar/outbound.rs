@@ -24,7 +24,6 @@ use torii_translate::outbound::{
     outbounds,
 };
 use torii_translate::policy::outbound::OutboundTraffic;
-use torii_translate::policy::tracing::legacy::Tracer;
 use torii_translate::policy::{access_log, rate_limit};
 use torii_translate::upstream::backend::UpstreamKind;
 use torii_translate::upstream::cluster::{ClusterSpec, endpoints, translate, translate_for_pod};
@@ -47,7 +46,6 @@ struct OutboundParams<'a> {
     service: &'a str,
     /// Value of the tags header that identifies the proxy.
     tags_header: String,
-    tracer: Option<Tracer<'a>>,
     telemetry: SidecarTelemetry<'a>,
     features: &'a DataplaneFeatures,
     dataplane: &'a ResourceKey,
@@ -58,14 +56,14 @@ struct OutboundParams<'a> {
 /// updates.
 pub(super) fn render_all(
     view: &SidecarView,
-    (tracer, features): (Option<Tracer<'_>>, &DataplaneFeatures),
+    features: &DataplaneFeatures,
     dataplane: &ResourceKey,
     snapshot: &mut XdsSnapshot,
     report: &mut Diagnostics,
 ) -> OutboundCache {
     let mut cache = OutboundCache::default();
     let tag_sets = view.proxy.tag_sets();
-    let Some(client) = OutboundParams::new(view, &tag_sets, (tracer, features), dataplane) else {
+    let Some(client) = OutboundParams::new(view, &tag_sets, features, dataplane) else {
         return cache;
     };
     let declared = outbounds(&view.proxy, dataplane, report)
@@ -87,12 +85,7 @@ pub(super) fn render_keys(
 ) -> Vec<RenderedOutbound> {
     let dataplane = dataplane_key(view);
     let tag_sets = view.proxy.tag_sets();
-    let client = OutboundParams::new(
-        view,
-        &tag_sets,
-        (Tracer::for_sidecar(view), features),
-        &dataplane,
-    );
+    let client = OutboundParams::new(view, &tag_sets, features, &dataplane);
     let client = client.iter();
     client
         .flat_map(|client| keys.iter().map(|key| client.render_outbound(key)))
@@ -108,7 +101,7 @@ pub(super) fn assignments<'a>(
 ) -> Option<Vec<(&'a OutboundKey, XdsResource)>> {
     let dataplane = dataplane_key(view);
     let tag_sets = view.proxy.tag_sets();
-    let client = OutboundParams::new(view, &tag_sets, (None, features), &dataplane)?;
+    let client = OutboundParams::new(view, &tag_sets, features, &dataplane)?;
     let mut assignments_by_key = Vec::new();
     for key in keys {
         let resources = client.outbound_assignments(key)?.into_iter();
@@ -157,7 +150,7 @@ impl<'a> OutboundParams<'a> {
     fn new(
         view: &'a SidecarView,
         tag_sets: &'a [&'a Tags],
-        (tracer, features): (Option<Tracer<'a>>, &'a DataplaneFeatures),
+        features: &'a DataplaneFeatures,
         dataplane: &'a ResourceKey,
     ) -> Option<Self> {
         let client = view.outbound.as_ref()?;
@@ -168,7 +161,6 @@ impl<'a> OutboundParams<'a> {
             tags_header: tags_header(tag_sets),
             view,
             client,
-            tracer,
             // The proxy's own resources report the problems.
             telemetry: SidecarTelemetry::new(view, features, &mut Diagnostics::default()),
             features,
@@ -353,7 +345,11 @@ impl<'a> OutboundParams<'a> {
             logs: self.access_logs(outbound, &target, protocol, &mut rendered.report),
             tracing: protocol
                 .is_http()
-                .then(|| self.tracing_settings(outbound))
+                .then(|| {
+                    self.telemetry
+                        .tracing
+                        .for_outbound(self.service, outbound.service)
+                })
                 .flatten(),
             tags_header: &self.tags_header,
             external,
@@ -409,12 +405,6 @@ impl<'a> OutboundParams<'a> {
             report.error(location, "conf", reason);
             None
         })
-    }
-
-    fn tracing_settings(&self, outbound: ServedOutbound<'_>) -> Option<ir::Tracing> {
-        let direction = format!("OUTBOUND_{}", outbound.service);
-        let tracing = self.telemetry.tracing(&direction);
-        tracing.or_else(|| self.tracer?.settings(self.service, &direction))
     }
 
     /// Returns the log of the TrafficLog, followed by those of the MeshAccessLogs.

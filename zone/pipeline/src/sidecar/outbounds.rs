@@ -6,7 +6,6 @@ use std::sync::Arc;
 
 use torii_index::{SidecarView, UpstreamView, ViewChanges};
 use torii_ir::{Diagnostic, Diagnostics};
-use torii_translate::policy::tracing::legacy::Tracer;
 
 use crate::interner::XdsInterner;
 use crate::sidecar::outbound;
@@ -27,9 +26,8 @@ pub(super) struct RenderedOutbounds {
 impl RenderedOutbounds {
     pub(super) fn new(view: &SidecarView, features: &DataplaneFeatures) -> Self {
         let (mut snapshot, mut report) = (XdsSnapshot::new(), Diagnostics::default());
-        let (key, tracer) = (outbound::dataplane_key(view), Tracer::for_sidecar(view));
-        let cache =
-            outbound::render_all(view, (tracer, features), &key, &mut snapshot, &mut report);
+        let key = outbound::dataplane_key(view);
+        let cache = outbound::render_all(view, features, &key, &mut snapshot, &mut report);
         Self {
             snapshot,
             cache,

@@ -1,7 +1,5 @@
-//! Renders the parts of a sidecar's MeshAccessLogs, MeshTraces and MeshMetrics that belong to no
-//! inbound or outbound (targetref §4.7-§4.9).
-
-use std::collections::BTreeSet;
+//! Renders the parts of a sidecar's access logs, tracing and metrics that belong to no inbound or
+//! outbound (targetref §4.7-§4.9).
 
 use torii_index::SidecarView;
 use torii_ir::{self as ir, Diagnostics};
@@ -9,7 +7,7 @@ use torii_resource::policy::PASS_THROUGH;
 use torii_resource::targetref::Destination;
 use torii_translate::policy as translate;
 use torii_translate::policy::telemetry::{ProxyHost, TelemetryProxy};
-use torii_translate::policy::tracing::mesh::ProxyTracing;
+use torii_translate::policy::tracing::SidecarTracing;
 
 use crate::sidecar::inbound::model::ServedInbound;
 use crate::sidecar::inbound::rules::InboundPolicies;
@@ -21,7 +19,7 @@ use torii_render::{TypeUrl, XdsSnapshot};
 /// The telemetry settings and patches that a sidecar's listeners share.
 pub(crate) struct SidecarTelemetry<'a> {
     pub(crate) proxy: TelemetryProxy<'a>,
-    tracing: Option<ProxyTracing>,
+    pub(crate) tracing: SidecarTracing<'a>,
     /// The patches of each MeshProxyPatch, in order.
     pub(crate) patches: Vec<ir::Patches>,
 }
@@ -39,18 +37,13 @@ impl<'a> SidecarTelemetry<'a> {
         };
         let proxy = TelemetryProxy::of_sidecar(view, host);
         Self {
-            tracing: ProxyTracing::new(&proxy, &view.matched, report),
+            tracing: SidecarTracing::new(view, &proxy, report),
             patches: translate::proxy_patch::mesh::translate(&view.matched, report),
             proxy,
         }
     }
 
-    /// Returns the settings of the MeshTraces, which replace those of a TrafficTrace.
-    pub(crate) fn tracing(&self, direction: &str) -> Option<ir::Tracing> {
-        Some(self.tracing.as_ref()?.for_sidecar(direction))
-    }
-
-    /// Adds the MeshAccessLogs and the MeshTrace to the policies of an inbound.
+    /// Adds the access logs and the tracing to the policies of an inbound.
     pub(super) fn apply_to_inbound(
         &self,
         view: &SidecarView,
@@ -61,8 +54,8 @@ impl<'a> SidecarTelemetry<'a> {
         let is_http = inbound.workload.protocol.is_http();
         let matched = view.matched_for_inbound(inbound.port);
         rules.logs = translate::access_log::mesh::inbound(&self.proxy, &matched, is_http, report);
-        if let Some(tracing) = self.tracing("INBOUND").filter(|_| is_http) {
-            rules.tracing = Some(tracing);
+        if is_http {
+            rules.tracing = self.tracing.for_inbound(inbound.service);
         }
     }
 
@@ -74,26 +67,27 @@ impl<'a> SidecarTelemetry<'a> {
         (snapshot, outbounds): (&mut XdsSnapshot, &OutboundCache),
         report: &mut Diagnostics,
     ) {
-        if view.matched.is_empty() {
-            return;
+        let mut collectors = self.tracing.collectors(report);
+        if !view.matched.is_empty() {
+            self.log_passthrough(view, snapshot, report);
+            let networking = view.proxy.spec.networking.iter();
+            let inbounds = networking.flat_map(|networking| &networking.inbound);
+            let ports: Vec<_> = inbounds.map(|inbound| inbound.port).collect();
+            let listeners =
+                translate::metrics::listeners(&self.proxy, &view.matched, &ports, report);
+            metrics::add(&listeners, false, snapshot);
+            collectors.extend(translate::access_log::mesh::collectors(
+                &self.proxy,
+                &view.matched,
+            ));
         }
-        self.log_passthrough(view, snapshot, report);
-        let networking = view.proxy.spec.networking.iter();
-        let inbounds = networking.flat_map(|networking| &networking.inbound);
-        let ports: Vec<_> = inbounds.map(|inbound| inbound.port).collect();
-        let listeners = translate::metrics::listeners(&self.proxy, &view.matched, &ports, report);
-        metrics::add(&listeners, false, snapshot);
-
-        let listeners = snapshot.of_type(TypeUrl::Listener);
-        let referenced: BTreeSet<_> = listeners
-            .flat_map(|listener| &listener.clusters)
-            .chain(outbounds.dependencies(TypeUrl::Cluster))
-            .cloned()
-            .collect();
-        let logs = translate::access_log::mesh::collectors(&self.proxy, &view.matched);
-        let traces = self.tracing.iter().map(|tracing| &tracing.collector);
-        for node in logs.iter().chain(traces) {
-            if referenced.contains(&node.cluster) {
+        for node in &collectors {
+            let is_referenced = snapshot
+                .of_type(TypeUrl::Listener)
+                .flat_map(|listener| &listener.clusters)
+                .chain(outbounds.dependencies(TypeUrl::Cluster))
+                .any(|cluster| *cluster == node.cluster);
+            if is_referenced {
                 snapshot.insert(TypeUrl::Cluster, collector::render(node));
             }
         }

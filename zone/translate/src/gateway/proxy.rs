@@ -11,8 +11,8 @@ use torii_proto::kuma::mesh::v1alpha1::{LoggingBackend, TracingBackend};
 use torii_resource::{ResourceKey, kinds};
 
 use crate::gateway::telemetry::GatewayTelemetry;
+use crate::policy::access_log;
 use crate::policy::telemetry::{ProxyHost, TelemetryProxy};
-use crate::policy::{access_log, tracing};
 
 /// The settings of a gateway group that are completed for each proxy.
 #[derive(Debug, Default, PartialEq)]
@@ -63,24 +63,13 @@ impl ProxyTranslator {
             logs.map_err(|reason| report.error(location, field, reason))
                 .ok()
         });
-        let tracing = self.trace.as_ref().and_then(|backend| {
-            if tracing::legacy::points_to_proxy(backend, &local_addresses) {
-                let field = format!("tracing.backends[{}]", backend.name);
-                report.error(location, field, tracing::legacy::loop_error());
-                return None;
-            }
-            // The group's translation reports an invalid backend.
-            let (tracing, _) =
-                tracing::legacy::translate(backend, &self.mesh, &self.service).ok()?;
-            Some(tracing)
-        });
         let (http_log, tcp_log) = logs.unzip();
         let mut node = ir::Proxy {
             source: dataplane.field("networking"),
             addresses,
             http_log,
             tcp_log,
-            tracing,
+            tracing: None,
             chain_logs: BTreeMap::new(),
             collectors: Vec::new(),
             metrics: Vec::new(),
@@ -96,7 +85,8 @@ impl ProxyTranslator {
             backends: &self.telemetry.backends,
             host,
         };
-        self.telemetry.apply(&described, &mut node, report);
+        self.telemetry
+            .apply(&described, self.trace.as_ref(), &mut node, report);
         node
     }
 

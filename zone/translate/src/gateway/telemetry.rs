@@ -6,14 +6,14 @@ use std::sync::Arc;
 
 use torii_index::{GatewayGroupView, OtlpBackends};
 use torii_ir::{self as ir, Diagnostics, DownstreamTls, Traffic};
+use torii_proto::kuma::mesh::v1alpha1::TracingBackend;
 use torii_resource::json_kind::JsonKind as _;
 use torii_resource::kinds::{MeshAccessLog, MeshMetric, MeshTrace};
 use torii_resource::targetref::{Destination, MatchedPolicies};
 
 use crate::kuma::listener;
 use crate::policy::telemetry::TelemetryProxy;
-use crate::policy::tracing::mesh::ProxyTracing;
-use crate::policy::{access_log, metrics};
+use crate::policy::{access_log, metrics, tracing};
 
 const KINDS: [&str; 3] = [
     MeshAccessLog::DESCRIPTOR.name,
@@ -65,11 +65,12 @@ impl GatewayTelemetry {
         }
     }
 
-    /// Adds the logs, the collectors and the metrics ports to `node`. A MeshTrace replaces the
-    /// tracing of a TrafficTrace (targetref §2.9).
+    /// Adds the logs, the tracing, the collectors and the metrics ports to `node`. `trace` is the
+    /// backend of the gateway's TrafficTrace.
     pub(super) fn apply(
         &self,
         proxy: &TelemetryProxy<'_>,
+        trace: Option<&TracingBackend>,
         node: &mut ir::Proxy,
         report: &mut Diagnostics,
     ) {
@@ -97,10 +98,9 @@ impl GatewayTelemetry {
                 node.collectors.push(collector);
             }
         }
-        if let Some(tracing) = ProxyTracing::new(proxy, &self.matched, report) {
-            node.tracing = Some(tracing.for_gateway());
-            node.collectors.push(tracing.collector);
-        }
+        let (tracing, collector) = tracing::for_gateway(proxy, &self.matched, trace, report);
+        node.tracing = tracing;
+        node.collectors.extend(collector);
         node.metrics = metrics::listeners(proxy, &self.matched, &[], report);
     }
 }

@@ -13,7 +13,6 @@ use torii_resource::kinds::{FaultInjection, RateLimit};
 use torii_resource::policy::{Policy, all_for_inbound};
 use torii_translate::policy as translate;
 use torii_translate::policy::inbound::InboundTraffic;
-use torii_translate::policy::tracing::legacy::Tracer;
 
 use crate::sidecar::inbound::model::ServedInbound;
 use crate::sidecar::inbound::source;
@@ -53,15 +52,10 @@ pub(crate) struct SourceRateLimit {
 /// Collects the policies of an inbound. A policy that Envoy would reject is reported and omitted.
 pub(crate) fn rules(
     view: &SidecarView,
-    tracer: Option<Tracer<'_>>,
     inbound: &ServedInbound<'_>,
     report: &mut Diagnostics,
 ) -> InboundPolicies {
-    let tracer = tracer.filter(|_| inbound.workload.protocol.is_http());
-    let mut rules = InboundPolicies {
-        tracing: tracer.and_then(|tracer| tracer.settings(inbound.service, "INBOUND")),
-        ..InboundPolicies::default()
-    };
+    let mut rules = InboundPolicies::default();
     for policy in all_for_inbound::<FaultInjection>(view.policies(), inbound.tags) {
         let Some(sources) = source::matcher(&policy.spec.sources) else {
             continue;

@@ -9,13 +9,13 @@ use std::net::IpAddr;
 
 use torii_index::{LocalAddresses, LoopReason, MeshSettings};
 use torii_ir::name::COLLECTOR_PREFIX;
-use torii_ir::{self as ir, ResourceRef, TracingProvider};
+use torii_ir::{self as ir, DiagnosticLocation, Diagnostics, ResourceRef, TracingProvider};
 use torii_proto::kuma::mesh::v1alpha1::{TracingBackend, TrafficTrace};
 use torii_resource::format::proto_struct;
-use torii_resource::hostname;
 use torii_resource::kinds::Mesh;
+use torii_resource::{ResourceKey, hostname};
 
-pub use sidecar::Tracer;
+pub(super) use sidecar::Tracer;
 
 /// Returns the error message for a backend that points to the proxy itself.
 pub(crate) fn loop_error() -> String {
@@ -110,6 +110,26 @@ pub fn translate(
         provider,
     };
     Ok((tracing, collector))
+}
+
+/// Returns the collector of a backend of `mesh`, or reports why the backend is invalid.
+pub(crate) fn collector(
+    backend: &TracingBackend,
+    mesh: &str,
+    report: &mut Diagnostics,
+) -> Option<ir::Collector> {
+    let (_, collector) = translate(backend, mesh, "")
+        .map_err(|reason| report_unusable(backend, mesh, reason, report))
+        .ok()?;
+    Some(collector)
+}
+
+fn report_unusable(backend: &TracingBackend, mesh: &str, reason: String, report: &mut Diagnostics) {
+    let location = DiagnosticLocation {
+        xds_name: &cluster_name(backend),
+        resource: &ResourceKey::of::<Mesh>("", mesh),
+    };
+    report.error(location, "tracing.backends", reason);
 }
 
 /// Returns whether the collector address points to the proxy itself. A separate tracing agent on a

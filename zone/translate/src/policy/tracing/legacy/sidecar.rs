@@ -1,7 +1,7 @@
 //! Translates the tracing settings of a sidecar, per traffic direction.
 
 use torii_index::SidecarView;
-use torii_ir as ir;
+use torii_ir::{self as ir, Diagnostics};
 use torii_proto::kuma::mesh::v1alpha1::TracingBackend;
 use torii_resource::kinds::TrafficTrace;
 use torii_resource::policy;
@@ -10,7 +10,7 @@ use crate::policy::tracing::legacy;
 
 /// The tracing backend that applies to a sidecar.
 #[derive(Clone, Copy, Debug)]
-pub struct Tracer<'a> {
+pub(crate) struct Tracer<'a> {
     backend: &'a TracingBackend,
     mesh: &'a str,
     /// Whether the collector address points to the proxy itself.
@@ -20,7 +20,7 @@ pub struct Tracer<'a> {
 impl<'a> Tracer<'a> {
     /// Returns the sidecar's tracer, or `None` if no TrafficTrace selects it or the mesh does not
     /// define the backend.
-    pub fn for_sidecar(view: &'a SidecarView) -> Option<Self> {
+    pub(crate) fn for_sidecar(view: &'a SidecarView) -> Option<Self> {
         let traces = view.policies::<TrafficTrace>();
         let selected = policy::for_proxy(traces, &view.proxy.tag_sets())?;
         let backend = legacy::backend(&selected.spec, &view.mesh)?;
@@ -32,8 +32,8 @@ impl<'a> Tracer<'a> {
     }
 
     /// Returns the settings for one direction, such as `INBOUND`. Returns `None` if the backend is
-    /// unusable, in which case [`Self::collector`] gives the reason.
-    pub fn settings(&self, service: &str, direction: &str) -> Option<ir::Tracing> {
+    /// unusable, in which case [`Self::collector`] reports the reason.
+    pub(crate) fn settings(&self, service: &str, direction: &str) -> Option<ir::Tracing> {
         if self.is_loop {
             return None;
         }
@@ -42,20 +42,12 @@ impl<'a> Tracer<'a> {
         Some(tracing)
     }
 
-    /// Returns the name of the collector's cluster.
-    pub fn cluster_name(&self) -> String {
-        legacy::cluster_name(self.backend)
-    }
-
-    /// Returns the collector.
-    ///
-    /// # Errors
-    /// Returns the reason why the backend is unusable.
-    pub fn collector(&self) -> Result<ir::Collector, String> {
+    /// Returns the collector, or reports why the backend is unusable.
+    pub(crate) fn collector(&self, report: &mut Diagnostics) -> Option<ir::Collector> {
         if self.is_loop {
-            return Err(legacy::loop_error());
+            legacy::report_unusable(self.backend, self.mesh, legacy::loop_error(), report);
+            return None;
         }
-        let (_, collector) = legacy::translate(self.backend, self.mesh, "")?;
-        Ok(collector)
+        legacy::collector(self.backend, self.mesh, report)
     }
 }
