@@ -14,9 +14,9 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use torii_index::{OutboundView, Protocol, SidecarView, ViewChanges, VipOutbound};
+use torii_index::{OutboundView, SidecarView, ViewChanges, VipOutbound};
 use torii_ir::{self as ir, DiagnosticLocation, Diagnostics, NoEndpointsReason};
-use torii_resource::kinds::{RateLimit, TrafficLog};
+use torii_resource::kinds::RateLimit;
 use torii_resource::tags::{SERVICE, Tags};
 use torii_resource::{ResourceKey, kinds};
 use torii_translate::outbound::{
@@ -342,7 +342,14 @@ impl<'a> OutboundParams<'a> {
             limit: is_rate_limited
                 .then(|| self.external_rate_limit(outbound, &mut rendered.report))
                 .flatten(),
-            logs: self.access_logs(outbound, &target, protocol, &mut rendered.report),
+            logs: access_log::for_outbound(
+                &self.telemetry.proxy,
+                &self.view.mesh,
+                self.resolver.policies,
+                outbound,
+                protocol.is_http().then_some(&target.rules[..]),
+                &mut rendered.report,
+            ),
             tracing: protocol
                 .is_http()
                 .then(|| {
@@ -405,65 +412,5 @@ impl<'a> OutboundParams<'a> {
             report.error(location, "conf", reason);
             None
         })
-    }
-
-    /// Returns the log of the TrafficLog, followed by those of the MeshAccessLogs.
-    fn access_logs(
-        &self,
-        outbound: ServedOutbound<'_>,
-        target: &OutboundTarget<'_>,
-        protocol: Protocol,
-        report: &mut Diagnostics,
-    ) -> Vec<ir::AccessLog> {
-        let first = self.build_access_log(outbound, protocol, report);
-        let destination = (
-            self.client.upstreams.destination(outbound.tags),
-            outbound.service,
-        );
-        let rules = protocol.is_http().then_some(&target.rules[..]);
-        let (proxy, matched) = (&self.telemetry.proxy, &self.client.matched);
-        let others = access_log::mesh::outbound(proxy, matched, destination, rules, report);
-        first.into_iter().chain(others).collect()
-    }
-
-    fn build_access_log(
-        &self,
-        outbound: ServedOutbound<'_>,
-        protocol: Protocol,
-        report: &mut Diagnostics,
-    ) -> Option<ir::AccessLog> {
-        let mesh = &self.view.mesh;
-        let log = self
-            .resolver
-            .policies
-            .select::<TrafficLog>(outbound.service)?;
-        let backend = access_log::legacy::backend(&log.spec, mesh)?;
-        let networking = self.view.proxy.spec.networking.as_ref();
-        let origin = access_log::legacy::LogOrigin {
-            mesh: &mesh.name,
-            service: self.service,
-            address: networking.map_or("", |networking| &networking.address),
-            destination: outbound.service,
-            direction: "OUTBOUND",
-            pipe: self.features.log_pipe.as_deref(),
-        };
-        let result =
-            if access_log::legacy::points_to_proxy(backend, &self.view.proxy.local_addresses()) {
-                Err(access_log::legacy::loop_error())
-            } else if protocol.is_http() {
-                access_log::legacy::http(backend, &origin)
-            } else {
-                access_log::legacy::tcp(backend, &origin)
-            };
-        result
-            .inspect_err(|reason| {
-                let location = DiagnosticLocation {
-                    xds_name: "all outbounds",
-                    resource: &ResourceKey::of::<kinds::Mesh>("", &mesh.name),
-                };
-                let field = format!("logging.backends[{}]", backend.name);
-                report.error(location, field, reason.as_str());
-            })
-            .ok()
     }
 }

@@ -40,40 +40,6 @@ impl ProxyTranslator {
         let dataplane = ResourceRef::of::<kinds::Dataplane>(&*proxy.id.mesh, &*proxy.id.name);
         let addresses = self.addresses(proxy, extra_addresses, &dataplane.key(), report);
         let local_addresses = proxy.local_addresses(self.served().map(|listener| listener.port));
-        let location = DiagnosticLocation {
-            xds_name: "all listeners",
-            resource: &ResourceKey::of::<kinds::Mesh>("", &self.mesh),
-        };
-        let origin = access_log::legacy::LogOrigin {
-            mesh: &self.mesh,
-            service: &self.service,
-            address: &proxy.address,
-            destination: "*",
-            direction: "INBOUND",
-            pipe: host.log_pipe,
-        };
-        let logs = self.log.as_ref().and_then(|backend| {
-            let logs = if access_log::legacy::points_to_proxy(backend, &local_addresses) {
-                Err(access_log::legacy::loop_error())
-            } else {
-                access_log::legacy::http(backend, &origin)
-                    .and_then(|http| Ok((http, access_log::legacy::tcp(backend, &origin)?)))
-            };
-            let field = format!("logging.backends[{}]", backend.name);
-            logs.map_err(|reason| report.error(location, field, reason))
-                .ok()
-        });
-        let (http_log, tcp_log) = logs.unzip();
-        let mut node = ir::Proxy {
-            source: dataplane.field("networking"),
-            addresses,
-            http_log,
-            tcp_log,
-            tracing: None,
-            chain_logs: BTreeMap::new(),
-            collectors: Vec::new(),
-            metrics: Vec::new(),
-        };
         let namespace = proxy.namespace.as_deref().unwrap_or_default();
         let described = TelemetryProxy {
             mesh: &self.mesh,
@@ -84,6 +50,21 @@ impl ProxyTranslator {
             local_addresses,
             backends: &self.telemetry.backends,
             host,
+        };
+        let (http_log, tcp_log) = self
+            .log
+            .as_ref()
+            .and_then(|backend| access_log::for_gateway(&described, backend, report))
+            .unzip();
+        let mut node = ir::Proxy {
+            source: dataplane.field("networking"),
+            addresses,
+            http_log,
+            tcp_log,
+            tracing: None,
+            chain_logs: BTreeMap::new(),
+            collectors: Vec::new(),
+            metrics: Vec::new(),
         };
         self.telemetry
             .apply(&described, self.trace.as_ref(), &mut node, report);

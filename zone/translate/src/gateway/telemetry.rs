@@ -9,7 +9,7 @@ use torii_ir::{self as ir, Diagnostics, DownstreamTls, Traffic};
 use torii_proto::kuma::mesh::v1alpha1::TracingBackend;
 use torii_resource::json_kind::JsonKind as _;
 use torii_resource::kinds::{MeshAccessLog, MeshMetric, MeshTrace};
-use torii_resource::targetref::{Destination, MatchedPolicies};
+use torii_resource::targetref::MatchedPolicies;
 
 use crate::kuma::listener;
 use crate::policy::telemetry::TelemetryProxy;
@@ -75,10 +75,7 @@ impl GatewayTelemetry {
         report: &mut Diagnostics,
     ) {
         for (field, (is_http, matched)) in &self.chains {
-            let any = (Destination::Any, "*");
-            let mut logs =
-                access_log::mesh::outbound(proxy, matched, any, is_http.then_some(&[]), report);
-            logs.extend(access_log::mesh::inbound(proxy, matched, *is_http, report));
+            let logs = access_log::for_gateway_chain(proxy, matched, *is_http, report);
             if !logs.is_empty() {
                 node.chain_logs.insert(field.clone(), logs);
             }

@@ -43,7 +43,7 @@ pub struct LogOrigin<'a> {
 
 /// Returns the backend that a TrafficLog names, or the mesh's default backend. Returns `None` if
 /// the mesh does not define it.
-pub fn backend<'m>(log: &TrafficLog, mesh: &'m MeshSettings) -> Option<&'m LoggingBackend> {
+pub(crate) fn backend<'m>(log: &TrafficLog, mesh: &'m MeshSettings) -> Option<&'m LoggingBackend> {
     mesh.logging(log.conf.as_ref().map_or("", |conf| &conf.backend))
 }
 
@@ -65,7 +65,7 @@ pub fn tcp(backend: &LoggingBackend, origin: &LogOrigin<'_>) -> Result<AccessLog
 
 /// Returns whether the backend points to the proxy itself. A separate collector on a loopback
 /// address is allowed.
-pub fn points_to_proxy(backend: &LoggingBackend, local_addresses: &LocalAddresses) -> bool {
+pub(crate) fn points_to_proxy(backend: &LoggingBackend, local_addresses: &LocalAddresses) -> bool {
     let address = proto_struct::get_str(backend.conf.as_ref(), "address").unwrap_or_default();
     let host_port = address
         .rsplit_once(':')
@@ -75,7 +75,7 @@ pub fn points_to_proxy(backend: &LoggingBackend, local_addresses: &LocalAddresse
 }
 
 /// Returns the error message for a backend that points to the proxy itself.
-pub fn loop_error() -> String {
+pub(crate) fn loop_error() -> String {
     format!("conf.address: {}", LoopReason::OwnListener.reason())
 }
 
