@@ -162,10 +162,11 @@ fn add_inbounds(
         .map(|networking| model::inbounds(networking, key, report))
         .unwrap_or_default();
     for inbound in &inbounds {
-        let mut rules = rules::rules(view, inbound, report);
-        let security = security::for_sidecar(view, inbound, &mut rules, report);
-        telemetry.apply_to_inbound(view, inbound, &mut rules, report);
-        rules.traffic = traffic::resolve(view, inbound);
+        let matched = view.matched_for_inbound(inbound.port);
+        let mut rules = rules::rules(view, inbound, &matched, report);
+        let security = security::for_sidecar(view, inbound, &matched, &mut rules, report);
+        telemetry.apply_to_inbound(inbound, &matched, &mut rules, report);
+        rules.traffic = traffic::resolve(inbound, &matched);
         snapshot.insert(TypeUrl::Cluster, cluster::build(inbound, &rules.traffic));
         snapshot.insert(
             TypeUrl::Listener,

@@ -8,6 +8,7 @@ use torii_index::{EgressMesh, OutboundView, Protocol, ZoneProxy};
 use torii_ir::Diagnostics;
 use torii_proto::envoy::config::listener::v3::{Filter, FilterChain};
 use torii_resource::tags::{SERVICE, Tags};
+use torii_resource::targetref::MatchedPolicies;
 use torii_translate::policy::enforcement::select_for_external;
 use torii_translate::policy::inbound::InboundTraffic;
 use torii_translate::policy::permission::{Authorization, Authorizer};
@@ -19,7 +20,7 @@ use crate::ingress::listener::{name, sni_match};
 use crate::sidecar::inbound::listener::filter;
 use crate::sidecar::inbound::model::{InboundWorkload, ServedInbound};
 use crate::sidecar::inbound::rules::InboundPolicies;
-use crate::sidecar::inbound::{rbac, rules, security};
+use crate::sidecar::inbound::{rbac, rules};
 use torii_render::XdsResource;
 use torii_render::tls::context;
 use torii_render::wire;
@@ -75,13 +76,14 @@ pub(crate) fn build_egress_route(
         probe: None,
     };
     let view = &mesh.sidecar;
-    let mut rules = rules::rules(view, &inbound, report);
+    // As in Kuma, MeshRateLimits and MeshFaultInjections do not select a MeshExternalService.
+    let selected = if client.upstreams.backends.contains_key(service.as_str()) {
+        MatchedPolicies::default()
+    } else {
+        select_for_external(&view.matched, tags)
+    };
+    let mut rules = rules::rules(view, &inbound, &selected, report);
     rules.traffic = InboundTraffic::for_egress(client, destination);
-    // As in Kuma, these policies do not select a MeshExternalService.
-    if !client.upstreams.backends.contains_key(service.as_str()) {
-        let selected = select_for_external(&view.matched, tags);
-        security::add_limits_and_faults(view, &selected, &inbound, &mut rules, report);
-    }
     // Every matching ExternalService must allow the client, because the load balancer may pick any
     // of them.
     let authorizer = Authorizer::new(&view.mesh, &view.access, view.policies());

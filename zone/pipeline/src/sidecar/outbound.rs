@@ -15,8 +15,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use torii_index::{OutboundView, SidecarView, ViewChanges, VipOutbound};
-use torii_ir::{self as ir, DiagnosticLocation, Diagnostics, NoEndpointsReason};
-use torii_resource::kinds::RateLimit;
+use torii_ir::{DiagnosticLocation, Diagnostics, NoEndpointsReason};
 use torii_resource::tags::{SERVICE, Tags};
 use torii_resource::{ResourceKey, kinds};
 use torii_translate::outbound::{
@@ -340,7 +339,14 @@ impl<'a> OutboundParams<'a> {
                 &mut rendered.report,
             ),
             limit: is_rate_limited
-                .then(|| self.external_rate_limit(outbound, &mut rendered.report))
+                .then(|| {
+                    rate_limit::for_external_outbound(
+                        self.resolver.policies,
+                        outbound.service,
+                        &outbound.listener_name(),
+                        &mut rendered.report,
+                    )
+                })
                 .flatten(),
             logs: access_log::for_outbound(
                 &self.telemetry.proxy,
@@ -390,27 +396,5 @@ impl<'a> OutboundParams<'a> {
         };
         let field = format!("networking.outbound[{index}].tags");
         rendered.report.note(location, field, reason);
-    }
-
-    /// Returns the rate limit for requests that leave the mesh. Other requests are limited at their
-    /// destination (policies §4.6).
-    fn external_rate_limit(
-        &self,
-        outbound: ServedOutbound<'_>,
-        report: &mut Diagnostics,
-    ) -> Option<ir::RateLimit> {
-        let policy = self
-            .resolver
-            .policies
-            .select::<RateLimit>(outbound.service)?;
-        let limit = rate_limit::legacy::translate(policy);
-        limit.unwrap_or_else(|reason| {
-            let location = DiagnosticLocation {
-                xds_name: &outbound.listener_name(),
-                resource: &policy.key,
-            };
-            report.error(location, "conf", reason);
-            None
-        })
     }
 }

@@ -4,7 +4,7 @@
 use torii_index::SidecarView;
 use torii_ir::{self as ir, Diagnostics};
 use torii_resource::policy::PASS_THROUGH;
-use torii_resource::targetref::Destination;
+use torii_resource::targetref::{Destination, MatchedPolicies};
 use torii_translate::policy as translate;
 use torii_translate::policy::telemetry::{ProxyHost, TelemetryProxy};
 use torii_translate::policy::tracing::SidecarTracing;
@@ -46,14 +46,13 @@ impl<'a> SidecarTelemetry<'a> {
     /// Adds the access logs and the tracing to the policies of an inbound.
     pub(super) fn apply_to_inbound(
         &self,
-        view: &SidecarView,
         inbound: &ServedInbound<'_>,
+        matched: &MatchedPolicies,
         rules: &mut InboundPolicies,
         report: &mut Diagnostics,
     ) {
         let is_http = inbound.workload.protocol.is_http();
-        let matched = view.matched_for_inbound(inbound.port);
-        rules.logs = translate::access_log::mesh::inbound(&self.proxy, &matched, is_http, report);
+        rules.logs = translate::access_log::mesh::inbound(&self.proxy, matched, is_http, report);
         if is_http {
             rules.tracing = self.tracing.for_inbound(inbound.service);
         }

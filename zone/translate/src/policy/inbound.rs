@@ -1,17 +1,80 @@
-//! Applies the `rules` and `from` of MeshTimeout and MeshCircuitBreaker to a sidecar's inbound.
+//! Describes a sidecar's inbound to the policies that apply to it, and applies the `rules` and `from`
+//! of MeshTimeout and MeshCircuitBreaker.
 
 use std::cmp::Reverse;
 
-use torii_index::{OutboundView, Protocol};
-use torii_ir::{self as ir, Duration, Sourced};
+use torii_index::{OutboundView, Protocol, SidecarView};
+use torii_ir::{self as ir, DiagnosticLocation, Diagnostics, Duration, Sourced};
+use torii_proto::kuma::mesh::v1alpha1::Selector;
 use torii_resource::json_kind::JsonKind as _;
 use torii_resource::kinds::{MeshLoadBalancingStrategy, MeshTimeout};
+use torii_resource::policy::{ConnectionPolicy, Policy, all_for_inbound};
 use torii_resource::tags::Tags;
 use torii_resource::targetref::{
     Destination, MatchedPolicies, Merged, SpiffeIdMatch, SpiffeIdMatchType,
 };
 
 use crate::policy::{circuit_breaker, load_balancer, timeout};
+
+/// An inbound of a sidecar, or the filter chain of an external service at a zone egress.
+#[derive(Clone, Copy, Debug)]
+pub struct InboundContext<'a> {
+    /// The proxy, with the source/destination policies of its mesh.
+    pub view: &'a SidecarView,
+    /// The tags of the inbound or the external service.
+    pub tags: &'a Tags,
+    /// The targetRef policies that select it.
+    pub matched: &'a MatchedPolicies,
+    /// Whether it belongs to a zone egress.
+    pub is_external: bool,
+    /// The name of the listener, for diagnostics.
+    pub xds_name: &'a str,
+}
+
+/// The value of a source/destination policy, which applies only to the requests of its sources.
+#[derive(Debug)]
+pub struct ForSources<'a, T> {
+    /// The clients, any of which may match. Never empty.
+    pub sources: &'a [Selector],
+    /// The translated policy.
+    pub value: T,
+}
+
+impl<'a> InboundContext<'a> {
+    /// Returns the source/destination policies of kind `K` for the inbound, strongest first.
+    pub(super) fn select<K: ConnectionPolicy>(&self) -> Vec<&'a Policy<K>> {
+        all_for_inbound(self.view.policies(), self.tags)
+    }
+
+    /// Translates source/destination policies. One that Envoy would reject is reported and omitted.
+    /// The errors of `translate` have the form `FIELD: MESSAGE`.
+    pub(super) fn translate_all<K: ConnectionPolicy, T>(
+        &self,
+        policies: &[&'a Policy<K>],
+        translate: fn(&Policy<K>) -> Result<Option<T>, String>,
+        report: &mut Diagnostics,
+    ) -> Vec<ForSources<'a, T>> {
+        let mut translated = Vec::new();
+        for &policy in policies {
+            let sources = K::sources(&policy.spec);
+            if sources.is_empty() {
+                continue;
+            }
+            match translate(policy) {
+                Ok(value) => translated.extend(value.map(|value| ForSources { sources, value })),
+                Err(reason) => {
+                    let (field, reason) = reason.split_once(": ").unwrap_or(("conf", &reason));
+                    let location = DiagnosticLocation {
+                        xds_name: self.xds_name,
+                        resource: &policy.key,
+                    };
+                    report.error(location, field, reason);
+                }
+            }
+        }
+        translated
+    }
+}
 
 /// The settings of an inbound. Whatever is `None` keeps its default.
 #[derive(Clone, Debug, Default, PartialEq)]

@@ -11,7 +11,47 @@ use torii_resource::kinds::RateLimit;
 use torii_resource::policy::{self, Policy};
 
 use crate::policy::context::{PolicyContext, PolicyScope, PolicyTarget};
+use crate::policy::inbound::{ForSources, InboundContext};
 use crate::policy::translate_or_report;
+use crate::upstream::policies::SidecarPolicies;
+
+/// The limits of an inbound, in order. The first that matches a request applies.
+#[derive(Debug)]
+pub struct InboundLimits<'a> {
+    /// Those of RateLimits.
+    pub legacy: Vec<ForSources<'a, ir::RateLimit>>,
+    /// Those of MeshRateLimits.
+    pub mesh: mesh::InboundRateLimits,
+}
+
+/// Returns the limits of an inbound. As in Kuma, a sidecar ignores the MeshRateLimits of an inbound
+/// that has a RateLimit, and a zone egress applies both kinds.
+pub fn for_inbound<'a>(
+    context: &InboundContext<'a>,
+    report: &mut Diagnostics,
+) -> InboundLimits<'a> {
+    let policies = context.select::<RateLimit>();
+    InboundLimits {
+        legacy: context.translate_all(&policies, legacy::translate, report),
+        mesh: if context.is_external || policies.is_empty() {
+            mesh::inbound(context.matched, context.xds_name, report)
+        } else {
+            mesh::InboundRateLimits::default()
+        },
+    }
+}
+
+/// Returns the limit of a sidecar's requests to a service outside the mesh. Other requests are
+/// limited at their destination (policies §4.6).
+pub fn for_external_outbound(
+    policies: SidecarPolicies<'_>,
+    service: &str,
+    xds_name: &str,
+    report: &mut Diagnostics,
+) -> Option<ir::RateLimit> {
+    let policy = policies.select::<RateLimit>(service)?;
+    translate_or_report(policy, legacy::translate, xds_name, report)
+}
 
 /// Returns the limit of a gateway's route. A sidecar's requests are limited at their destination.
 pub(super) fn for_route(

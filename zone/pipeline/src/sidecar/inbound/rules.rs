@@ -1,18 +1,17 @@
-//! Collects the RateLimits and FaultInjections of an inbound. Each applies only to requests from
-//! its sources (policies §4.3, §4.6).
+//! Renders the rate limits and faults of an inbound, each for the requests of its clients
+//! (policies §4.3, §4.6).
 
 use torii_index::SidecarView;
-use torii_ir::Tracing;
-use torii_ir::{DiagnosticLocation, Diagnostics};
+use torii_ir::{self as ir, Diagnostics, Tracing};
 use torii_proto::envoy::config::listener::v3::Filter;
 use torii_proto::envoy::config::route::v3::HeaderMatcher;
 use torii_proto::envoy::extensions::filters::http::fault::v3::HttpFault;
 use torii_proto::envoy::google::protobuf::Any;
-use torii_resource::kind::Kind;
-use torii_resource::kinds::{FaultInjection, RateLimit};
-use torii_resource::policy::{Policy, all_for_inbound};
+use torii_resource::targetref::MatchedPolicies;
 use torii_translate::policy as translate;
-use torii_translate::policy::inbound::InboundTraffic;
+use torii_translate::policy::fault_injection::InboundFaults;
+use torii_translate::policy::inbound::{InboundContext, InboundTraffic};
+use torii_translate::policy::rate_limit::InboundLimits;
 
 use crate::sidecar::inbound::model::ServedInbound;
 use crate::sidecar::inbound::source;
@@ -35,7 +34,7 @@ pub(crate) struct InboundPolicies {
     /// Tracing settings, if tracing is enabled.
     pub(crate) tracing: Option<Tracing>,
     /// Access logs, which also apply to TCP inbounds.
-    pub(crate) logs: Vec<torii_ir::AccessLog>,
+    pub(crate) logs: Vec<ir::AccessLog>,
     /// Timeouts, hash policies and the circuit breaker.
     pub(crate) traffic: InboundTraffic,
 }
@@ -49,53 +48,73 @@ pub(crate) struct SourceRateLimit {
     pub(crate) bucket: Option<Any>,
 }
 
-/// Collects the policies of an inbound. A policy that Envoy would reject is reported and omitted.
+/// Returns the rate limits and faults of an inbound that the `matched` policies select. A policy that
+/// Envoy would reject is reported and omitted.
 pub(crate) fn rules(
     view: &SidecarView,
     inbound: &ServedInbound<'_>,
+    matched: &MatchedPolicies,
     report: &mut Diagnostics,
 ) -> InboundPolicies {
-    let mut rules = InboundPolicies::default();
-    for policy in all_for_inbound::<FaultInjection>(view.policies(), inbound.tags) {
-        let Some(sources) = source::matcher(&policy.spec.sources) else {
-            continue;
-        };
-        match translate::fault_injection::legacy::translate(policy) {
-            Ok(Some(faults)) => rules.faults.push(HttpFault {
-                headers: vec![sources, source::lacks(faults.applied_tag())],
-                ..fault_injection::config(&faults)
-            }),
-            Ok(None) => {}
-            Err(reason) => report_invalid(policy, inbound, &reason, report),
-        }
+    let context = InboundContext {
+        view,
+        tags: inbound.tags,
+        matched,
+        is_external: inbound.external,
+        xds_name: &inbound.listener,
+    };
+    let limits = translate::rate_limit::for_inbound(&context, report);
+    InboundPolicies {
+        faults: render_faults(&translate::fault_injection::for_inbound(&context, report)),
+        limits: render_limits(&limits),
+        connection_rate: limits
+            .mesh
+            .connections
+            .as_ref()
+            .map(rate_limit::connection_filter),
+        ..InboundPolicies::default()
     }
-    for policy in all_for_inbound::<RateLimit>(view.policies(), inbound.tags) {
-        let Some(sources) = source::matcher(&policy.spec.sources) else {
-            continue;
-        };
-        match translate::rate_limit::legacy::translate(policy) {
-            Ok(Some(limit)) => rules.limits.push(SourceRateLimit {
-                sources: Some(sources),
-                bucket: Some(wire::any(&rate_limit::config(&limit))),
-            }),
-            Ok(None) => {}
-            Err(reason) => report_invalid(policy, inbound, &reason, report),
-        }
-    }
-    rules
 }
 
-/// Reports an invalid policy. `reason` has the form `FIELD: MESSAGE`.
-fn report_invalid<K: Kind>(
-    policy: &Policy<K>,
-    inbound: &ServedInbound<'_>,
-    reason: &str,
-    report: &mut Diagnostics,
-) {
-    let (field, reason) = reason.split_once(": ").unwrap_or(("conf", reason));
-    let location = DiagnosticLocation {
-        xds_name: &inbound.listener,
-        resource: &policy.key,
+fn render_faults(faults: &InboundFaults<'_>) -> Vec<HttpFault> {
+    let legacy = faults.legacy.iter().filter_map(|entry| {
+        Some(HttpFault {
+            headers: vec![
+                source::matcher(entry.sources)?,
+                source::lacks(entry.value.applied_tag()),
+            ],
+            ..fault_injection::config(&entry.value)
+        })
+    });
+    let mesh = faults.mesh.iter().flat_map(|entry| {
+        entry.faults.iter().map(|faults| HttpFault {
+            headers: source::client(&entry.client, &entry.except),
+            ..fault_injection::config(faults)
+        })
+    });
+    legacy.chain(mesh).collect()
+}
+
+fn render_limits(limits: &InboundLimits<'_>) -> Vec<SourceRateLimit> {
+    let render = |sources, limit: Option<&ir::RateLimit>| SourceRateLimit {
+        sources,
+        bucket: limit.map(|limit| wire::any(&rate_limit::config(limit))),
     };
-    report.error(location, field, reason);
+    let legacy = limits.legacy.iter().filter_map(|entry| {
+        Some(render(
+            Some(source::matcher(entry.sources)?),
+            Some(&entry.value),
+        ))
+    });
+    let by_client = limits
+        .mesh
+        .by_client
+        .iter()
+        .map(|(id, limit)| render(Some(source::identity(id)), limit.as_ref()));
+    let others = limits
+        .mesh
+        .requests
+        .iter()
+        .map(|limit| render(None, Some(limit)));
+    legacy.chain(by_client).chain(others).collect()
 }

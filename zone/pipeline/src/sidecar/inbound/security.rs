@@ -1,21 +1,17 @@
-//! Applies MeshTLS, permissions, MeshRateLimit and MeshFaultInjection to an inbound.
+//! Applies MeshTLS and permissions to an inbound.
 
 use torii_index::SidecarView;
 use torii_ir::{DiagnosticLocation, Diagnostics, TlsLimits};
 use torii_proto::envoy::config::listener::v3::Filter;
-use torii_proto::envoy::extensions::filters::http::fault::v3::HttpFault;
-use torii_resource::kinds::{FaultInjection, MeshPassthrough, RateLimit, TrafficPermission};
-use torii_resource::policy::{self, all_for_inbound};
+use torii_resource::kinds::{MeshPassthrough, TrafficPermission};
 use torii_resource::targetref::MatchedPolicies;
-use torii_resource::{ResourceKey, defaults};
+use torii_resource::{ResourceKey, defaults, policy};
 use torii_translate::policy::permission::{Authorization, Authorizer, hidden_by_rules};
-use torii_translate::policy::{self as translate, rate_limit, tls};
+use torii_translate::policy::tls;
 
 use crate::sidecar::inbound::model::{MtlsMode, ServedInbound};
-use crate::sidecar::inbound::rules::{InboundPolicies, SourceRateLimit};
-use crate::sidecar::inbound::{rbac, source};
-use torii_render::filters::{fault_injection, rate_limit as bucket};
-use torii_render::wire;
+use crate::sidecar::inbound::rbac;
+use crate::sidecar::inbound::rules::InboundPolicies;
 
 /// The mTLS settings and the authorization of a listener.
 #[derive(Debug)]
@@ -33,19 +29,18 @@ pub(crate) struct InboundSecurity<'a> {
 pub(crate) fn for_sidecar<'a>(
     view: &'a SidecarView,
     inbound: &ServedInbound<'_>,
+    matched: &MatchedPolicies,
     rules: &mut InboundPolicies,
     report: &mut Diagnostics,
 ) -> InboundSecurity<'a> {
-    let matched = view.matched_for_inbound(inbound.port);
-    let mtls_mode = MtlsMode::new(&view.mesh.spec, &matched);
-    let mut problems: Vec<_> = tls::problems(&matched).collect();
+    let mtls_mode = MtlsMode::new(&view.mesh.spec, matched);
+    let mut problems: Vec<_> = tls::problems(matched).collect();
     let authorizer = Authorizer::new(&view.mesh, &view.access, view.policies());
-    let authorization = authorizer.inbound(&view.proxy, (inbound.tags, &matched), &mut problems);
+    let authorization = authorizer.inbound(&view.proxy, (inbound.tags, matched), &mut problems);
     for problem in problems {
         problem.report(&inbound.listener, report);
     }
-    report_ineffective(view, inbound, (&matched, &authorization), report);
-    add_limits_and_faults(view, &matched, inbound, rules, report);
+    report_ineffective(view, inbound, (matched, &authorization), report);
     let (mesh, permissive) = (&*view.mesh.name, mtls_mode == MtlsMode::Permissive);
     if inbound.workload.protocol.is_http() {
         rules.authorizes_requests = matches!(authorization, Authorization::Rules(_));
@@ -59,51 +54,11 @@ pub(crate) fn for_sidecar<'a>(
     InboundSecurity {
         mesh,
         mtls_mode,
-        tls_limits: tls::limits(&matched),
+        tls_limits: tls::limits(matched),
         rbac: rbac::filter(mesh, &inbound.listener, &authorization)
             .filter(|_| !rules.authorizes_requests),
         needs_sni: matches!(&authorization, Authorization::Rules(access)
             if access.rules.iter().any(|rule| rule.client.sni.is_some())),
-    }
-}
-
-/// Adds the MeshRateLimits and MeshFaultInjections among `matched`. As in Kuma, each kind is
-/// ignored on a sidecar's inbound that has a RateLimit or a FaultInjection.
-pub(crate) fn add_limits_and_faults(
-    view: &SidecarView,
-    matched: &MatchedPolicies,
-    inbound: &ServedInbound<'_>,
-    rules: &mut InboundPolicies,
-    report: &mut Diagnostics,
-) {
-    let name = &inbound.listener;
-    let limits = all_for_inbound::<RateLimit>(view.policies(), inbound.tags);
-    if inbound.external || limits.is_empty() {
-        let limits = rate_limit::mesh::inbound(matched, name, report);
-        let by_client = limits
-            .by_client
-            .into_iter()
-            .map(|(id, limit)| (Some(source::identity(&id)), limit));
-        let all = by_client.chain(limits.requests.map(|limit| (None, Some(limit))));
-        rules
-            .limits
-            .extend(all.map(|(sources, limit)| SourceRateLimit {
-                sources,
-                bucket: limit.map(|limit| wire::any(&bucket::config(&limit))),
-            }));
-        rules.connection_rate = limits.connections.as_ref().map(bucket::connection_filter);
-    }
-    let faults = all_for_inbound::<FaultInjection>(view.policies(), inbound.tags);
-    if inbound.external || faults.is_empty() {
-        for entry in translate::fault_injection::mesh::inbound(matched, name, report) {
-            let headers = source::client(&entry.client, &entry.except);
-            rules
-                .faults
-                .extend(entry.faults.iter().map(|faults| HttpFault {
-                    headers: headers.clone(),
-                    ..fault_injection::config(faults)
-                }));
-        }
     }
 }
 

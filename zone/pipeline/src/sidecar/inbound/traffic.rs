@@ -1,6 +1,5 @@
 //! Renders the timeouts, hash policies and circuit breaker of an inbound.
 
-use torii_index::SidecarView;
 use torii_ir::{self as ir, Duration, Sourced};
 use torii_proto::envoy::config::cluster::v3::Cluster;
 use torii_proto::envoy::config::route::v3::header_matcher::HeaderMatchSpecifier;
@@ -8,7 +7,7 @@ use torii_proto::envoy::config::route::v3::route::Action;
 use torii_proto::envoy::config::route::v3::{HeaderMatcher, Route};
 use torii_proto::envoy::r#type::matcher::v3::StringMatcher;
 use torii_proto::envoy::r#type::matcher::v3::string_matcher::MatchPattern;
-use torii_resource::targetref::{SpiffeIdMatch, SpiffeIdMatchType};
+use torii_resource::targetref::{MatchedPolicies, SpiffeIdMatch, SpiffeIdMatchType};
 use torii_translate::policy::inbound::InboundTraffic;
 
 use crate::default_circuit_breaker;
@@ -26,9 +25,8 @@ pub(crate) const IDLE_TIMEOUT: Duration = Duration::from_millis(IDLE_TIMEOUT_MIL
 const CLIENT_CERTIFICATE_HEADER: &str = "x-forwarded-client-cert";
 
 /// Resolves the policies of a sidecar's inbound.
-pub(crate) fn resolve(view: &SidecarView, inbound: &ServedInbound<'_>) -> InboundTraffic {
-    let matched = view.matched_for_inbound(inbound.port);
-    InboundTraffic::for_sidecar(&matched, inbound.workload.protocol, default_timeouts())
+pub(crate) fn resolve(inbound: &ServedInbound<'_>, matched: &MatchedPolicies) -> InboundTraffic {
+    InboundTraffic::for_sidecar(matched, inbound.workload.protocol, default_timeouts())
 }
 
 /// Returns the timeouts of the connections to the application.

@@ -28,7 +28,7 @@ pub struct InboundRateLimits {
 }
 
 /// Translates the policies that select an inbound of the listener `xds_name`.
-pub fn inbound(
+pub(super) fn inbound(
     matched: &MatchedPolicies,
     xds_name: &str,
     report: &mut Diagnostics,
