@@ -1,5 +1,7 @@
-//! Checks that pure crates have no direct dependency that does I/O.
+//! Checks that pure crates have no direct dependency that does I/O, and that the store and the
+//! renderer do not depend on the resource kinds.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 
 const NO_IO_CRATES: [&str; 10] = [
@@ -31,6 +33,10 @@ const IO_LIBRARIES: [&str; 14] = [
     "rand",
 ];
 
+/// The crates that must not use a resource kind, and that editing one must not rebuild.
+const KIND_INDEPENDENT_CRATES: [&str; 4] = ["torii-store", "torii-ir", "torii-render", "torii-ads"];
+const KIND_AWARE_CRATES: [&str; 3] = ["torii-resource", "torii-index", "torii-translate"];
+
 /// Returns the names in a manifest's `[dependencies]`, including renamed and target-specific ones.
 fn dependencies(manifest: &str) -> Vec<String> {
     let mut names = Vec::new();
@@ -52,6 +58,45 @@ fn dependencies(manifest: &str) -> Vec<String> {
         }
     }
     names
+}
+
+/// Returns the workspace crates that the crate `name` depends on, directly or indirectly.
+fn workspace_dependencies(name: &str) -> BTreeSet<String> {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
+    let workspace = std::fs::read_to_string(root.join("Cargo.toml")).unwrap();
+    let (mut found, mut pending) = (BTreeSet::new(), vec![name.to_owned()]);
+    while let Some(name) = pending.pop() {
+        let (dir, _) = workspace
+            .split_once(&format!("\n{name} = {{ path = \""))
+            .and_then(|(_, rest)| rest.split_once('"'))
+            .unwrap_or_else(|| panic!("{name} has no path in the workspace's manifest"));
+        let manifest = std::fs::read_to_string(root.join(dir).join("Cargo.toml")).unwrap();
+        for dependency in dependencies(&manifest) {
+            if dependency.starts_with("torii-") && found.insert(dependency.clone()) {
+                pending.push(dependency);
+            }
+        }
+    }
+    found
+}
+
+#[test]
+fn store_and_renderer_do_not_depend_on_resource_kinds() {
+    for name in KIND_INDEPENDENT_CRATES {
+        let all = workspace_dependencies(name);
+        for forbidden in KIND_AWARE_CRATES {
+            assert!(
+                !all.contains(forbidden),
+                "{name} depends on {forbidden}, directly or through one of {all:?}: move what it needs to torii-core or the IR"
+            );
+        }
+    }
+}
+
+#[test]
+fn indirect_dependencies_are_found() {
+    // The index gets torii-core only through torii-resource and the IR.
+    assert!(workspace_dependencies("torii-index").contains("torii-core"));
 }
 
 #[test]
