@@ -79,10 +79,7 @@ pub(crate) async fn open(
     let purged = log::last_purged(&scan).map_err(|error| OpenError::from_io(&log_path, &error))?;
     let snapshot_path = config.data_dir.join("snapshots");
     let (dir, snapshot_keys) = (env.snapshots(), keys.clone());
-    let opened = run_blocking(simulated, move || {
-        SnapshotStore::open(dir, purged, snapshot_keys)
-    })
-    .await;
+    let opened = run_blocking(simulated, move || SnapshotStore::open(dir, snapshot_keys)).await;
     let (snapshot_store, loaded) =
         map_join_error(opened)?.map_err(|error| OpenError::from_io(&snapshot_path, &error))?;
     if purged > loaded.as_ref().and_then(|(meta, _)| meta.last_log_id) {

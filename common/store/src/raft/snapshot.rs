@@ -13,9 +13,9 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use crate::disk::encryption::StoreKeys;
 use crate::disk::fs::StoreDir;
-use crate::raft::snapshot::format::{load, write};
+use crate::raft::snapshot::format::{load, obsolete_format, write};
 use crate::raft::snapshot::framing::invalid_data;
-use crate::raft::types::{LogId, SnapshotMeta};
+use crate::raft::types::SnapshotMeta;
 use crate::sim::failpoint;
 
 pub(crate) use crate::raft::snapshot::file::SnapshotFile;
@@ -25,9 +25,8 @@ pub(crate) use crate::raft::snapshot::receiver::{
 };
 
 const CURRENT_FILE: &str = "current.snapshot";
-/// Left by an earlier version that crashed after it had purged the log for a received snapshot, but
-/// before it had installed that snapshot.
-const RECEIVED_FILE: &str = "arrived.snapshot";
+/// A received snapshot that a development build had not installed yet. Its log may already depend on it.
+const OBSOLETE_FILE: &str = "arrived.snapshot";
 /// Suffix of incomplete files.
 const TEMP_SUFFIX: &str = ".tmp";
 
@@ -43,36 +42,28 @@ pub(crate) struct SnapshotStore {
 
 impl SnapshotStore {
     /// Opens the directory, removes leftover temporary files and loads the current snapshot.
-    /// `purged` is the last purged log id, which the snapshot must cover.
     ///
     /// # Errors
-    /// Returns `InvalidData` if the snapshot is corrupt.
+    /// Returns `InvalidData` if the snapshot is corrupt, and another kind of error if it has a format
+    /// that only development builds read.
     pub(crate) fn open(
         dir: Arc<dyn StoreDir>,
-        purged: Option<LogId>,
         keys: StoreKeys,
     ) -> io::Result<(Self, Option<(SnapshotMeta, SnapshotContents)>)> {
         dir.ensure_exists()?;
-        let mut names = dir.list()?;
+        let names = dir.list()?;
+        let exists = |name: &str| names.iter().any(|listed| listed == name);
+        if exists(OBSOLETE_FILE) {
+            return Err(obsolete_format(&format!("the file {OBSOLETE_FILE}")));
+        }
         for name in names.iter().filter(|name| name.ends_with(TEMP_SUFFIX)) {
             dir.remove(name)?;
         }
-        names.retain(|name| !name.ends_with(TEMP_SUFFIX));
-        let exists = |name: &str| names.iter().any(|listed| listed == name);
-        let mut loaded = if exists(CURRENT_FILE) {
+        let loaded = if exists(CURRENT_FILE) {
             Some(load(&*dir, CURRENT_FILE, &keys)?)
         } else {
             None
         };
-        if exists(RECEIVED_FILE) {
-            if last_log_id(loaded.as_ref()) < purged {
-                loaded = Some(load(&*dir, RECEIVED_FILE, &keys)?);
-                dir.rename(RECEIVED_FILE, CURRENT_FILE)?;
-            } else {
-                dir.remove(RECEIVED_FILE)?;
-            }
-            dir.sync()?;
-        }
         let opened = Self {
             dir,
             keys,
@@ -185,19 +176,11 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Returns the last log id in a loaded snapshot.
-fn last_log_id(loaded: Option<&(SnapshotMeta, SnapshotContents)>) -> Option<LogId> {
-    loaded.and_then(|(meta, _)| meta.last_log_id)
-}
-
-/// Returns the last log id in the newest valid snapshot in `dir`.
+/// Returns the last log id in the snapshot in `dir`, if it has a valid one.
 #[cfg(feature = "simulation")]
-pub(crate) fn last_snapshot_log_id(dir: &dyn StoreDir) -> Option<LogId> {
-    let snapshots = [CURRENT_FILE, RECEIVED_FILE].map(|name| format::open(dir, name).ok());
-    let log_ids = snapshots
-        .into_iter()
-        .map(|opened| opened.and_then(|(header, _)| header.meta.last_log_id));
-    log_ids.max().flatten()
+pub(crate) fn last_snapshot_log_id(dir: &dyn StoreDir) -> Option<crate::raft::types::LogId> {
+    let (header, _) = format::open(dir, CURRENT_FILE).ok()?;
+    header.meta.last_log_id
 }
 
 #[cfg(test)]

@@ -28,7 +28,6 @@ impl StoreBuilder<Types, LogStore, StateMachine, TempDir> for Builder {
         let (writer, _thread) = DiskWriter::start(Arc::clone(&disk)).unwrap();
         let (snapshots, loaded) = SnapshotStore::open(
             Arc::new(OsDir::new(dir.path().join("snapshots"))),
-            None,
             StoreKeys::from_secret([7; 32]),
         )
         .unwrap();
@@ -63,7 +62,7 @@ async fn snapshot_waits_for_disk_space_until_store_stops() {
     let random = rand08::rngs::SmallRng::seed_from_u64(1);
     let disk = crate::disk::fs::sim::SimDir::new(Arc::new(std::sync::Mutex::new(random)));
     let keys = StoreKeys::from_secret([7; 32]);
-    let (snapshots, _) = SnapshotStore::open(Arc::new(disk.clone()), None, keys.clone()).unwrap();
+    let (snapshots, _) = SnapshotStore::open(Arc::new(disk.clone()), keys.clone()).unwrap();
     let limits = RetentionLimits {
         max_batches: 1,
         max_bytes: 1,

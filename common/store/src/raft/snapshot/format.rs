@@ -28,6 +28,8 @@ use crate::state::{Staged, State};
 use crate::version::{ClusterVersion, NewerFormat};
 use crate::watch::RetainedBatches;
 
+/// The start of the magic number of every format, which a digit follows.
+const MAGIC_PREFIX: &[u8] = b"TORIISN";
 const MAGIC: &[u8; 8] = b"TORIISN5";
 /// The format that is written at cluster version 1.
 const MAGIC_V1: &[u8; 8] = b"TORIISN4";
@@ -157,7 +159,6 @@ fn write_contents(output: &mut impl Write, data: &SnapshotContents) -> io::Resul
     for batch in &history.recent {
         write_value(output, &**batch)?;
     }
-    // Earlier versions stop reading here.
     write_value(
         output,
         &(
@@ -261,8 +262,12 @@ fn read_contents(input: &mut impl Read) -> io::Result<SnapshotContents> {
         history.recent.push(Arc::new(read_value(input)?));
     }
     let user_history: (Option<Revision>, u64) = match read_value(input) {
-        // Written by an earlier version. The checksum has already ruled out truncation.
-        Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => (None, 0),
+        // The checksum has already ruled out truncation.
+        Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => {
+            return Err(obsolete_format(
+                "a snapshot without the history of users' writes",
+            ));
+        }
         user_history => user_history?,
     };
     history.user_batches_since = user_history.0;
@@ -288,18 +293,31 @@ fn verify(input: &mut BufReader<File>) -> io::Result<u64> {
     let mut magic = [0; 8];
     input.read_exact(&mut magic)?;
     NewerFormat::check_magic(&magic, MAGIC)?;
-    if ![MAGIC, MAGIC_V1].contains(&&magic) {
+    if !magic.starts_with(MAGIC_PREFIX) {
         return Err(invalid_data("the file is not a snapshot"));
     }
     checksum.write_all(&magic)?;
     io::copy(&mut input.take(length - MAGIC.len() as u64), &mut checksum)?;
     let mut expected = [0; 4];
     input.read_exact(&mut expected)?;
-    if u32::from_le_bytes(expected) == checksum.hasher.finalize() {
-        Ok(length)
-    } else {
-        Err(invalid_data("the snapshot has an invalid checksum"))
+    if u32::from_le_bytes(expected) != checksum.hasher.finalize() {
+        return Err(invalid_data("the snapshot has an invalid checksum"));
     }
+    if ![MAGIC, MAGIC_V1].contains(&&magic) {
+        return Err(obsolete_format(&format!(
+            "snapshot format {}",
+            magic.escape_ascii()
+        )));
+    }
+    Ok(length)
+}
+
+/// Returns the error for intact data that only development builds read. Its kind is not
+/// `InvalidData`, so the directory is not quarantined.
+pub(super) fn obsolete_format(found: &str) -> io::Error {
+    io::Error::other(format!(
+        "the directory has {found}, which only development builds read: run the build that wrote it, or start with an empty data directory"
+    ))
 }
 
 /// Fails writes before the disk is full, so that the log still has space.
@@ -334,5 +352,20 @@ impl<W: Write> Write for ChecksumWriter<W> {
 
     fn flush(&mut self) -> io::Result<()> {
         self.inner.flush()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn contents_without_user_history_are_refused_but_not_corrupt() {
+        let (mut written, mut user_history) = (Vec::new(), Vec::new());
+        write_contents(&mut written, &SnapshotContents::default()).unwrap();
+        write_value(&mut user_history, &(None::<Revision>, 0_u64)).unwrap();
+        let mut earlier = written.strip_suffix(user_history.as_slice()).unwrap();
+        let error = read_contents(&mut earlier).unwrap_err();
+        assert_eq!(error.kind(), io::ErrorKind::Other, "{error}");
     }
 }

@@ -13,15 +13,8 @@ use crate::raft::types::log_id;
 
 use super::*;
 
-fn open(
-    dir: &Path,
-    purged: Option<LogId>,
-) -> io::Result<(SnapshotStore, Option<(SnapshotMeta, SnapshotContents)>)> {
-    SnapshotStore::open(
-        Arc::new(OsDir::new(dir)),
-        purged,
-        StoreKeys::from_secret([7; 32]),
-    )
+fn open(dir: &Path) -> io::Result<(SnapshotStore, Option<(SnapshotMeta, SnapshotContents)>)> {
+    SnapshotStore::open(Arc::new(OsDir::new(dir)), StoreKeys::from_secret([7; 32]))
 }
 
 fn meta(index: u64) -> SnapshotMeta {
@@ -79,10 +72,10 @@ fn contents(resources: usize) -> SnapshotContents {
 #[test]
 fn snapshot_round_trips() {
     let dir = tempfile::tempdir().unwrap();
-    let (snapshots, none) = open(dir.path(), None).unwrap();
+    let (snapshots, none) = open(dir.path()).unwrap();
     assert_eq!(none, None);
     snapshots.save(&meta(5), &contents(1000)).unwrap();
-    let (_, loaded) = open(dir.path(), None).unwrap();
+    let (_, loaded) = open(dir.path()).unwrap();
     assert_eq!(loaded, Some((meta(5), contents(1000))));
 }
 
@@ -91,7 +84,7 @@ fn save_fails_rather_than_use_reserved_space() {
     let dir = tempfile::tempdir().unwrap();
     let files = OsDir::new(dir.path()).with_reserved_bytes(u64::MAX);
     let keys = StoreKeys::from_secret([7; 32]);
-    let (snapshots, _) = SnapshotStore::open(Arc::new(files), None, keys).unwrap();
+    let (snapshots, _) = SnapshotStore::open(Arc::new(files), keys).unwrap();
     let error = snapshots.save(&meta(3), &contents(1000)).unwrap_err();
     assert_eq!(error.kind(), io::ErrorKind::StorageFull);
     assert_eq!(std::fs::read_dir(dir.path()).unwrap().count(), 0);
@@ -100,10 +93,10 @@ fn save_fails_rather_than_use_reserved_space() {
 #[test]
 fn older_snapshot_does_not_replace_newer() {
     let dir = tempfile::tempdir().unwrap();
-    let (snapshots, _) = open(dir.path(), None).unwrap();
+    let (snapshots, _) = open(dir.path()).unwrap();
     snapshots.save(&meta(5), &contents(3)).unwrap();
     snapshots.save(&meta(4), &contents(2)).unwrap();
-    let (_, loaded) = open(dir.path(), None).unwrap();
+    let (_, loaded) = open(dir.path()).unwrap();
     assert_eq!(loaded, Some((meta(5), contents(3))));
     assert_eq!(std::fs::read_dir(dir.path()).unwrap().count(), 1);
 }
@@ -111,7 +104,7 @@ fn older_snapshot_does_not_replace_newer() {
 #[test]
 fn corrupt_or_truncated_snapshot_is_rejected() {
     let dir = tempfile::tempdir().unwrap();
-    let (snapshots, _) = open(dir.path(), None).unwrap();
+    let (snapshots, _) = open(dir.path()).unwrap();
     snapshots.save(&meta(5), &contents(10)).unwrap();
     let path = dir.path().join(CURRENT_FILE);
     let intact = std::fs::read(&path).unwrap();
@@ -119,51 +112,53 @@ fn corrupt_or_truncated_snapshot_is_rejected() {
         let mut corrupted = intact.clone();
         corrupted[offset] ^= 1;
         std::fs::write(&path, corrupted).unwrap();
-        let error = open(dir.path(), None).unwrap_err();
+        let error = open(dir.path()).unwrap_err();
         assert_eq!(error.kind(), io::ErrorKind::InvalidData, "byte {offset}");
     }
     for length in [0, 5, intact.len() / 2, intact.len() - 1] {
         std::fs::write(&path, &intact[..length]).unwrap();
-        let error = open(dir.path(), None).unwrap_err();
+        let error = open(dir.path()).unwrap_err();
         assert_eq!(error.kind(), io::ErrorKind::InvalidData, "{length} bytes");
     }
 }
 
 #[tokio::test]
-async fn snapshot_received_by_earlier_version_survives_crash_after_log_purge() {
+async fn received_snapshot_replaces_current_one() {
     let sender = tempfile::tempdir().unwrap();
-    let (snapshots, _) = open(sender.path(), None).unwrap();
+    let (snapshots, _) = open(sender.path()).unwrap();
     snapshots.save(&meta(9), &contents(50)).unwrap();
     let bytes = std::fs::read(sender.path().join(CURRENT_FILE)).unwrap();
 
-    let receive = async |dir: &Path| {
-        let (snapshots, _) = open(dir, None).unwrap();
-        snapshots.save(&meta(5), &contents(3)).unwrap();
-        let mut file = snapshots.begin_receive().unwrap();
-        tokio::io::AsyncWriteExt::write_all(&mut file, &bytes)
-            .await
-            .unwrap();
-        file.flush_writes().await.unwrap();
-        std::fs::write(dir.join(RECEIVED_FILE), &bytes).unwrap();
-        (snapshots, file)
-    };
     let dir = tempfile::tempdir().unwrap();
-    drop(receive(dir.path()).await);
-    // If the purge was not yet durable, the old snapshot and the log remain authoritative.
-    let (_, loaded) = open(dir.path(), meta(4).last_log_id).unwrap();
-    assert_eq!(loaded, Some((meta(5), contents(3))));
-
-    let dir = tempfile::tempdir().unwrap();
-    drop(receive(dir.path()).await);
-    let (_, loaded) = open(dir.path(), meta(9).last_log_id).unwrap();
-    assert_eq!(loaded, Some((meta(9), contents(50))));
-    let (_, loaded) = open(dir.path(), meta(9).last_log_id).unwrap();
-    assert_eq!(loaded, Some((meta(9), contents(50))));
-
-    let dir = tempfile::tempdir().unwrap();
-    let (snapshots, file) = receive(dir.path()).await;
+    let (snapshots, _) = open(dir.path()).unwrap();
+    snapshots.save(&meta(5), &contents(3)).unwrap();
+    let mut file = snapshots.begin_receive().unwrap();
+    tokio::io::AsyncWriteExt::write_all(&mut file, &bytes)
+        .await
+        .unwrap();
+    file.flush_writes().await.unwrap();
     assert_eq!(snapshots.install(&meta(9), &file).unwrap(), contents(50));
-    let (_, loaded) = open(dir.path(), meta(9).last_log_id).unwrap();
+    let (_, loaded) = open(dir.path()).unwrap();
     assert_eq!(loaded, Some((meta(9), contents(50))));
-    assert!(!dir.path().join(RECEIVED_FILE).exists());
+}
+
+#[test]
+fn files_of_development_builds_are_refused_and_left_unchanged() {
+    let source = tempfile::tempdir().unwrap();
+    let (snapshots, _) = open(source.path()).unwrap();
+    snapshots.save(&meta(5), &contents(3)).unwrap();
+    let current = std::fs::read(source.path().join(CURRENT_FILE)).unwrap();
+    let mut format_3 = current[..current.len() - 4].to_vec();
+    format_3[7] = b'3';
+    let checksum = crc32fast::hash(&format_3);
+    format_3.extend(checksum.to_le_bytes());
+
+    for (name, bytes) in [(OBSOLETE_FILE, current), (CURRENT_FILE, format_3)] {
+        let dir = tempfile::tempdir().unwrap();
+        std::fs::write(dir.path().join(name), &bytes).unwrap();
+        let error = open(dir.path()).unwrap_err();
+        assert_eq!(error.kind(), io::ErrorKind::Other, "{name}: {error}");
+        assert!(error.to_string().contains("development builds"), "{error}");
+        assert_eq!(std::fs::read(dir.path().join(name)).unwrap(), bytes);
+    }
 }

@@ -17,7 +17,7 @@ const CHUNK_BYTES: usize = 20;
 async fn snapshot(keys: &StoreKeys) -> (tempfile::TempDir, SnapshotIdentity, Vec<u8>) {
     let dir = tempfile::tempdir().unwrap();
     let snapshots = Arc::new(OsDir::new(dir.path()));
-    let (snapshots, _) = SnapshotStore::open(snapshots, None, keys.clone()).unwrap();
+    let (snapshots, _) = SnapshotStore::open(snapshots, keys.clone()).unwrap();
     let last = log_id(7, 9, 1000);
     let meta = SnapshotMeta {
         last_log_id: Some(last),
