@@ -44,16 +44,16 @@ impl SubmittedDataplane {
         self.hash == previous.hash
     }
 
-    /// Decodes a metadata value. Older builds wrote `1`, which decodes to the default.
+    /// Decodes the output of [`Self::to_bytes`].
     pub(crate) fn from_bytes(bytes: &[u8]) -> Self {
         let text = std::str::from_utf8(bytes).unwrap_or_default();
         let mut parts = text.split(' ');
-        let (Some(replace_unix_ms), Some(hash)) = (parts.next(), parts.next()) else {
-            return Self::default();
-        };
         Self {
-            replace_unix_ms: replace_unix_ms.parse().unwrap_or_default(),
-            hash: hash.to_owned(),
+            replace_unix_ms: parts
+                .next()
+                .and_then(|time| time.parse().ok())
+                .unwrap_or_default(),
+            hash: parts.next().unwrap_or_default().to_owned(),
             unready_ports: parts.filter_map(|port| port.parse().ok()).collect(),
         }
     }
@@ -149,15 +149,6 @@ mod tests {
         let newer = (&submitted("b", 0), original);
         assert_eq!(
             decide(newer, (&recorded, original), true),
-            RegistrationAction::Write
-        );
-        // An older build did not record the submission.
-        assert_eq!(
-            decide(
-                resubmitted,
-                (&SubmittedDataplane::from_bytes(b"1"), original),
-                true
-            ),
             RegistrationAction::Write
         );
     }
