@@ -36,11 +36,8 @@ fn page_is_up_to_date() {
     check("helm-values.md", &blocks);
 }
 
-/// Returns a row for each leaf value at or below `path` that is not deprecated.
+/// Returns a row for each leaf value at or below `path`.
 fn rows(path: &str, schema: &Value, default: Option<&Value>) -> Vec<[String; 4]> {
-    if schema["deprecated"] == true {
-        return Vec::new();
-    }
     if let Some(properties) = schema["properties"].as_object() {
         let children = properties.iter().flat_map(|(name, schema)| {
             let default = default.and_then(|default| default.get(name));
