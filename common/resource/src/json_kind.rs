@@ -26,6 +26,10 @@ pub trait JsonKind: 'static {
     /// affects the whole mesh and has no role to confine it (targetref §1.1).
     const SYSTEM_NAMESPACE_ONLY: bool;
 
+    /// Whether Torii only stores the kind and syncs it to Kuma zones. Writing such a resource gives a
+    /// warning.
+    const STORED_ONLY: bool = false;
+
     /// Static properties of the kind.
     const DESCRIPTOR: Descriptor;
 

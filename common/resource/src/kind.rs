@@ -79,6 +79,8 @@ pub struct KindEntry {
     pub(crate) system_namespace_only: bool,
     /// See [`TargetRefKind::GATEWAY_TARGET_SYSTEM_ONLY`].
     pub(crate) gateway_target_system_only: bool,
+    /// See [`JsonKind::STORED_ONLY`].
+    stored_only: bool,
     validator: Validator,
 }
 
@@ -108,6 +110,7 @@ impl KindEntry {
             policy: None,
             system_namespace_only: false,
             gateway_target_system_only: false,
+            stored_only: false,
             validator: Validator::Message {
                 validate: ValidatedSpec::new::<K>,
                 warnings: |spec| Ok(K::warnings(&K::Spec::decode(spec)?)),
@@ -141,6 +144,7 @@ impl KindEntry {
             policy: None,
             system_namespace_only: K::SYSTEM_NAMESPACE_ONLY,
             gateway_target_system_only: false,
+            stored_only: K::STORED_ONLY,
             validator: Validator::Json {
                 schema: json_kind::schema::<K>,
                 validate: json_kind::validate::<K>,
@@ -163,10 +167,7 @@ impl KindEntry {
 
     /// Returns whether Torii only stores the kind and syncs it to Kuma zones.
     pub fn is_stored_only(&self) -> bool {
-        matches!(
-            self.descriptor.name,
-            "MeshIdentity" | "MeshTrust" | "Workload"
-        )
+        self.stored_only
     }
 
     /// Decodes a resource of this kind, or returns `None` if it is not a targetRef policy kind.

@@ -18,6 +18,7 @@ impl JsonKind for MeshIdentity {
     type Spec = MeshIdentitySpec;
 
     const SYSTEM_NAMESPACE_ONLY: bool = true;
+    const STORED_ONLY: bool = true;
     const DESCRIPTOR: Descriptor =
         Descriptor::json("MeshIdentity", "meshidentities", &["mid"], SyncFlags::BOTH);
 

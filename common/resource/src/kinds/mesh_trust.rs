@@ -18,6 +18,7 @@ impl JsonKind for MeshTrust {
     type Spec = MeshTrustSpec;
 
     const SYSTEM_NAMESPACE_ONLY: bool = true;
+    const STORED_ONLY: bool = true;
     const DESCRIPTOR: Descriptor =
         Descriptor::json("MeshTrust", "meshtrusts", &["mtrust"], SyncFlags::BOTH);
 

@@ -14,6 +14,7 @@ impl JsonKind for Workload {
     type Spec = WorkloadSpec;
 
     const SYSTEM_NAMESPACE_ONLY: bool = false;
+    const STORED_ONLY: bool = true;
     const DESCRIPTOR: Descriptor =
         Descriptor::json("Workload", "workloads", &["wl"], SyncFlags::ZONE_TO_GLOBAL);
 }
