@@ -19931,7 +19931,7 @@ components:
         mesh:
           type: string
           description: Mesh of the Dataplane.
-        rights:
+        permissions:
           type: array
           items:
             type: string

@@ -431,7 +431,7 @@ mod tests {
             kind: "user".to_owned(),
             name: "ann".to_owned(),
             mesh: String::new(),
-            rights: Vec::new(),
+            permissions: Vec::new(),
             expires: Timestamp::MAX,
             key: None,
             by: String::new(),

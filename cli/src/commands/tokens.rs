@@ -266,7 +266,7 @@ fn render_table(tokens: &[TokenRecord], now: Timestamp, color: bool) -> String {
             (token.id.as_str(), None),
             (&token.kind, None),
             (&name, None),
-            (&token.rights.join(","), None),
+            (&token.permissions.join(","), None),
             expires,
             (&token.by, None),
         ]);

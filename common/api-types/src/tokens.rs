@@ -75,7 +75,7 @@ pub struct TokenRecord {
     pub mesh: String,
     /// The user's groups, the zone's scopes or the Dataplane's type and tags.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub rights: Vec<String>,
+    pub permissions: Vec<String>,
     /// Expiration time.
     pub expires: Timestamp,
     /// Serial number of the signing key, if known.
@@ -98,7 +98,7 @@ impl TokenRecord {
             kind: TokenKind::User.to_string(),
             name: torii_auth::rbac::ADMIN.to_owned(),
             mesh: String::new(),
-            rights: vec![torii_auth::rbac::ADMIN.to_owned()],
+            permissions: vec![torii_auth::rbac::ADMIN.to_owned()],
             expires: token::expiry(jwt)?,
             key: token::serial(jwt),
             by: actor.to_owned(),

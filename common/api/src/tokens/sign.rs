@@ -100,7 +100,7 @@ async fn issue<C: Claims>(
         kind: C::KIND.to_string(),
         name: name.to_owned(),
         mesh: mesh.to_owned(),
-        rights: permissions,
+        permissions,
         expires: now.saturating_add(lifetime).unwrap_or(Timestamp::MAX),
         key: token::serial(&jwt),
         by: request.identity.to_string(),

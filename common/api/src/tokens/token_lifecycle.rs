@@ -154,7 +154,7 @@ fn select_tokens(
             kind: selector.kind.clone(),
             name: String::new(),
             mesh: selector.mesh.clone(),
-            rights: Vec::new(),
+            permissions: Vec::new(),
             expires: Timestamp::MAX,
             key: None,
             by: String::new(),

@@ -27,7 +27,7 @@ pub fn to_change(record: &TokenRecord) -> Change {
         kind,
         name,
         mesh,
-        rights,
+        permissions,
         expires,
         ..
     } = record;
@@ -36,12 +36,12 @@ pub fn to_change(record: &TokenRecord) -> Change {
         (name, "") => name.to_owned(),
         (name, mesh) => format!("{mesh}/{name}"),
     };
-    let rights = if rights.is_empty() {
+    let permissions = if permissions.is_empty() {
         String::new()
     } else {
-        format!(" ({})", rights.join(", "))
+        format!(" ({})", permissions.join(", "))
     };
-    let name = format!("{id} of {kind} {subject}{rights} until {expires:.0}");
+    let name = format!("{id} of {kind} {subject}{permissions} until {expires:.0}");
     Change {
         key: ResourceKey::new(KIND, "", &name),
         expect: KeyPrecondition::Any,
@@ -126,7 +126,7 @@ mod tests {
             kind: kind.to_owned(),
             name: "a".to_owned(),
             mesh: "default".to_owned(),
-            rights: Vec::new(),
+            permissions: Vec::new(),
             expires: Timestamp::from_second(expires).unwrap(),
             key: None,
             by: String::new(),

@@ -107,7 +107,7 @@ fn pending_clients_lists_zones_and_users_that_would_lose_access() {
         kind: kind.to_owned(),
         name: name.to_owned(),
         mesh: String::new(),
-        rights: Vec::new(),
+        permissions: Vec::new(),
         expires: now(),
         key: None,
         by: String::new(),
