@@ -143,8 +143,13 @@ fn mesh_is_subscribed_first_and_progress_last() {
         rendered,
         ["Dataplane", "MeshGateway", "ZoneEgress", "ZoneIngress"].map(KindName::new)
     );
-    // All except MeshMultiZoneService.
-    assert_eq!(opaque.len(), 24);
+    let expected: Vec<_> = registry::kuma_kinds()
+        .filter(|kind| kind.descriptor.is_json())
+        .map(|kind| kind.descriptor.name)
+        .filter(|name| !["KubernetesService", "MeshMultiZoneService"].contains(name))
+        .map(KindName::new)
+        .collect();
+    assert_eq!(opaque, expected);
 }
 
 #[test]
