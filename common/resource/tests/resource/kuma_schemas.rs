@@ -10,10 +10,17 @@ use torii_resource::schema::{self, SchemaDialect};
 fn specs_have_the_fields_and_enum_values_of_kuma() {
     let dir = torii_testing::shared().join("schemas/2.14.3");
     let mut differences = Vec::new();
-    let kinds = registry::kuma_kinds().filter(|kind| kind.descriptor.is_json());
-    for kind in kinds.filter(|kind| kind.descriptor.name != "KubernetesService") {
-        let name = kind.descriptor.name;
-        let text = std::fs::read_to_string(dir.join(format!("{name}.yaml"))).unwrap();
+    // Kuma's files decide what is compared, because Torii also has kinds of its own.
+    let files: Vec<_> = std::fs::read_dir(dir)
+        .unwrap()
+        .map(|entry| entry.unwrap().path())
+        .filter(|path| path.extension() == Some("yaml".as_ref()))
+        .collect();
+    assert_eq!(files.len(), 25);
+    for file in &files {
+        let name = file.file_stem().unwrap().to_str().unwrap();
+        let kind = registry::by_name(name).expect(name);
+        let text = std::fs::read_to_string(file).unwrap();
         let kuma: Value = serde_saphyr::from_str(&text).unwrap();
         let own = schema::spec(kind, SchemaDialect::Structural);
         let mut found = Vec::new();
