@@ -8,7 +8,8 @@ use crate::cases::Case;
 /// A difference in the output of one case.
 struct Difference {
     case: &'static str,
-    /// JSON pointer into the output. `+` selects the first entry of a map or list.
+    /// JSON pointer into the output. `+` selects the first entry of a map or list, and `-` the last
+    /// entry of a list.
     path: &'static str,
     /// Torii's value as JSON, or empty if absent.
     torii: &'static str,
@@ -42,7 +43,7 @@ const DIFFERENCES: &[Difference] = &[
     },
     Difference {
         case: "listener_without_routes_serves_default_page",
-        path: "/listeners/+/filterChains/0/filters/0/typedConfig/httpFilters/2/typedConfig/startChildSpan",
+        path: "/listeners/+/filterChains/0/filters/0/typedConfig/httpFilters/-/typedConfig/startChildSpan",
         torii: "",
         kuma: "true",
         reason: "deprecated (gateway-xds §11.1)",
@@ -146,6 +147,7 @@ fn lookup<'a>(config: &'a Value, pointer: &str) -> Option<&'a Value> {
     steps.try_fold(config, |value, step| match value {
         Value::Object(fields) if step == "+" => fields.values().next(),
         Value::Array(items) if step == "+" => items.first(),
+        Value::Array(items) if step == "-" => items.last(),
         value => value.pointer(&format!("/{step}")),
     })
 }
