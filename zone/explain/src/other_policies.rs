@@ -1,5 +1,5 @@
 //! Shows the values of the policies that no other module describes. A new node on a rule therefore
-//! appears in explanations without any code here.
+//! appears in explanations and route lists without any code here.
 
 use serde_json::Value;
 
@@ -21,6 +21,20 @@ const DESCRIBED: [&str; 10] = [
 
 /// Returns one note for each other node of a rule, with the values that `torii translate --ir` shows.
 pub(crate) fn notes(rule: &ir::Rule) -> Vec<String> {
+    parents(rule).flat_map(|parent| describe(&parent)).collect()
+}
+
+/// Returns the name of each other node of a rule.
+pub(crate) fn names(rule: &ir::Rule) -> Vec<String> {
+    let mut names = Vec::new();
+    for parent in parents(rule) {
+        names.extend(other_nodes(&parent).map(|(name, _)| name.clone()));
+    }
+    names
+}
+
+/// Serializes a rule and its traffic policy.
+fn parents(rule: &ir::Rule) -> impl Iterator<Item = Value> {
     let traffic = match &rule.action {
         Action::Forward(forward) => Some(serde_json::to_value(&*forward.traffic)),
         Action::Redirect(_) | Action::Fail(_) => None,
@@ -29,16 +43,18 @@ pub(crate) fn notes(rule: &ir::Rule) -> Vec<String> {
         .into_iter()
         .chain(traffic)
         .flatten()
-        .flat_map(|parent| describe(&parent))
-        .collect()
 }
 
-fn describe(parent: &Value) -> Vec<String> {
+fn other_nodes(parent: &Value) -> impl Iterator<Item = (&String, &Value)> {
     parent
         .as_object()
         .into_iter()
         .flatten()
         .filter(|(name, _)| !DESCRIBED.contains(&name.as_str()))
+}
+
+fn describe(parent: &Value) -> Vec<String> {
+    other_nodes(parent)
         .map(|(name, node)| {
             let mut values = node.clone();
             let source = values.as_object_mut().and_then(|all| all.remove("source"));

@@ -9,8 +9,8 @@ use torii_api_types::gateway_routes::{
 use torii_ir::{self as ir, Action, DownstreamTls, PathMatch, Traffic};
 use torii_resource::gateway_api::original_name;
 
-use crate::backend;
 use crate::matching::describe_conditions;
+use crate::{backend, other_policies};
 
 /// A route that is not yet described.
 enum Entry<'a> {
@@ -207,6 +207,9 @@ fn policies(host: &ir::VirtualHost, route: &ir::Route) -> Vec<ListedPolicy> {
         if !forward.mirrors.is_empty() {
             add("mirror", None);
         }
+    }
+    for name in other_policies::names(&route.rule) {
+        add(&name, None);
     }
     all
 }
