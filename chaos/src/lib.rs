@@ -1,8 +1,8 @@
 //! Network and host fault injection for Torii's tests.
 //!
-//! [`proxy`] injects faults into TCP connections between real processes. [`sim`] runs the real
-//! store, including openraft, with simulated hosts, network and time, all derived from one seed.
-//! [`invariants`] and [`oracle`] check the results. No production code depends on this crate.
+//! [`sim`] runs the real store, including openraft, with simulated hosts, network and time, all
+//! derived from one seed. [`invariants`] and [`oracle`] check the results. No production code
+//! depends on this crate.
 
 #[cfg(not(any(tokio_unstable, doc, doctest)))]
 compile_error!(
@@ -11,7 +11,4 @@ compile_error!(
 
 pub mod invariants;
 pub mod oracle;
-pub mod proxy;
 pub mod sim;
-
-pub use proxy::{ConnectionFault, FaultProxy};

@@ -6,6 +6,5 @@ mod invariants;
 #[cfg(feature = "mutants")]
 mod mutants;
 mod oracle;
-mod proxy;
 mod reconcile;
 mod scenarios;

@@ -5,9 +5,9 @@ use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::process::Stdio;
 
-use torii_chaos::{ConnectionFault, FaultProxy};
 use torii_local::{LocalDeployment, wait_until};
 use torii_resource::registry;
+use torii_testing::{ConnectionFault, FaultProxy};
 
 use crate::{DEADLINE, binary, without_envoy};
 

@@ -5,6 +5,7 @@
 pub mod cli_reference;
 pub mod delay_relay;
 pub mod envoy_validate;
+mod fault_proxy;
 mod prerequisites;
 pub mod proc_stats;
 pub mod reference_page;
@@ -14,6 +15,7 @@ pub mod stub_server;
 use std::env;
 use std::path::PathBuf;
 
+pub use fault_proxy::{ConnectionFault, FaultProxy};
 pub use prerequisites::{assert_declared, envoy, kubernetes, kuma_programs, shared};
 
 /// An RSA-2048 private key as PKCS#1 PEM. Generating one in every test process would be slow.

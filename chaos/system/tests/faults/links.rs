@@ -6,8 +6,8 @@
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr};
 
-use torii_chaos::{ConnectionFault, FaultProxy};
 use torii_local::LocalDeployment;
+use torii_testing::{ConnectionFault, FaultProxy};
 
 use crate::site::{INGRESS_PORT, ProxyRole};
 

@@ -12,9 +12,9 @@ use std::time::Duration;
 
 use jiff::fmt::rfc2822::DateTimeParser;
 use jiff::{SignedDuration, Timestamp};
-use torii_chaos::ConnectionFault;
 use torii_local::wait_until;
 use torii_store::sim::failpoint::LAGGING_REPLICA;
+use torii_testing::ConnectionFault;
 
 use crate::DEADLINE;
 use crate::links::Link;

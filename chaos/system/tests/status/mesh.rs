@@ -9,9 +9,9 @@ use futures::future::join_all;
 use serde_json::Value;
 use tokio::time::sleep;
 use torii_api_types::status::ProxyState as SyncState;
-use torii_chaos::FaultProxy;
 use torii_local::{Server, wait_until};
 use torii_system_tests::support::DEADLINE;
+use torii_testing::FaultProxy;
 
 use crate::application::Application;
 use crate::certificates::{Issued, SHORT_LIFETIME};

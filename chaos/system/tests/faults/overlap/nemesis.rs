@@ -9,8 +9,8 @@ use jiff::SignedDuration;
 use tempfile::TempDir;
 use tokio::sync::Mutex;
 use tokio::time::sleep;
-use torii_chaos::ConnectionFault;
 use torii_local::{LocalError, wait_until};
+use torii_testing::ConnectionFault;
 
 use super::clock::Clocks;
 use super::schedule::{Connections, Fault, Scheduled, Tier};

@@ -6,7 +6,7 @@ use jiff::SignedDuration;
 use rand::Rng as _;
 use rand::rngs::SmallRng;
 use rand::seq::{IndexedRandom as _, SliceRandom as _};
-use torii_chaos::ConnectionFault;
+use torii_testing::ConnectionFault;
 
 use crate::links::Link;
 use crate::site::{NODES, ProxyRole, SiteProcess, ZONES};

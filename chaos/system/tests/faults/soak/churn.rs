@@ -10,11 +10,11 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::{Value, json};
 use torii_api_types::tokens::{DataplaneTokenRequest, RevokeRequest, UserTokenRequest};
-use torii_chaos::ConnectionFault;
 use torii_client::{ClientError, RestClient};
 use torii_local::wait_until;
 use torii_resource::registry;
 use torii_system_tests::raw_client::Port;
+use torii_testing::ConnectionFault;
 
 use super::simulated_proxy::SimulatedProxy;
 use crate::DEADLINE;

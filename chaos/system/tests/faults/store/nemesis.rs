@@ -3,9 +3,9 @@
 
 use std::time::Duration;
 
-use torii_chaos::ConnectionFault as Network;
 use torii_local::{LocalDeployment, Server, wait_until};
 use torii_store::metrics::DISK_FULL;
+use torii_testing::ConnectionFault as Network;
 
 use super::clients::Clients;
 use crate::DEADLINE;

@@ -1,0 +1,5 @@
+//! Tests the shared test helpers with real sockets and a real Envoy.
+
+#![allow(clippy::unwrap_used, reason = "test helpers")]
+
+mod fault_proxy;
