@@ -23,6 +23,7 @@ use torii_resource::meta::label;
 use torii_resource::{Kind, Resource, Stamp};
 use torii_runtime::{Shutdown, clock};
 use torii_store::{Change, Proposal, Store, StoreConfig};
+use torii_testing::eventually;
 
 use crate::cross_zone::ingress::AdvertisedServices;
 use crate::engine::Engine;
@@ -178,22 +179,12 @@ impl TestZone {
         self.store.propose(proposal).await.unwrap();
     }
 
-    /// Waits up to 30 s for a condition.
-    pub(crate) async fn wait_until(&self, mut condition: impl FnMut() -> bool) {
-        let waiting = async {
-            while !condition() {
-                tokio::time::sleep(Duration::from_millis(5)).await;
-            }
-        };
-        tokio::time::timeout(Duration::from_secs(30), waiting)
-            .await
-            .expect("timed out waiting for the condition");
-    }
-
     /// Waits until a proxy's disconnect has been fully processed.
     pub(crate) async fn wait_for_deregistration(&self, name: &str) {
-        self.wait_until(|| !self.admission.disconnects.contains(&id(name)))
-            .await;
+        eventually("the disconnect is processed", async || {
+            !self.admission.disconnects.contains(&id(name))
+        })
+        .await;
     }
 
     /// Waits until the engine has caught up with the store.

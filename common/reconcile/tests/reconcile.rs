@@ -15,6 +15,7 @@ use torii_reconcile::{BlockedReason, ReconcilePlan, ReconcileStatus, Reconciler,
 use torii_store::{
     Change, KeyPrecondition, Op, Proposal, ResourceChange, Store, StoreConfig, StoreEvent, View,
 };
+use torii_testing::eventually;
 
 /// Creates a MeshGateway `NAME-twin` for each MeshGateway `NAME`.
 struct Twins {
@@ -153,18 +154,14 @@ async fn blocked_work_is_reported_until_trigger_unblocks_it() {
     let status = ReconcileStatus::default();
     let trigger = Notify::new();
     let scenario = async {
-        while status.blocked().is_empty() {
-            tokio::task::yield_now().await;
-        }
+        eventually("work is blocked", async || !status.blocked().is_empty()).await;
         let blocked = status.blocked();
         assert_eq!(blocked[0].reconciler, "twins");
         assert_eq!(blocked[0].blocked.resource, Some(key("a")));
         allowed.store(true, Ordering::SeqCst);
         trigger.notify_one();
         wait_until(&store, |view| view.get(&key("a-twin")).is_some()).await;
-        while !status.blocked().is_empty() {
-            tokio::task::yield_now().await;
-        }
+        eventually("no work is blocked", async || status.blocked().is_empty()).await;
     };
     tokio::select! {
         () = run(store.clone(), reconciler, status.clone(), &trigger) => panic!("the controller exited"),

@@ -5,6 +5,7 @@
 pub mod cli_reference;
 pub mod delay_relay;
 pub mod envoy_validate;
+mod eventually;
 mod fault_proxy;
 mod prerequisites;
 pub mod proc_stats;
@@ -15,6 +16,7 @@ pub mod stub_server;
 use std::env;
 use std::path::PathBuf;
 
+pub use eventually::{CheckResult, eventually, eventually_blocking};
 pub use fault_proxy::{ConnectionFault, FaultProxy};
 pub use prerequisites::{assert_declared, envoy, kubernetes, kuma_programs, shared};
 

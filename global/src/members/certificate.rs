@@ -308,16 +308,12 @@ mod tests {
         store.propose(proposal).await.unwrap();
 
         let (members, presented) = member(&node_dir, &store);
-        let reissued = async {
-            while presented.info().not_after < clock::now().as_second() {
-                tokio::time::sleep(Duration::from_millis(10)).await;
-            }
-        };
+        let reissued = torii_testing::eventually("the certificate is reissued", async || {
+            presented.info().not_after >= clock::now().as_second()
+        });
         tokio::select! {
             () = renew_periodically(members, path) => unreachable!("the renewal loop never returns"),
-            reissued = tokio::time::timeout(Duration::from_secs(30), reissued) => {
-                reissued.expect("the certificate should be reissued");
-            }
+            () = reissued => {}
         }
         store.shutdown().await;
     }

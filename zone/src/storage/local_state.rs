@@ -196,12 +196,12 @@ pub(crate) async fn run(store: Store, dir: PathBuf) {
 #[cfg(test)]
 mod tests {
     use std::net::Ipv4Addr;
-    use std::time::Duration;
 
     use jiff::Timestamp;
     use torii_api::resources::system_change::create_secret;
     use torii_auth::TokenFamily;
     use torii_store::{Proposal, StoreConfig};
+    use torii_testing::eventually;
     use torii_vip::{VipCidrs, VipLease};
 
     use super::*;
@@ -209,16 +209,6 @@ mod tests {
     async fn open(dir: &Path, name: &str) -> Store {
         let config = StoreConfig::single("east", dir.join(name));
         Store::open(config, None).await.unwrap()
-    }
-
-    async fn wait_until(condition: impl Fn() -> bool) {
-        let waiting = async {
-            while !condition() {
-                tokio::time::sleep(Duration::from_millis(5)).await;
-            }
-        };
-        let waiting = tokio::time::timeout(Duration::from_secs(60), waiting);
-        waiting.await.unwrap();
     }
 
     #[tokio::test]
@@ -235,7 +225,10 @@ mod tests {
         store.propose(proposal).await.unwrap();
         let stored = store.view().get(&key).cloned().unwrap();
         let file = dir.join(FILE_NAME);
-        wait_until(|| read(&file).is_ok_and(|resources| resources.len() == 1)).await;
+        eventually("the secret is saved", async || {
+            read(&file).is_ok_and(|resources| resources.len() == 1)
+        })
+        .await;
 
         let other = open(dir, "second").await;
         restore(&other, dir).await.unwrap();
@@ -311,7 +304,7 @@ mod tests {
         let store = open(dir, "first").await;
         tokio::spawn(run(store.clone(), dir.to_owned()));
         let file = dir.join(FILE_NAME);
-        wait_until(|| file.exists()).await;
+        eventually("the file exists", async || file.exists()).await;
         let chosen = VipCidrs::parse(["10.9.0.0/16"]).unwrap();
         let cidrs = ActiveVipCidrs::default().switch_to(chosen, true, Timestamp::UNIX_EPOCH);
         let lease = |name: &str, address| {
@@ -336,7 +329,10 @@ mod tests {
         };
         store.propose(proposal).await.unwrap();
         // The file is written continuously, not only on a graceful shutdown.
-        wait_until(|| read(&file).is_ok_and(|resources| resources.len() == 2)).await;
+        eventually("both resources are saved", async || {
+            read(&file).is_ok_and(|resources| resources.len() == 2)
+        })
+        .await;
 
         let other = open(dir, "second").await;
         assert!(restore(&other, dir).await.unwrap());

@@ -1,12 +1,11 @@
 //! The admin socket in the data directory.
 
-use std::time::Duration;
-
 use torii_api::resources::system_change::create_secret;
 use torii_api::{TokenKeys, admin::admin_socket};
 use torii_auth::TokenFamily;
 use torii_auth::keys::SigningKey;
 use torii_store::{Proposal, Store, StoreConfig};
+use torii_testing::eventually;
 
 use crate::fixture::{Fixture, request};
 
@@ -38,13 +37,8 @@ async fn socket_issues_admin_token_even_without_signing_keys() {
     );
     let server = tokio::spawn(server);
     let request_token = async || {
-        for _ in 0..600 {
-            if let Ok(response) = admin_socket::request_token(&data, "1h").await {
-                return response;
-            }
-            tokio::time::sleep(Duration::from_millis(50)).await;
-        }
-        panic!("timed out waiting for the admin socket");
+        let request = async || admin_socket::request_token(&data, "1h").await;
+        eventually("the admin socket responds", request).await
     };
     let status_with = async |token: &str| {
         let bearer = format!("Bearer {token}");
@@ -90,14 +84,9 @@ async fn request_before_bootstrap_does_not_create_key() {
         keys.clone(),
     );
     let server = tokio::spawn(server);
-    let requester = async {
-        loop {
-            if let Ok(response) = admin_socket::request_token(&data, "1h").await {
-                return response;
-            }
-            tokio::time::sleep(Duration::from_millis(10)).await;
-        }
-    };
+    let requester = eventually("the admin socket responds", async || {
+        admin_socket::request_token(&data, "1h").await
+    });
     let bootstrap = async {
         let key = SigningKey::generate().unwrap();
         let first = create_secret(TokenFamily::User.signing_key(1), &key.to_pem().unwrap());

@@ -138,6 +138,8 @@ impl Drop for Child {
 mod tests {
     use std::os::unix::process::ExitStatusExt as _;
 
+    use torii_testing::eventually;
+
     use super::*;
 
     fn sh(script: &str) -> Command {
@@ -155,9 +157,7 @@ mod tests {
             ready.display()
         );
         let mut child = Child::spawn(sh(&script)).await.unwrap();
-        while !ready.exists() {
-            tokio::time::sleep(Duration::from_millis(5)).await;
-        }
+        eventually("the trap is set", async || ready.exists()).await;
         let status = child.stop(Duration::from_millis(50)).await.unwrap();
         assert_eq!(status.signal(), Some(9));
     }
@@ -171,9 +171,7 @@ mod tests {
             ready.display()
         );
         let mut child = Child::spawn(sh(&script)).await.unwrap();
-        while !ready.exists() {
-            tokio::time::sleep(Duration::from_millis(5)).await;
-        }
+        eventually("the trap is set", async || ready.exists()).await;
         assert_eq!(
             child.stop(Duration::from_secs(20)).await.unwrap().code(),
             Some(7)
@@ -190,19 +188,13 @@ mod tests {
             file.display()
         );
         let child = Child::spawn(sh(&script)).await.unwrap();
-        while !file.exists() {
-            tokio::time::sleep(Duration::from_millis(5)).await;
-        }
+        eventually("the grandchild starts", async || file.exists()).await;
         let pid: i32 = fs::read_to_string(&file).unwrap().trim().parse().unwrap();
         drop(child);
         let has_exited = || {
             let state = fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();
             state.is_empty() || state.contains(") Z ")
         };
-        let deadline = Instant::now() + Duration::from_secs(20);
-        while !has_exited() && Instant::now() < deadline {
-            tokio::time::sleep(Duration::from_millis(5)).await;
-        }
-        assert!(has_exited());
+        eventually("the grandchild exits", async || has_exited()).await;
     }
 }

@@ -171,14 +171,7 @@ mod tests {
             }
             Some(())
         };
-        let start = std::time::Instant::now();
-        while all_report_alarm().await.is_none() {
-            assert!(
-                start.elapsed() < Duration::from_secs(60),
-                "timed out waiting for the alarm"
-            );
-            tokio::time::sleep(Duration::from_millis(10)).await;
-        }
+        torii_testing::eventually("every node reports the alarm", all_report_alarm).await;
         network.0.lock().unwrap().clear();
         for store in &stores {
             store.shutdown().await;

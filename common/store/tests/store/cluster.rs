@@ -11,8 +11,9 @@ use torii_core::Revision;
 use torii_store::{
     Error, IdempotencyKey, KeyPrecondition, Member, OpenError, PeerTransport, Store, StoreEvent,
 };
+use torii_testing::eventually;
 
-use crate::support::{Cluster, copy_dir, eventually, key, put, put_if, write_with_retry};
+use crate::support::{Cluster, copy_dir, key, put, put_if, write_with_retry};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn every_node_accepts_writes_and_reads_its_own() {

@@ -11,8 +11,9 @@ use tracing_subscriber::layer::{Context, Layer, SubscriberExt as _};
 
 use torii_store::Error;
 use torii_telemetry::log::is_harmless;
+use torii_testing::eventually;
 
-use crate::support::{eventually, open_single};
+use crate::support::open_single;
 
 /// Collects the call sites of errors, each with whether the filter drops it.
 #[derive(Clone, Default)]

@@ -5,8 +5,9 @@ use std::time::Duration;
 use tokio::time::timeout;
 use torii_core::Revision;
 use torii_store::{Error, KeyRotationError, Member, Store, StoreConfig};
+use torii_testing::eventually;
 
-use crate::support::{Cluster, eventually, put, write_with_retry};
+use crate::support::{Cluster, put, write_with_retry};
 
 /// Configures the fourth node to join later. It starts with the cluster's initial key.
 fn configure_joiner(config: &mut StoreConfig) {

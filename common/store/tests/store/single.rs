@@ -7,8 +7,9 @@ use torii_core::Revision;
 use torii_store::{
     Error, KeyPrecondition, KeyRotationError, OpenError, Outcome, Proposal, StoreEvent,
 };
+use torii_testing::eventually;
 
-use crate::support::{eventually, key, open_single, put, put_if};
+use crate::support::{key, open_single, put, put_if};
 
 #[tokio::test]
 async fn acknowledged_writes_survive_restart() {

@@ -14,9 +14,7 @@ use torii_store::{
     Change, Committed, Error, KeyPrecondition, Member, Op, OpenError, PeerTransport, Proposal,
     Store, StoreConfig, StoreKeys,
 };
-
-/// Time limit for a condition to become true.
-pub(crate) const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
+use torii_testing::eventually;
 
 pub(crate) fn key(name: &str) -> ResourceKey {
     ResourceKey::new("MeshGateway", "default", name)
@@ -39,21 +37,6 @@ pub(crate) fn put_if(name: &str, spec: impl Into<Bytes>, expect: KeyPrecondition
     Proposal {
         changes: vec![change],
         ..Proposal::default()
-    }
-}
-
-/// Waits until `condition` returns a value. Panics after `WAIT_TIMEOUT`.
-pub(crate) async fn eventually<T>(what: &str, mut condition: impl AsyncFnMut() -> Option<T>) -> T {
-    let start = Instant::now();
-    loop {
-        if let Some(value) = condition().await {
-            return value;
-        }
-        assert!(
-            start.elapsed() < WAIT_TIMEOUT,
-            "timed out waiting for: {what}"
-        );
-        tokio::time::sleep(Duration::from_millis(10)).await;
     }
 }
 
@@ -218,11 +201,12 @@ impl Drop for Cluster {
 
 /// Opens a store, retrying while a stopping store still holds the directory lock.
 pub(crate) async fn open_when_free(config: StoreConfig) -> Store {
+    // The future of `eventually` is not `Send` here, and this one is spawned.
     let start = Instant::now();
     loop {
         match Store::open(config.clone(), Some(PeerTransport::plaintext())).await {
             Ok(store) => return store,
-            Err(OpenError::Io { .. }) if start.elapsed() < WAIT_TIMEOUT => {
+            Err(OpenError::Io { .. }) if start.elapsed() < Duration::from_secs(60) => {
                 tokio::time::sleep(Duration::from_millis(10)).await;
             }
             Err(error) => panic!("{error}"),

@@ -2,4 +2,5 @@
 
 #![allow(clippy::unwrap_used, reason = "test helpers")]
 
+mod eventually;
 mod fault_proxy;

@@ -261,13 +261,8 @@ async fn due_certificate_of_disconnected_proxy_is_dropped() {
     );
     let stop = CancellationToken::new();
     let engine = tokio::spawn(engine.run(stop.clone()));
-    let dropped = async {
-        while !certificates.proxies().is_empty() {
-            tokio::time::sleep(Duration::from_millis(5)).await;
-        }
-    };
-    let dropped = tokio::time::timeout(Duration::from_secs(30), dropped).await;
-    assert!(dropped.is_ok(), "the certificate was not dropped");
+    let is_dropped = async || certificates.proxies().is_empty();
+    torii_testing::eventually("the certificate is dropped", is_dropped).await;
     stop.cancel();
     engine.await.unwrap();
     state.store.shutdown().await;

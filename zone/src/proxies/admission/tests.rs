@@ -15,6 +15,7 @@ use torii_api::authn::authn_layer::{Authenticator, AuthnRejection};
 use torii_proto::envoy::google::protobuf::{Struct, Value, value::Kind};
 use torii_resource::Resource;
 use torii_resource::format::universal;
+use torii_testing::eventually;
 
 use super::parse_resource;
 use crate::proxies::attestation::MAX_TOKENS_PER_MESH;
@@ -273,7 +274,7 @@ async fn attestation_watcher_is_notified_when_mesh_has_no_tokens() {
     assert!(tokens.has_changed().unwrap());
     assert!(tokens.borrow_and_update().contains_key("default"));
     drop(stream);
-    zone.wait_until(|| tokens.has_changed().unwrap()).await;
+    eventually("the tokens change", async || tokens.has_changed().unwrap()).await;
     assert!(tokens.borrow_and_update().is_empty());
     zone.shutdown().await;
 }
@@ -289,7 +290,7 @@ async fn attestation_watcher_gets_replacement_token_when_proxy_disconnects() {
     }
     let tokens = zone.admission.attestation_tokens.subscribe();
     drop(streams.remove(0));
-    zone.wait_until(|| tokens.has_changed().unwrap()).await;
+    eventually("the tokens change", async || tokens.has_changed().unwrap()).await;
     drop(streams);
     zone.shutdown().await;
 }
@@ -383,7 +384,10 @@ async fn duplicate_name_is_rejected_and_operator_edit_survives_reconnect() {
 
     drop(stream);
     stop_gracefully(&zone, reconnected);
-    zone.wait_until(|| stored(&zone, "gw").is_none()).await;
+    eventually("the Dataplane is deleted", async || {
+        stored(&zone, "gw").is_none()
+    })
+    .await;
     assert!(submit(&second).await.is_ok());
     zone.shutdown().await;
 }

@@ -26,6 +26,7 @@ use torii_proto::envoy::service::health::v3::{
 use torii_proto::envoy::service::load_stats::v3::LoadStatsRequest;
 use torii_proto::envoy::service::load_stats::v3::load_reporting_service_server::LoadReportingService as _;
 use torii_store::{Change, KeyPrecondition, Op};
+use torii_testing::eventually;
 
 use super::AuxResponse;
 use crate::health::endpoint_health::LrsService;
@@ -174,7 +175,7 @@ async fn duplicate_proxy_does_not_replace_load_reports() {
     );
     let _first = lrs.stream_load_stats(first).await.unwrap();
     let is_tracked = || zone.endpoint_health.for_service(&id("gw"), "shop").len() == 1;
-    zone.wait_until(is_tracked).await;
+    eventually("the endpoint is tracked", async || is_tracked()).await;
 
     let duplicate = dataplane.replace("127.0.0.1", "127.0.0.2");
     let second = authenticated(&zone, call(&[load_report(&duplicate)]), &proxy_token);
@@ -248,7 +249,7 @@ async fn all_streams_end_when_access_is_revoked() {
         let hds_stream = authenticated(&zone, call(&[probe(&dataplane)]), &token);
         let hds_stream = hds.stream_health_check(hds_stream).await.unwrap();
         let is_tracked = || zone.endpoint_health.for_service(&id("gw"), "shop").len() == 1;
-        zone.wait_until(is_tracked).await;
+        eventually("the endpoint is tracked", async || is_tracked()).await;
         let mut all = [
             ("ADS", ads.revoked),
             ("load reports", Box::pin(final_status(reports))),
@@ -265,7 +266,7 @@ async fn all_streams_end_when_access_is_revoked() {
                 .unwrap_or_else(|_| panic!("{name} stream is still open after {revocation:?}"));
             assert_eq!(ended.code(), Code::Unauthenticated, "{name}: {ended}");
         }
-        zone.wait_until(|| !is_tracked()).await;
+        eventually("the endpoint is dropped", async || !is_tracked()).await;
         zone.shutdown().await;
     }
 }

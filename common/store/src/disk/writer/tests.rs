@@ -2,6 +2,7 @@ use std::sync::mpsc::channel;
 use std::sync::{Arc, Condvar, Mutex};
 
 use bytes::Bytes;
+use torii_testing::eventually_blocking;
 
 use super::*;
 
@@ -66,17 +67,6 @@ fn join(task: DiskTask) {
     }
 }
 
-fn wait_for(condition: impl Fn() -> bool) {
-    let deadline = Instant::now() + Duration::from_secs(20);
-    while !condition() {
-        assert!(
-            Instant::now() < deadline,
-            "timed out waiting for the condition"
-        );
-        std::thread::yield_now();
-    }
-}
-
 #[test]
 fn queued_jobs_share_one_sync_and_complete_after_it() {
     let disk = Arc::new(Recorder::default());
@@ -91,7 +81,9 @@ fn queued_jobs_share_one_sync_and_complete_after_it() {
         );
     };
     submit(1);
-    wait_for(|| disk.calls() == ["write 1", "sync"]);
+    eventually_blocking("the first sync starts", || {
+        disk.calls() == ["write 1", "sync"]
+    });
     (2..=5).for_each(submit);
     writer.write_detached(change());
     assert!(done.try_recv().is_err());
@@ -136,7 +128,9 @@ fn detached_writes_are_batched_with_others() {
         let sender = sender.clone();
         writer.write(change(), Box::new(move |_| sender.send(()).unwrap()));
         if calls == 1 {
-            wait_for(|| disk.calls() == ["write 1", "sync"]);
+            eventually_blocking("the first sync starts", || {
+                disk.calls() == ["write 1", "sync"]
+            });
             writer.write_detached(change());
         }
     }

@@ -65,19 +65,17 @@ async fn standby_replicates_leader_snapshot() {
     let snapshot = StandbySnapshot::new(api, &flags);
     let file = flags.data_dir.join(SNAPSHOT_FILE);
     let wait_for = async |expected: &str| {
-        while fs::read_to_string(&file).unwrap_or_default() != expected {
-            tokio::time::sleep(Duration::from_millis(5)).await;
-        }
+        let is_written = async || fs::read_to_string(&file).is_ok_and(|text| text == expected);
+        torii_testing::eventually(expected, is_written).await;
     };
     let changes = async {
         wait_for("as at 1").await;
         revision.send_replace(2);
         wait_for("as at 2").await;
     };
-    let limit = tokio::time::timeout(Duration::from_secs(60), changes);
     tokio::select! {
         never = snapshot.run() => match never {},
-        changed = limit => changed.unwrap(),
+        () = changes => {}
     }
     use std::os::unix::fs::PermissionsExt as _;
     let mode = fs::metadata(&file).unwrap().permissions().mode();

@@ -4,7 +4,6 @@ use std::io::{BufRead as _, BufReader, Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::sync::{Arc, Mutex};
 use std::thread;
-use std::time::Duration;
 
 /// Responds to `/503` with that status, and to all other paths with 200. The response has a body
 /// only if the request accepts `text/plain`.
@@ -74,15 +73,5 @@ impl App {
             );
             stream.get_mut().write_all(response.as_bytes()).ok()?;
         }
-    }
-}
-
-/// Waits for up to a minute until `condition` holds.
-#[expect(clippy::disallowed_types, reason = "the test waits for a real Envoy")]
-pub(super) fn wait_until(what: &str, mut condition: impl FnMut() -> bool) {
-    let started = std::time::Instant::now();
-    while !condition() {
-        assert!(started.elapsed().as_secs() < 60, "timed out: {what}");
-        thread::sleep(Duration::from_millis(20));
     }
 }

@@ -1,8 +1,9 @@
 //! Failover and load distribution between zones.
 
 use torii_index::Index;
+use torii_testing::eventually_blocking;
 
-use super::app::{App, wait_until};
+use super::app::App;
 use super::network::Network;
 use super::{MTLS, client, gateway_with_rule, instance, to_service};
 
@@ -52,7 +53,7 @@ fn requests_fail_over_when_local_application_is_down_behind_running_sidecar() {
     assert!(!stats.contains("ejections_enforced_total: 0"), "{stats}");
 
     let recovered = App::start(network.address(7001));
-    wait_until("requests return to the local zone", || {
+    eventually_blocking("requests return to the local zone", || {
         assert_eq!(network.status(8080, "POST /", &[]), 200);
         recovered.count("POST") > 0
     });
@@ -92,7 +93,7 @@ fn sequential_requests_reach_all_instances_behind_ingress() {
         );
         network.run(serde_json::from_str(&config).unwrap());
         let request = format!("POST /{name}");
-        wait_until("both instances get requests", || {
+        eventually_blocking("both instances get requests", || {
             assert_eq!(network.status(port, &request, &[]), 200);
             apps.iter().all(|app| app.count(&request) > 0)
         });

@@ -3,7 +3,9 @@
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
 
-use super::app::{App, wait_until};
+use torii_testing::eventually_blocking;
+
+use super::app::App;
 use super::network::Network;
 use super::{gateway_with_rule, instance, to_service};
 
@@ -104,7 +106,7 @@ fn mirror_samples_requests_of_every_weighted_backend() {
         assert_eq!(network.status(8080, request, &[]), 200);
     }
     // Each backend's share is 100 ± 9.
-    wait_until("both backends are sampled", || {
+    eventually_blocking("both backends are sampled", || {
         [&a, &b].into_iter().all(|backend| {
             let mirrored = requests
                 .iter()

@@ -6,7 +6,9 @@ use std::sync::{Arc, Mutex};
 use std::thread;
 use std::time::Duration;
 
-use super::app::{App, wait_until};
+use torii_testing::eventually_blocking;
+
+use super::app::App;
 use super::network::Network;
 use super::{MTLS, instance};
 use crate::gateway_api_updates::{gateway, route, service};
@@ -135,7 +137,7 @@ fn udp_sessions_follow_weights_and_unusable_share_is_dropped() {
     );
     // Envoy's weighted round robin is exact but for its starting point.
     let _open: Vec<_> = (0..100).map(|_| send_datagram(&network, b"x")).collect();
-    wait_until("all datagrams are forwarded", || {
+    eventually_blocking("all datagrams are forwarded", || {
         let stats = network.send(19_000, "GET /stats?filter=sess_rx_datagrams", &[]);
         stats.contains("downstream_sess_rx_datagrams: 100")
     });
@@ -148,7 +150,7 @@ fn udp_sessions_follow_weights_and_unusable_share_is_dropped() {
                 .filter(|own| **own == port)
                 .count()
         };
-        wait_until("the backend has its share", || count() >= expected - 2);
+        eventually_blocking("the backend has its share", || count() >= expected - 2);
         assert!(count() <= expected + 2, "{port}: {}", count());
     }
 }

@@ -17,8 +17,8 @@ use torii_pipeline::{
 use torii_render::{DataplaneFeatures, Rendered, XdsSnapshot};
 use torii_resource::defaults::{DEFAULT_POLICY_REVISION, default_policies};
 use torii_resource::{Resource, ResourceKey, Stamp};
+use torii_testing::eventually_blocking;
 
-use super::app::wait_until;
 use crate::support::{bootstrap, changes, envoy, parse_resources};
 
 /// The proxies of a test, which are killed on drop.
@@ -165,7 +165,7 @@ impl Network {
             "-c",
         ]);
         self.envoys.push(envoy.arg(file).spawn().unwrap());
-        wait_until("Envoy is ready", || {
+        eventually_blocking("Envoy is ready", || {
             let exit = self.envoys.last_mut().unwrap().try_wait().unwrap();
             assert_eq!(exit, None, "Envoy exited");
             TcpStream::connect(self.address(admin)).is_ok()

@@ -4,7 +4,9 @@ use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
 use std::time::Duration;
 
-use super::app::{App, wait_until};
+use torii_testing::eventually_blocking;
+
+use super::app::App;
 use super::network::Network;
 use super::{client, instance};
 
@@ -67,7 +69,7 @@ fn sidecar_redirects_rewrites_and_mirrors() {
         assert_eq!(network.status(PORT, &format!("GET {path}"), headers), 200);
         assert_eq!(blue.count(&format!("GET {path} ")), 1, "{path}");
     }
-    wait_until("the copy arrives", || green.count("GET /?copy=1 ") == 1);
+    eventually_blocking("the copy arrives", || green.count("GET /?copy=1 ") == 1);
 }
 
 #[test]

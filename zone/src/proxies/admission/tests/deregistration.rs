@@ -9,6 +9,7 @@ use torii_ads::{DisconnectReason, ProxyEvent, ProxyProgress};
 use torii_reconcile::Reconciler as _;
 use torii_render::DataplaneFeatures;
 use torii_runtime::clock;
+use torii_testing::eventually;
 
 use super::{APPLICATION, admit, apply, call, register, stop_gracefully, stored};
 use crate::engine::snapshot_cache::SnapshotCache;
@@ -38,9 +39,14 @@ async fn self_registered_dataplane_is_deleted_with_last_stream() {
     );
     let key = second.key.clone();
     stop_gracefully(&zone, second);
-    zone.wait_until(|| stored(&zone, "gw").is_none()).await;
-    zone.wait_until(|| zone.admission.status_table.get(&key).is_none())
-        .await;
+    eventually("the Dataplane is deleted", async || {
+        stored(&zone, "gw").is_none()
+    })
+    .await;
+    eventually("the status is removed", async || {
+        zone.admission.status_table.get(&key).is_none()
+    })
+    .await;
     assert!(
         zone.store
             .view()
@@ -138,7 +144,7 @@ async fn inbounds_are_not_ready_while_proxy_is_disconnected() {
     let stream = admit(&zone, &call).await.unwrap();
     assert!(ready());
     drop(stream);
-    zone.wait_until(|| !ready()).await;
+    eventually("the inbound is not ready", async || !ready()).await;
     let again = crate::proxies::unready::mark_unready(&zone.store.view(), &id("app"));
     assert!(
         again.is_none(),
@@ -243,7 +249,10 @@ async fn zone_shutdown_keeps_dataplanes() {
     ));
     drop(stream);
     stop_gracefully(&zone, control);
-    zone.wait_until(|| stored(&zone, "x").is_none()).await;
+    eventually("the Dataplane is deleted", async || {
+        stored(&zone, "x").is_none()
+    })
+    .await;
     assert!(stored(&zone, "gw").is_some());
     zone.shutdown().await;
 }
@@ -255,6 +264,9 @@ async fn graceful_shutdown_deregisters_immediately() {
     let stream = register(&zone, "gw", &token("gw"), "edge").await.unwrap();
     stream.client_closed.cancel();
     stop_gracefully(&zone, stream);
-    zone.wait_until(|| stored(&zone, "gw").is_none()).await;
+    eventually("the Dataplane is deleted", async || {
+        stored(&zone, "gw").is_none()
+    })
+    .await;
     zone.shutdown().await;
 }

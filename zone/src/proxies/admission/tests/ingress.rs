@@ -9,6 +9,7 @@ use torii_index::ProxyId;
 use torii_proto::envoy::google::protobuf::{Value, value::Kind};
 use torii_resource::meta::label;
 use torii_runtime::clock;
+use torii_testing::eventually;
 
 use super::{APPLICATION, Call, admit, apply_text, call, register, stop_gracefully};
 use crate::cross_zone::ingress::AdvertisedServices;
@@ -53,8 +54,10 @@ fn advertised(zone: &TestZone) -> Option<Vec<(String, u32)>> {
 /// Waits until the ingress advertises exactly this service.
 async fn wait_for_advertised(zone: &TestZone, service: &str, instances: u32) {
     let expected = [(service.to_owned(), instances)];
-    zone.wait_until(|| advertised(zone).is_some_and(|services| services == expected))
-        .await;
+    eventually("the service is advertised", async || {
+        advertised(zone).is_some_and(|services| services == expected)
+    })
+    .await;
 }
 
 /// Advances the clock, then resumes it because the store runs on its own threads.
@@ -102,21 +105,29 @@ async fn ingress_advertises_services_until_disconnected() {
     let sidecar = admit(&zone, &call).await.unwrap();
     let call = ingress_call(&zone_token("east", "ingress"));
     let stream = admit(&zone, &call).await.unwrap();
-    zone.wait_until(|| current().is_some_and(|services| services == application))
-        .await;
+    eventually("the service is advertised", async || {
+        current().is_some_and(|services| services == application)
+    })
+    .await;
 
     drop(stream);
-    zone.wait_until(|| current().is_some_and(|services| services.is_empty()))
-        .await;
+    eventually("no service is advertised", async || {
+        current().is_some_and(|services| services.is_empty())
+    })
+    .await;
     let stream = admit(&zone, &call).await.unwrap();
-    zone.wait_until(|| current().is_some_and(|services| services == application))
-        .await;
+    eventually("the service is advertised", async || {
+        current().is_some_and(|services| services == application)
+    })
+    .await;
 
     stop_gracefully(&zone, sidecar);
-    zone.wait_until(|| current().is_some_and(|services| services.is_empty()))
-        .await;
+    eventually("no service is advertised", async || {
+        current().is_some_and(|services| services.is_empty())
+    })
+    .await;
     stop_gracefully(&zone, stream);
-    zone.wait_until(|| current().is_none()).await;
+    eventually("the ingress is deleted", async || current().is_none()).await;
     zone.shutdown().await;
 }
 
@@ -135,9 +146,9 @@ async fn operator_created_ingress_advertises_nothing_after_proxy_stops() {
     let _connected = admit(&zone, &call).await.unwrap();
     let call = ingress_call(&zone_token("east", "ingress"));
     let stream = admit(&zone, &call).await.unwrap();
-    zone.wait_until(|| services() == 1).await;
+    eventually("the service is advertised", async || services() == 1).await;
     stop_gracefully(&zone, stream);
-    zone.wait_until(|| services() == 0).await;
+    eventually("no service is advertised", async || services() == 0).await;
     let is_labeled = || {
         let view = zone.store.view();
         let stored = view.get(&ProxyId::ingress("in").key()).unwrap();
@@ -145,7 +156,10 @@ async fn operator_created_ingress_advertises_nothing_after_proxy_stops() {
     };
     assert!(is_labeled());
     let _reconnected = admit(&zone, &call).await.unwrap();
-    zone.wait_until(|| services() == 1 && !is_labeled()).await;
+    eventually("the ingress is restored", async || {
+        services() == 1 && !is_labeled()
+    })
+    .await;
     zone.shutdown().await;
 }
 
@@ -164,11 +178,15 @@ async fn extended_grace_period_of_ingress_is_bounded() {
 
     drop(streams);
     let disconnects = &zone.admission.disconnects;
-    zone.wait_until(|| disconnects.next_expiry().is_some())
-        .await;
+    eventually("a grace period starts", async || {
+        disconnects.next_expiry().is_some()
+    })
+    .await;
     advance_clock(2 * RECONNECT_WINDOW).await;
-    zone.wait_until(|| disconnects.next_expiry().is_some())
-        .await;
+    eventually("a grace period remains", async || {
+        disconnects.next_expiry().is_some()
+    })
+    .await;
     assert_eq!(
         disconnects.take_expired(|_| false).proxies,
         [],
@@ -177,8 +195,10 @@ async fn extended_grace_period_of_ingress_is_bounded() {
     assert_eq!(advertised(&zone).unwrap().len(), 1);
 
     advance_clock(MAX_INGRESS_GRACE_PERIOD).await;
-    zone.wait_until(|| advertised(&zone).is_some_and(|services| services.is_empty()))
-        .await;
+    eventually("no service is advertised", async || {
+        advertised(&zone).is_some_and(|services| services.is_empty())
+    })
+    .await;
     // The application is still ready, so the first proxy to reconnect finds it.
     let _reconnected = admit(&zone, &ingress).await.unwrap();
     wait_for_advertised(&zone, "app", 1).await;
@@ -215,8 +235,10 @@ async fn disconnected_cross_mesh_gateway_is_not_advertised() {
             .with_advertised_services(advertised_services.clone())
             .run(stop.clone()),
     );
-    zone.wait_until(|| advertised_services.services().is_some())
-        .await;
+    eventually("the services are computed", async || {
+        advertised_services.services().is_some()
+    })
+    .await;
     assert_eq!(advertised_services.services().unwrap()[0].instances, 1);
     stop.cancel();
 
