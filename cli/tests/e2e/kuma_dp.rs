@@ -7,13 +7,12 @@ mod replay;
 mod sidecar;
 
 use std::path::Path;
-use std::process::Stdio;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::Value;
-use tokio::process::{Child, Command};
 use torii_local::{LocalDeployment, gateway as mesh_gateway, route};
+use torii_testing::{Bootstrap, Envoy};
 
 use crate::https::HttpsClient;
 use crate::recorded::text;
@@ -135,19 +134,8 @@ async fn fetch_bootstrap_with(
     (response, document)
 }
 
-/// Starts Envoy as kuma-dp does. The process is killed when the child is dropped.
-fn start_envoy(envoy: &Path, deployment: &LocalDeployment, name: &str, document: &Value) -> Child {
-    let file = deployment.layout().file(&format!("{name}.yaml"));
-    std::fs::write(&file, document.to_string()).unwrap();
-    let log = std::fs::File::create(deployment.layout().log(name)).unwrap();
-    Command::new(envoy)
-        .args(["--disable-hot-restart", "--concurrency", "1"])
-        .args(["--log-level", "info", "--config-path"])
-        .arg(&file)
-        .stdin(Stdio::null())
-        .stdout(Stdio::null())
-        .stderr(log)
-        .kill_on_drop(true)
-        .spawn()
-        .unwrap()
+/// Starts Envoy as kuma-dp does, with a YAML file.
+fn start_envoy(envoy: &Path, document: &Value) -> Envoy {
+    let arguments = ["--disable-hot-restart", "--concurrency", "1", "-l", "info"];
+    Envoy::spawn(envoy, &arguments, Bootstrap::Yaml(&document.to_string()))
 }

@@ -1,29 +1,18 @@
 //! Test helpers that check rendered messages with `envoy --mode validate`.
 
-use std::process::Command;
-
 use serde_json::{Value, json};
 
 use crate::envoy;
+use crate::static_envoy::validation_error;
 
 /// Asserts that Envoy accepts these listeners and clusters without deprecation warnings.
 pub fn assert_accepted(listeners: &[Value], clusters: &[Value]) {
-    let envoy = envoy();
     let bootstrap = json!({
         "node": { "id": "test", "cluster": "test" },
         "staticResources": { "listeners": listeners, "clusters": clusters },
     });
-    let output = Command::new(envoy)
-        .args(["--mode", "validate", "--log-level", "warning"])
-        .args(["--config-yaml", &bootstrap.to_string()])
-        .output()
-        .unwrap();
-    let stderr = String::from_utf8_lossy(&output.stderr);
-    assert!(
-        output.status.success(),
-        "Envoy rejected {bootstrap:#}: {stderr}"
-    );
-    assert!(!stderr.contains("deprecated"), "{stderr}");
+    let error = validation_error(&envoy(), bootstrap.clone());
+    assert_eq!(error, None, "{bootstrap:#}");
 }
 
 /// Builds a listener whose HTTP connection manager has the given fields and returns 200 for every

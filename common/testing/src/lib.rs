@@ -4,6 +4,7 @@
 
 pub mod cli_reference;
 pub mod delay_relay;
+mod envoy_process;
 pub mod envoy_validate;
 mod eventually;
 mod fault_proxy;
@@ -16,6 +17,7 @@ pub mod stub_server;
 use std::env;
 use std::path::PathBuf;
 
+pub use envoy_process::{Bootstrap, Envoy};
 pub use eventually::{CheckResult, eventually, eventually_blocking};
 pub use fault_proxy::{ConnectionFault, FaultProxy};
 pub use prerequisites::{assert_declared, envoy, kubernetes, kuma_programs, shared};

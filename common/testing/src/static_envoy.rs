@@ -1,10 +1,10 @@
-//! Converts a proxy's xDS resources into a static bootstrap for a real Envoy. Tests in several
-//! crates include this file.
+//! Converts a proxy's xDS resources into a static bootstrap for a real Envoy.
 
 use std::path::Path;
-use std::process::Command;
 
 use serde_json::{Map, Value, json};
+
+use crate::{Bootstrap, Envoy};
 
 /// xDS resources as protobuf JSON, by name.
 #[derive(Debug, Default)]
@@ -124,16 +124,10 @@ fn with_route_config(scope: &Value, routes: &Map<String, Value>) -> Value {
 /// reports a deprecated field. Secret references resolve to the bootstrap's static secrets.
 pub fn validation_error(envoy: &Path, mut bootstrap: Value) -> Option<String> {
     strip_sds_configs(&mut bootstrap);
-    let dir = tempfile::tempdir().unwrap();
-    let file = dir.path().join("bootstrap.json");
-    std::fs::write(&file, bootstrap.to_string()).unwrap();
-    let output = Command::new(envoy)
-        .args(["--mode", "validate", "--log-level", "warning", "-c"])
-        .arg(&file)
-        .output()
-        .unwrap();
-    let stderr = String::from_utf8_lossy(&output.stderr).into_owned();
-    (!output.status.success() || stderr.contains("deprecated")).then_some(stderr)
+    match Envoy::validate(envoy, Bootstrap::Json(&bootstrap)) {
+        Ok(warnings) => warnings.contains("deprecated").then_some(warnings),
+        Err(log) => Some(log),
+    }
 }
 
 /// Removes every `sdsConfig`, so that secret references resolve to static secrets.

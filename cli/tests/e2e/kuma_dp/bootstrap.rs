@@ -6,6 +6,7 @@ use std::path::Path;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::Value;
+use torii_testing::{Bootstrap, Envoy};
 
 use super::{
     RECORDING, ZONE, bootstrap_request, fetch_bootstrap, issue_token, recorded_exchange,
@@ -149,26 +150,9 @@ async fn check_bootstrap(recording: &[Value], envoy: Option<&Path>) {
         "this kuma-dp version does not advertise delta xDS"
     );
     if let Some(envoy) = envoy {
-        validate(envoy, &deployment.layout().dir, &document).await;
+        Envoy::validate(envoy, Bootstrap::Yaml(&document.to_string())).unwrap();
     }
     deployment.stop().await;
-}
-
-/// Validates the bootstrap with `envoy --mode validate`.
-async fn validate(envoy: &Path, dir: &Path, document: &Value) {
-    let file = dir.join("validated.yaml");
-    std::fs::write(&file, document.to_string()).unwrap();
-    let output = tokio::process::Command::new(envoy)
-        .args(["--mode", "validate", "-c"])
-        .arg(&file)
-        .output()
-        .await
-        .unwrap();
-    assert!(
-        output.status.success(),
-        "{}",
-        String::from_utf8_lossy(&output.stderr)
-    );
 }
 
 #[tokio::test(flavor = "multi_thread")]

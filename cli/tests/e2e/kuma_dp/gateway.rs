@@ -50,7 +50,7 @@ async fn check_gateway(recording: &[Value]) {
     let token = issue_token(recording, &deployment).await;
     let (_, document) = fetch_bootstrap(recording, &deployment, &token).await;
     assert_eq!(document["dynamicResources"]["adsConfig"]["apiType"], "GRPC");
-    let mut envoy_process = start_envoy(&envoy, &deployment, PROXY, &document);
+    let mut envoy_process = start_envoy(&envoy, &document);
     wait_until_served(&deployment, "").await;
 
     // The self-registered Dataplane is synced to the global control plane with the zone's label.
@@ -89,8 +89,8 @@ async fn check_gateway(recording: &[Value]) {
         .await
         .unwrap();
     wait_until_served(&deployment, "two").await;
-    assert!(envoy_process.try_wait().unwrap().is_none(), "Envoy exited");
-    envoy_process.kill().await.unwrap();
+    assert!(envoy_process.is_running(), "Envoy exited");
+    drop(envoy_process);
 
     sidecar::check_service_probe_and_dns(&envoy, &deployment, recording).await;
     deployment.stop().await;

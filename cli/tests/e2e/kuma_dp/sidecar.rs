@@ -58,7 +58,7 @@ pub(super) async fn check_service_probe_and_dns(
     body["dataplaneResource"] = dataplane.to_string().into();
     body["dnsPort"] = dns.into();
     let (_, document) = fetch_bootstrap_with(recording, deployment, &body).await;
-    let mut envoy_process = start_envoy(envoy, deployment, NAME, &document);
+    let _envoy = start_envoy(envoy, &document);
 
     wait_for_readiness(deployment, false).await;
     let _application = TcpListener::bind((address, APPLICATION_PORT))
@@ -93,7 +93,6 @@ pub(super) async fn check_service_probe_and_dns(
         || query_dns(dns, "unknown.mesh"),
     );
     assert_eq!(unknown.await.unwrap(), (NXDOMAIN, Vec::new()));
-    envoy_process.kill().await.unwrap();
 }
 
 /// Waits until both readiness fields of the inbound match `ready`. Older Kuma versions read

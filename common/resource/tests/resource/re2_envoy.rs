@@ -2,10 +2,10 @@
 //! patterns, apart from the listed exceptions.
 
 use std::path::Path;
-use std::process::Command;
 
 use serde_json::{Value, json};
 use torii_resource::re2;
+use torii_testing::{Bootstrap, Envoy};
 
 /// Patterns that Torii deliberately rejects although Envoy accepts them.
 const REJECTED_ONLY_BY_TORII: [&str; 1] = ["(?P<n>x)(?P<n>y)"];
@@ -31,22 +31,7 @@ fn bootstrap(patterns: &[&str]) -> Value {
 }
 
 fn accepts(envoy: &Path, patterns: &[&str]) -> Result<(), String> {
-    let output = Command::new(envoy)
-        .args([
-            "--mode",
-            "validate",
-            "--log-level",
-            "error",
-            "--config-yaml",
-        ])
-        .arg(bootstrap(patterns).to_string())
-        .output()
-        .map_err(|error| error.to_string())?;
-    if output.status.success() {
-        Ok(())
-    } else {
-        Err(String::from_utf8_lossy(&output.stderr).into_owned())
-    }
+    Envoy::validate(envoy, Bootstrap::Yaml(&bootstrap(patterns).to_string())).map(drop)
 }
 
 #[test]

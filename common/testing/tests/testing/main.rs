@@ -2,5 +2,6 @@
 
 #![allow(clippy::unwrap_used, reason = "test helpers")]
 
+mod envoy;
 mod eventually;
 mod fault_proxy;

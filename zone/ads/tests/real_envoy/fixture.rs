@@ -18,10 +18,12 @@ use torii_ads::{
 };
 use torii_core::Revision;
 use torii_ir::ProxyId;
+use torii_testing::Envoy;
 
 use crate::backend::{self, Client, HttpResponse};
 use crate::config::{TypedResource, cluster, desired_config, endpoints, listener, route, runtime};
-use crate::process::{self, Envoy};
+use crate::process;
+
 /// Generous timeout that only a failing test reaches.
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -117,7 +119,7 @@ impl Fixture {
         );
         let port = || SocketAddr::from((address, process::free_port(address)));
         let (gateway, second) = (port(), port());
-        let envoy = Envoy::start(&binary, server, api);
+        let envoy = process::start_envoy(&binary, server, api);
         let mut fixture = Self {
             proxy,
             status_table,

@@ -1,60 +1,29 @@
-//! Starts and stops an Envoy process.
+//! Starts an Envoy that is configured over ADS.
 
 use std::collections::BTreeSet;
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
 use std::sync::Mutex;
 
-use tempfile::TempDir;
+use torii_testing::{Bootstrap, Envoy};
 
-/// A running Envoy. Dropping it kills the process.
-pub(crate) struct Envoy {
-    child: Child,
-    dir: TempDir,
-}
-
-impl Envoy {
-    /// Starts an Envoy that gets its configuration from the ADS server at `server`. `api` is
-    /// `DELTA_GRPC` or `GRPC`.
-    pub(crate) fn start(binary: &Path, server: SocketAddr, api: &str) -> Self {
-        let dir = tempfile::tempdir().expect("failed to create temp directory");
-        let bootstrap = dir.path().join("bootstrap.yaml");
-        std::fs::write(&bootstrap, bootstrap_yaml(server, api)).expect("failed to write bootstrap");
-        let log = std::fs::File::create(dir.path().join("log")).expect("failed to create log file");
-        let child = Command::new(binary)
-            .args([
-                "--disable-hot-restart",
-                "--concurrency",
-                "1",
-                "--drain-time-s",
-                "1",
-                "-l",
-                "info",
-                "-c",
-            ])
-            .arg(&bootstrap)
-            .stdout(Stdio::null())
-            .stderr(log)
-            .spawn()
-            .expect("failed to start Envoy");
-        Self { child, dir }
-    }
-
-    /// Returns Envoy's log, for failure messages.
-    pub(crate) fn log(&self) -> String {
-        std::fs::read_to_string(self.dir.path().join("log")).unwrap_or_default()
-    }
-}
-
-impl Drop for Envoy {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
-        if std::thread::panicking() {
-            eprintln!("Envoy's log:\n{}", self.log());
-        }
-    }
+/// Starts an Envoy that gets its configuration from the ADS server at `server`. `api` is
+/// `DELTA_GRPC` or `GRPC`.
+pub(crate) fn start_envoy(binary: &Path, server: SocketAddr, api: &str) -> Envoy {
+    let arguments = [
+        "--disable-hot-restart",
+        "--concurrency",
+        "1",
+        "--drain-time-s",
+        "1",
+        "-l",
+        "info",
+    ];
+    Envoy::spawn(
+        binary,
+        &arguments,
+        Bootstrap::Yaml(&bootstrap_yaml(server, api)),
+    )
 }
 
 /// Returns a port of `address` that was free at the time of the call, and that no earlier call

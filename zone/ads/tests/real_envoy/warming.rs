@@ -19,10 +19,11 @@ use torii_proto::envoy::service::discovery::v3::{
     DeltaDiscoveryRequest, DeltaDiscoveryResponse, DiscoveryRequest, DiscoveryResponse, Resource,
 };
 use torii_render::TypeUrl;
+use torii_testing::Envoy;
 
 use crate::backend;
 use crate::config::{TypedResource, cluster, endpoints, listener, route, runtime};
-use crate::process::{self, Envoy};
+use crate::process;
 
 const TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -117,7 +118,7 @@ impl ScriptedStream {
                 )))
                 .serve_with_incoming(TcpListenerStream::new(listener_socket)),
         );
-        let envoy = Envoy::start(&binary, server, "DELTA_GRPC");
+        let envoy = process::start_envoy(&binary, server, "DELTA_GRPC");
         let (inbound, outbound) = timeout(TIMEOUT, accepted.recv())
             .await
             .expect("timed out waiting for Envoy to connect")

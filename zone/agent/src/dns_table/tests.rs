@@ -1,6 +1,5 @@
 //! Tests DNS table polling against a real Envoy, and against a server that counts the polls.
 
-use std::process::Command;
 use std::sync::atomic::{AtomicU32, Ordering};
 
 use serde_json::{Value, json};
@@ -8,9 +7,9 @@ use tokio::net::UnixListener;
 use tokio::sync::oneshot;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
+use torii_testing::{Bootstrap, Envoy};
 
 use super::*;
-use torii_runtime::process::Child;
 
 /// Builds the listener from names §2.1 that serves these hostnames.
 fn listener(socket: &Path, names: &[&str], etag: &str) -> Value {
@@ -63,16 +62,6 @@ async fn table_tracks_envoy_and_survives_its_exit() {
         "node": { "id": "test", "cluster": "test" },
         "dynamic_resources": { "lds_config": { "path_config_source": { "path": path("lds.json") } } },
     });
-    std::fs::write(path("bootstrap.json"), bootstrap.to_string()).unwrap();
-    let mut command = Command::new(envoy);
-    command.arg("--config-path").arg(path("bootstrap.json"));
-    command.args([
-        "--disable-hot-restart",
-        "--concurrency",
-        "1",
-        "--log-level",
-        "error",
-    ]);
 
     // Polling may start before Envoy does.
     let (sender, mut tables) = watch::channel(None);
@@ -84,7 +73,8 @@ async fn table_tracks_envoy_and_survives_its_exit() {
         requests,
         async {},
     ));
-    let mut envoy = Child::spawn(command).await.unwrap();
+    let arguments = ["--disable-hot-restart", "--concurrency", "1", "-l", "error"];
+    let envoy = Envoy::spawn(&envoy, &arguments, Bootstrap::Json(&bootstrap));
     let mut wait_for = async |count: usize| {
         let updated = tables.wait_for(|names: &Option<Arc<DnsTable>>| {
             names.as_ref().is_some_and(|names| names.len() == count)
@@ -100,8 +90,7 @@ async fn table_tracks_envoy_and_survives_its_exit() {
     write(&names, "two");
     wait_for(501).await;
 
-    envoy.kill();
-    envoy.wait().await.unwrap();
+    drop(envoy);
     assert!(fetch_table(&socket, None).await.is_err());
     assert!(poller.try_join_next().is_none());
     wait_for(501).await;

@@ -3,62 +3,34 @@
 
 use std::net::{SocketAddr, TcpStream};
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
-use std::thread;
-use std::time::Duration;
 
 use serde_json::{Map, Value, json};
 
 use torii_proto::descriptor;
 use torii_render::{TypeUrl, XdsSnapshot};
+use torii_testing::Bootstrap;
 use torii_testing::static_envoy::inline_filters_and_scopes;
 
 /// A running Envoy process, which is killed on drop.
 #[derive(Debug)]
 pub(crate) struct Envoy {
-    child: Child,
-    _dir: tempfile::TempDir,
-}
-
-impl Drop for Envoy {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
-    }
+    _process: torii_testing::Envoy,
 }
 
 impl Envoy {
     /// Starts Envoy and waits until it listens on all `addresses`.
     pub(crate) fn start(binary: &Path, gateways: &[XdsSnapshot], addresses: &[SocketAddr]) -> Self {
-        let dir = tempfile::tempdir().unwrap();
-        let file = dir.path().join("bootstrap.json");
-        std::fs::write(&file, bootstrap(gateways).to_string()).unwrap();
-        let log = dir.path().join("log");
-        let child = Command::new(binary)
-            .args([
-                "--disable-hot-restart",
-                "--concurrency",
-                "2",
-                "--log-level",
-                "error",
-                "-c",
-            ])
-            .arg(&file)
-            .stdout(Stdio::null())
-            .stderr(std::fs::File::create(&log).unwrap())
-            .spawn()
-            .unwrap();
-        let mut envoy = Self { child, _dir: dir };
-        for address in addresses {
-            while TcpStream::connect(address).is_err() {
-                if let Some(status) = envoy.child.try_wait().unwrap() {
-                    let output = std::fs::read_to_string(&log).unwrap();
-                    panic!("Envoy exited with {status}: {output}");
-                }
-                thread::sleep(Duration::from_millis(20));
-            }
+        let arguments = ["--disable-hot-restart", "--concurrency", "2", "-l", "error"];
+        let mut pending = addresses.iter().peekable();
+        let is_listening = || {
+            let accepts = |address: &&SocketAddr| TcpStream::connect(address).is_ok();
+            while pending.next_if(accepts).is_some() {}
+            pending.peek().is_none()
+        };
+        let bootstrap = Bootstrap::Json(&bootstrap(gateways));
+        Self {
+            _process: torii_testing::Envoy::start(binary, &arguments, bootstrap, is_listening),
         }
-        envoy
     }
 }
 

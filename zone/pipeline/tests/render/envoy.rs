@@ -1,30 +1,21 @@
 //! Checks that a real Envoy accepts the rendered configuration without deprecation warnings.
 
 use std::path::Path;
-use std::process::Command;
 
 use torii_render::XdsSnapshot;
 
 use crate::support::{
     bootstrap, envoy, golden_inputs, golden_resources, parse_resources, render_gateway_proxy,
+    validation_error,
 };
 
 /// Asserts that Envoy validates `snapshot` without deprecation warnings.
 pub(crate) fn assert_accepted(envoy: &Path, label: &str, snapshot: &XdsSnapshot) {
-    let dir = tempfile::tempdir().unwrap();
-    let file = dir.path().join("bootstrap.json");
-    std::fs::write(&file, bootstrap(snapshot).to_string()).unwrap();
-    let output = Command::new(envoy)
-        .args(["--mode", "validate", "--log-level", "warning", "-c"])
-        .arg(&file)
-        .output()
-        .unwrap();
-    let stderr = String::from_utf8_lossy(&output.stderr);
-    assert!(
-        output.status.success(),
-        "{label}: Envoy rejected the configuration: {stderr}"
+    assert_eq!(
+        validation_error(envoy, bootstrap(snapshot)),
+        None,
+        "{label}"
     );
-    assert!(!stderr.contains("deprecated"), "{label}: {stderr}");
 }
 
 #[test]

@@ -1,13 +1,12 @@
 //! Tests the configuration of both ends of a reverse tunnel, rendered from the same two resources.
 
-use std::process::Command;
-
 use serde_json::json;
 
 use torii_index::{Index, ProxyId};
 use torii_ir::SecretString;
 use torii_pipeline::render_ingress;
 use torii_render::{ProxyIdentity, Rendered, TypeUrl};
+use torii_testing::{Bootstrap, Envoy};
 
 use crate::support::{
     bootstrap, changes, envoy, parse_resources, problem_lines, resources_as_json,
@@ -140,14 +139,8 @@ fn envoy_accepts_both_tunnel_ends() {
                 "typedConfig": {"@type": "type.googleapis.com/envoy.extensions.bootstrap.internal_listener.v3.InternalListener"},
             },
         ]);
-        let file = tempfile::NamedTempFile::with_suffix(".json").unwrap();
-        std::fs::write(file.path(), document.to_string()).unwrap();
-        let output = Command::new(&envoy)
-            .args(["--mode", "validate", "--log-level", "warning", "-c"])
-            .arg(file.path())
-            .output()
-            .unwrap();
-        let stderr = String::from_utf8_lossy(&output.stderr);
-        assert!(output.status.success(), "{name}: {stderr}");
+        if let Err(log) = Envoy::validate(&envoy, Bootstrap::Json(&document)) {
+            panic!("{name}: {log}");
+        }
     }
 }

@@ -8,7 +8,6 @@ mod clusters;
 mod routes;
 
 use std::path::Path;
-use std::process::Command;
 
 use prost_types::Duration as PolicyDuration;
 use serde_json::{Value, json};
@@ -21,6 +20,7 @@ use torii_translate::policy::retry;
 use super::{json as message, policy, with_spec};
 use torii_render::filters::{fault_injection, rate_limit};
 use torii_testing::envoy;
+use torii_testing::static_envoy::validation_error;
 
 const U32_MAX: u32 = u32::MAX;
 
@@ -165,18 +165,6 @@ fn bootstrap(log: &Path) -> Value {
 fn envoy_accepts_policies_with_extreme_values() {
     let envoy = envoy();
     let dir = tempfile::tempdir().unwrap();
-    let file = dir.path().join("bootstrap.json");
     let bootstrap = bootstrap(&dir.path().join("events.log"));
-    std::fs::write(&file, bootstrap.to_string()).unwrap();
-    let output = Command::new(envoy)
-        .args(["--mode", "validate", "--log-level", "warning", "-c"])
-        .arg(&file)
-        .output()
-        .unwrap();
-    let stderr = String::from_utf8_lossy(&output.stderr);
-    assert!(
-        output.status.success(),
-        "Envoy rejected the bootstrap: {stderr}"
-    );
-    assert!(!stderr.contains("deprecated"), "{stderr}");
+    assert_eq!(validation_error(&envoy, bootstrap), None);
 }

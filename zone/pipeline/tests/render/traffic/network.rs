@@ -2,7 +2,6 @@
 
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::{Ipv4Addr, SocketAddr, TcpStream};
-use std::process::{Child, Command};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, Ordering};
 use std::time::Duration;
@@ -17,7 +16,7 @@ use torii_pipeline::{
 use torii_render::{DataplaneFeatures, Rendered, XdsSnapshot};
 use torii_resource::defaults::{DEFAULT_POLICY_REVISION, default_policies};
 use torii_resource::{Resource, ResourceKey, Stamp};
-use torii_testing::eventually_blocking;
+use torii_testing::{Bootstrap, Envoy};
 
 use crate::support::{bootstrap, changes, envoy, parse_resources};
 
@@ -26,17 +25,9 @@ pub(super) struct Network {
     ip: Ipv4Addr,
     /// Signs the identities of all meshes. Also the only CA in the proxies' system trust store.
     ca: CertifiedIssuer<'static, KeyPair>,
+    /// Declared before `dir`, so that they are killed before their files are deleted.
+    envoys: Vec<Envoy>,
     dir: tempfile::TempDir,
-    envoys: Vec<Child>,
-}
-
-impl Drop for Network {
-    fn drop(&mut self) {
-        for envoy in &mut self.envoys {
-            let _ = envoy.kill();
-            let _ = envoy.wait();
-        }
-    }
 }
 
 impl Network {
@@ -52,8 +43,8 @@ impl Network {
         Self {
             ip: Ipv4Addr::new(127, NEXT.fetch_add(1, Ordering::Relaxed), high, low),
             ca,
-            dir,
             envoys: Vec::new(),
+            dir,
         }
     }
 
@@ -153,24 +144,12 @@ impl Network {
         let admin = 19_000 + u16::try_from(self.envoys.len()).unwrap();
         config["admin"] =
             json!({"address": {"socketAddress": {"address": self.ip, "portValue": admin}}});
-        let file = self.dir.path().join(format!("{admin}.json"));
-        std::fs::write(&file, config.to_string()).unwrap();
-        let mut envoy = Command::new(envoy());
-        envoy.args([
-            "--disable-hot-restart",
-            "--concurrency",
-            "1",
-            "-l",
-            "error",
-            "-c",
-        ]);
-        self.envoys.push(envoy.arg(file).spawn().unwrap());
-        eventually_blocking("Envoy is ready", || {
-            let exit = self.envoys.last_mut().unwrap().try_wait().unwrap();
-            assert_eq!(exit, None, "Envoy exited");
+        let arguments = ["--disable-hot-restart", "--concurrency", "1", "-l", "error"];
+        let started = Envoy::start(&envoy(), &arguments, Bootstrap::Json(&config), || {
             TcpStream::connect(self.address(admin)).is_ok()
                 && self.status(admin, "GET /ready", &[]) == 200
         });
+        self.envoys.push(started);
     }
 
     /// Sends a request such as `GET /` and returns the head of the response, and its body if that

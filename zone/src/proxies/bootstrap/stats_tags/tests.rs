@@ -1,13 +1,12 @@
 use std::collections::BTreeSet;
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
-use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use http_body_util::{BodyExt as _, Empty};
 use hyper_util::client::legacy::Client;
 use hyper_util::rt::TokioExecutor;
 use serde_json::{Value, json};
+use torii_testing::{Bootstrap, Envoy, eventually};
 
 use super::{all, to_json};
 
@@ -20,15 +19,6 @@ const KUMA_TAGS: [(&str, &str); 6] = [
     ("worker", r"(worker_([0-9]+)\.)"),
     ("listener", r"((.+?)\.)rbac\."),
 ];
-
-struct KillOnDrop(Child);
-
-impl Drop for KillOnDrop {
-    fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
-}
 
 /// Builds a bootstrap that produces stats for every tag. The RBAC filter accepts any stat prefix,
 /// so it also stands in for Kafka.
@@ -91,21 +81,19 @@ fn normalize(line: &str) -> Option<String> {
 /// watchdog stats, which appear last.
 async fn collect_stats(envoy: &Path, tags: &Value) -> BTreeSet<String> {
     let dir = tempfile::tempdir().unwrap();
-    let [config, address] = ["bootstrap.json", "address"].map(|name| dir.path().join(name));
-    std::fs::write(&config, bootstrap(tags).to_string()).unwrap();
-    let mut command = Command::new(envoy);
-    command.arg("--config-path").arg(&config);
-    command.arg("--admin-address-path").arg(&address);
-    command.args([
+    let address = dir.path().join("address");
+    let arguments = [
+        "--admin-address-path",
+        address.to_str().unwrap(),
         "--concurrency",
         "1",
         "--log-level",
         "error",
         "--use-dynamic-base-id",
-    ]);
-    let _running = KillOnDrop(command.stdout(Stdio::null()).spawn().unwrap());
+    ];
+    let _running = Envoy::spawn(envoy, &arguments, Bootstrap::Json(&bootstrap(tags)));
     let client = Client::builder(TokioExecutor::new()).build_http::<Empty<Bytes>>();
-    let scrape = || async {
+    let scrape = async || {
         let address = std::fs::read_to_string(&address).ok()?;
         let page = format!("http://{}/stats?format=prometheus", address.trim());
         let response = client.get(page.parse().ok()?).await.ok()?;
@@ -116,14 +104,7 @@ async fn collect_stats(envoy: &Path, tags: &Value) -> BTreeSet<String> {
         let has = |needle: &str| found.iter().any(|line| line.contains(needle));
         (has("status=\"14\"") && has("watchdog_mega_miss envoy_worker_id")).then_some(found)
     };
-    let started = Instant::now();
-    while started.elapsed() < Duration::from_secs(60) {
-        if let Some(found) = scrape().await {
-            return found;
-        }
-        tokio::time::sleep(Duration::from_millis(20)).await;
-    }
-    panic!("timed out waiting for gRPC and worker stats");
+    eventually("gRPC and worker stats", scrape).await
 }
 
 #[tokio::test]
