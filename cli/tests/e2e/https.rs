@@ -5,10 +5,7 @@ use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;
 
-use bytes::Bytes;
-use http::{HeaderMap, Request};
-use http_body_util::{BodyExt as _, Full};
-use hyper_util::rt::TokioIo;
+use http::Request;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, ServerName};
 use rustls::{ClientConfig, RootCertStore};
@@ -16,6 +13,7 @@ use serde_json::Value;
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 use torii_local::LocalDeployment;
+use torii_testing::{Client, Response};
 
 use crate::DEADLINE;
 
@@ -40,14 +38,6 @@ pub(crate) async fn admin_client(deployment: &LocalDeployment) -> HttpsClient {
     let token = deployment.torii(&arguments, "").await.unwrap();
     let address = (deployment.layout().node_address(0), 5682);
     HttpsClient::new(address, &deployment.layout().global_ca()).bearer(&token)
-}
-
-/// A buffered HTTP response.
-#[derive(Debug)]
-pub(crate) struct HttpsResponse {
-    pub(crate) status: u16,
-    pub(crate) headers: HeaderMap,
-    pub(crate) body: String,
 }
 
 impl HttpsClient {
@@ -81,7 +71,7 @@ impl HttpsClient {
         path: &str,
         headers: &[(&str, &str)],
         body: Option<&str>,
-    ) -> HttpsResponse {
+    ) -> Response {
         tokio::time::timeout(DEADLINE, self.exchange(method, path, headers, body))
             .await
             .unwrap_or_else(|_| panic!("{method} {path}: request timed out"))
@@ -102,17 +92,14 @@ impl HttpsClient {
         path: &str,
         headers: &[(&str, &str)],
         body: Option<&str>,
-    ) -> HttpsResponse {
+    ) -> Response {
         let tcp = TcpStream::connect(self.address).await.unwrap();
         let name = ServerName::from(self.address.ip());
         let tls = TlsConnector::from(Arc::clone(&self.config))
             .connect(name, tcp)
             .await
             .unwrap();
-        let (mut sender, connection) = hyper::client::conn::http1::handshake(TokioIo::new(tls))
-            .await
-            .unwrap();
-        tokio::spawn(connection);
+        let mut client = Client::from_stream(tls).await.unwrap();
         let mut request = Request::builder()
             .method(method)
             .uri(path)
@@ -123,32 +110,9 @@ impl HttpsClient {
         if let Some(bearer) = &self.bearer {
             request = request.header("authorization", bearer);
         }
-        let body = Bytes::from(body.unwrap_or_default().to_owned());
-        let response = sender
-            .send_request(request.body(Full::new(body)).unwrap())
+        client
+            .send(request, body.unwrap_or_default())
             .await
-            .unwrap();
-        let (head, body) = response.into_parts();
-        let body = body.collect().await.unwrap().to_bytes();
-        HttpsResponse {
-            status: head.status.as_u16(),
-            headers: head.headers,
-            body: String::from_utf8(body.to_vec()).unwrap(),
-        }
-    }
-}
-
-impl HttpsResponse {
-    /// Parses the body as JSON.
-    pub(crate) fn json(&self) -> Value {
-        serde_json::from_str(&self.body).unwrap_or_else(|error| panic!("{error}: {}", self.body))
-    }
-
-    /// Returns a header's value, or an empty string if it is absent.
-    pub(crate) fn header(&self, name: &str) -> &str {
-        let value = self.headers.get(name);
-        value
-            .and_then(|value| value.to_str().ok())
-            .unwrap_or_default()
+            .unwrap()
     }
 }

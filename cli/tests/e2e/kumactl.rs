@@ -10,8 +10,9 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use serde_json::Value;
 use torii_local::LocalDeployment;
 use torii_resource::{Access, registry};
+use torii_testing::Response;
 
-use crate::https::{HttpsClient, HttpsResponse, admin_client};
+use crate::https::{HttpsClient, admin_client};
 use crate::kuma_fixtures::load_fixture;
 use crate::recorded::{load_recording, text};
 use crate::without_envoy;
@@ -42,7 +43,7 @@ fn is_supported(exchange: &Value) -> bool {
 }
 
 /// Sends a recorded request with its headers, and checks the response status and headers.
-async fn replay(client: &HttpsClient, exchange: &Value, label: &str) -> HttpsResponse {
+async fn replay(client: &HttpsClient, exchange: &Value, label: &str) -> Response {
     let headers: Vec<(&str, &str)> = exchange["request_headers"]
         .as_object()
         .unwrap()

@@ -9,9 +9,6 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use base64::Engine as _;
-use bytes::Bytes;
-use http_body_util::Empty;
-use hyper_util::rt::TokioIo;
 use rcgen::{CertificateParams, KeyPair};
 use rustls::pki_types::{CertificateDer, ServerName};
 use rustls::{ClientConfig, RootCertStore};
@@ -19,6 +16,7 @@ use tokio::net::TcpStream;
 use tokio::time::MissedTickBehavior;
 use tokio_rustls::TlsConnector;
 use torii_local::{HttpProbe, LocalDeployment, wait_until};
+use torii_testing::Client;
 
 use crate::{DEADLINE, binary, with_envoy};
 
@@ -229,15 +227,10 @@ async fn request_over_tls(
         .ok_or("the server presented no certificate")?
         .clone()
         .into_owned();
-    let (mut sender, connection) = hyper::client::conn::http1::handshake(TokioIo::new(tls)).await?;
-    tokio::spawn(connection);
-    let request = http::Request::get("/")
-        .header("host", HOST)
-        .body(Empty::<Bytes>::new())?;
-    Ok((
-        sender.send_request(request).await?.status().as_u16(),
-        presented,
-    ))
+    let mut client = Client::from_stream(tls).await?;
+    let request = http::Request::get("/").header("host", HOST);
+    let response = client.send_streaming(request, "").await?;
+    Ok((response.status().as_u16(), presented))
 }
 
 /// A demo application that responds with its name.

@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, reason = "test helpers")]
 
 pub mod cli_reference;
+mod client;
 pub mod delay_relay;
 mod envoy_process;
 pub mod envoy_validate;
@@ -17,6 +18,7 @@ pub mod stub_server;
 use std::env;
 use std::path::PathBuf;
 
+pub use client::{Client, Response};
 pub use envoy_process::{Bootstrap, Envoy};
 pub use eventually::{CheckResult, eventually, eventually_blocking};
 pub use fault_proxy::{ConnectionFault, FaultProxy};

@@ -191,6 +191,7 @@ mod tests {
     use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
     use tokio::net::{TcpStream, UnixListener};
     use tokio::sync::watch;
+    use torii_testing::Client;
 
     use super::*;
 
@@ -209,13 +210,9 @@ mod tests {
         })
     }
 
-    async fn status(address: SocketAddr, path: &str) -> String {
-        let mut stream = TcpStream::connect(address).await.unwrap();
-        let request = format!("GET {path} HTTP/1.1\r\nhost: x\r\nconnection: close\r\n\r\n");
-        stream.write_all(request.as_bytes()).await.unwrap();
-        let mut response = String::new();
-        stream.read_to_string(&mut response).await.unwrap();
-        response[9..12].to_owned()
+    async fn status(address: SocketAddr, path: &str) -> u16 {
+        let mut client = Client::connect(address).await.unwrap();
+        client.get("x", path).await.unwrap().status
     }
 
     #[test]
@@ -253,40 +250,40 @@ mod tests {
         let health = format!("/{app_port}/health");
         assert_eq!(
             status(port.address, &health).await,
-            "418",
+            418,
             "the application's status"
         );
         let other = format!("/{app_port}/secret");
-        assert_eq!(status(port.address, &other).await, "404");
-        assert_eq!(status(port.address, "/ready").await, "503", "no Envoy yet");
+        assert_eq!(status(port.address, &other).await, 404);
+        assert_eq!(status(port.address, "/ready").await, 503, "no Envoy yet");
         let waiting = tokio::spawn(status(port.address, "/ready?wait"));
         let live = envoy(&socket, "200 OK");
         assert_eq!(
             status(port.address, "/ready").await,
-            "503",
+            503,
             "no DNS table yet"
         );
         table_tx.send_replace(Some(Arc::default()));
-        assert_eq!(status(port.address, "/ready").await, "200");
-        assert_eq!(waiting.await.unwrap(), "200");
-        assert_eq!(status(port.address, "/healthy").await, "200");
+        assert_eq!(status(port.address, "/ready").await, 200);
+        assert_eq!(waiting.await.unwrap(), 200);
+        assert_eq!(status(port.address, "/healthy").await, 200);
         assert_eq!(
             status(port.address, "/stats").await,
-            "404",
+            404,
             "other admin endpoints are not exposed"
         );
         live.abort();
         std::fs::remove_file(&socket).unwrap();
         let draining = envoy(&socket, "503 Service Unavailable");
-        assert_eq!(status(port.address, "/ready").await, "503");
+        assert_eq!(status(port.address, "/ready").await, 503);
         assert_eq!(
             status(port.address, "/healthy").await,
-            "200",
+            200,
             "a draining Envoy is alive"
         );
         draining.abort();
         std::fs::remove_file(&socket).unwrap();
-        assert_eq!(status(port.address, "/healthy").await, "503");
+        assert_eq!(status(port.address, "/healthy").await, 503);
         let address = port.address;
         let second = ReadinessPort::open(
             (address, None),

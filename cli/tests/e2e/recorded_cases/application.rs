@@ -12,7 +12,8 @@ use hyper::body::Incoming;
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
 use serde_json::json;
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::TcpListener;
+use torii_testing::Client;
 
 use super::case::{ApplicationReply, CaseAnswer, CaseRequest};
 use crate::DEADLINE;
@@ -102,9 +103,7 @@ impl CaseApplications {
 
 /// Returns the response, or `None` if the connection is refused or closed first.
 async fn exchange(proxy: SocketAddr, request: &CaseRequest) -> Option<Response<Incoming>> {
-    let stream = TokioIo::new(TcpStream::connect(proxy).await.ok()?);
-    let (mut sender, connection) = hyper::client::conn::http1::handshake(stream).await.ok()?;
-    tokio::spawn(connection);
+    let mut client = Client::connect(proxy).await.ok()?;
     let mut builder = Request::builder()
         .method(&*request.method)
         .uri(&request.path)
@@ -112,6 +111,5 @@ async fn exchange(proxy: SocketAddr, request: &CaseRequest) -> Option<Response<I
     for (name, value) in &request.headers {
         builder = builder.header(name, value);
     }
-    let request = builder.body(Empty::<Bytes>::new()).unwrap();
-    sender.send_request(request).await.ok()
+    client.send_streaming(builder, "").await.ok()
 }

@@ -2,6 +2,7 @@
 
 #![allow(clippy::unwrap_used, reason = "test helpers")]
 
+mod client;
 mod envoy;
 mod eventually;
 mod fault_proxy;

@@ -2,7 +2,8 @@
 
 use std::net::Ipv4Addr;
 
-use crate::backend::Client;
+use torii_testing::Client;
+
 use crate::config::{extension, listener_with_extension, route, runtime};
 use crate::fixture::Fixture;
 
@@ -30,7 +31,7 @@ async fn check_extension_update(address: Ipv4Addr, api: &str) {
         fixture.apply(&[&fixed[..], &[extension("limit", status)]].concat());
         fixture.wait_for_ack().await;
         // Reusing the connection proves that the listener was not replaced.
-        let response = client.get().await.expect("request failed");
+        let response = client.get("gateway", "/").await.expect("request failed");
         assert_eq!(u32::from(response.status), status, "{api}");
     }
     fixture.apply(&[

@@ -18,9 +18,9 @@ use torii_ads::{
 };
 use torii_core::Revision;
 use torii_ir::ProxyId;
-use torii_testing::Envoy;
+use torii_testing::{Client, Envoy, Response};
 
-use crate::backend::{self, Client, HttpResponse};
+use crate::backend;
 use crate::config::{TypedResource, cluster, desired_config, endpoints, listener, route, runtime};
 use crate::process;
 
@@ -211,13 +211,13 @@ impl Fixture {
     pub(crate) async fn wait_for_response(
         &self,
         addr: SocketAddr,
-        condition: impl Fn(&HttpResponse) -> bool,
+        condition: impl Fn(&Response) -> bool,
     ) {
         let deadline = Instant::now() + TIMEOUT;
         let mut last = None;
         while Instant::now() < deadline {
-            if let Some(mut client) = Client::connect(addr).await
-                && let Ok(response) = client.get().await
+            if let Ok(mut client) = Client::connect(addr).await
+                && let Ok(response) = client.get("gateway", "/").await
             {
                 if condition(&response) {
                     return;
@@ -234,7 +234,7 @@ impl Fixture {
 pub(crate) struct Load {
     count: Arc<AtomicUsize>,
     stop: CancellationToken,
-    responses: tokio::task::JoinHandle<Vec<HttpResponse>>,
+    responses: tokio::task::JoinHandle<Vec<Response>>,
 }
 
 impl Load {
@@ -251,7 +251,7 @@ impl Load {
             let mut ticker = tokio::time::interval(Duration::from_millis(1));
             while !stopped.is_cancelled() {
                 ticker.tick().await;
-                responses.push(client.get_host(host).await.expect("request failed"));
+                responses.push(client.get(host, "/").await.expect("request failed"));
                 counter.fetch_add(1, Ordering::Relaxed);
             }
             responses
@@ -276,7 +276,7 @@ impl Load {
         }
     }
 
-    pub(crate) async fn finish(self) -> Vec<HttpResponse> {
+    pub(crate) async fn finish(self) -> Vec<Response> {
         self.stop.cancel();
         self.responses.await.expect("load task panicked")
     }

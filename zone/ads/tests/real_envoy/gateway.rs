@@ -8,8 +8,8 @@ use tokio::time::Instant;
 use torii_ads::ProxyStatus;
 use torii_core::Revision;
 use torii_render::TypeUrl;
+use torii_testing::{Client, Response};
 
-use crate::backend::{Client, HttpResponse};
 use crate::config::{
     TypedResource, cluster, cluster_without_source, dns_cluster, health_checked_cluster,
     invalid_route, route,
@@ -22,7 +22,7 @@ async fn e2e_gateway_starts_and_applies_header_change() {
     let mut fixture = Fixture::start(Ipv4Addr::new(127, 0, 0, 61), "DELTA_GRPC").await;
     fixture
         .wait_for_response(fixture.gateway, |response| {
-            response.status == 200 && response.body == "blue" && response.version == "0"
+            response.status == 200 && response.body == "blue" && response.header("x-version") == "0"
         })
         .await;
     let status = fixture
@@ -41,9 +41,9 @@ async fn e2e_gateway_starts_and_applies_header_change() {
     let mut client = Client::connect(fixture.gateway)
         .await
         .expect("failed to connect");
-    let response = client.get().await.expect("request failed");
+    let response = client.get("gateway", "/").await.expect("request failed");
     assert_eq!(
-        (response.status, response.version.as_str()),
+        (response.status, response.header("x-version")),
         (200, "1"),
         "an acknowledged revision must be served"
     );
@@ -69,15 +69,18 @@ async fn e2e_service_is_reachable_when_health_check_log_is_unwritable() {
 
 /// Asserts that all responses are 200, that header and body come from the same change, and that
 /// changes never go backward.
-fn assert_consistent(responses: &[HttpResponse]) {
+fn assert_consistent(responses: &[Response]) {
     let failed: Vec<_> = responses
         .iter()
         .filter(|response| response.status != 200)
         .collect();
-    assert_eq!(failed, Vec::<&HttpResponse>::new());
+    assert_eq!(failed, Vec::<&Response>::new());
     let mut last = 0;
     for response in responses {
-        let change: u32 = response.version.parse().expect("x-version is a number");
+        let change: u32 = response
+            .header("x-version")
+            .parse()
+            .expect("x-version is a number");
         assert_eq!(response.body, backend_for(change), "change {change}");
         assert!(change >= last, "went back from change {last} to {change}");
         last = change;
@@ -136,7 +139,9 @@ async fn backend_changes_under_load(address: Ipv4Addr, api: &str) {
     );
     assert_consistent(&responses);
     assert_eq!(
-        responses.last().map(|response| response.version.as_str()),
+        responses
+            .last()
+            .map(|response| response.header("x-version")),
         Some("40")
     );
 }
@@ -172,7 +177,9 @@ async fn e2e_change_while_disconnected_is_applied_after_reconnect() {
     let responses = load.finish().await;
     assert_consistent(&responses);
     assert_eq!(
-        responses.last().map(|response| response.version.as_str()),
+        responses
+            .last()
+            .map(|response| response.header("x-version")),
         Some("3")
     );
 }
@@ -210,17 +217,21 @@ async fn e2e_rejected_route_is_reported_and_does_not_block_others() {
         (Revision(2), Revision(1))
     );
     fixture
-        .wait_for_response(fixture.second, |response| response.version == "moved")
+        .wait_for_response(fixture.second, |response| {
+            response.header("x-version") == "moved"
+        })
         .await;
     fixture
         .wait_for_response(fixture.gateway, |response| {
-            response.version == "0" && response.body == "blue"
+            response.header("x-version") == "0" && response.body == "blue"
         })
         .await;
     fixture.apply(&fixture.two_routes("blue", "fixed", "blue"));
     assert_eq!(fixture.wait_for_ack().await.rejections, []);
     fixture
-        .wait_for_response(fixture.gateway, |response| response.version == "fixed")
+        .wait_for_response(fixture.gateway, |response| {
+            response.header("x-version") == "fixed"
+        })
         .await;
 }
 
@@ -259,7 +270,7 @@ async fn e2e_rejected_clusters_affect_only_their_own_routes() {
     );
     fixture
         .wait_for_response(fixture.gateway, |response| {
-            response.body == "green" && response.version == "1"
+            response.body == "green" && response.header("x-version") == "1"
         })
         .await;
     fixture
@@ -277,7 +288,7 @@ async fn e2e_cluster_waiting_for_dns_does_not_delay_others() {
     fixture.apply(&resources);
     fixture
         .wait_for_response(fixture.gateway, |response| {
-            response.body == "green" && response.version == "1"
+            response.body == "green" && response.header("x-version") == "1"
         })
         .await;
     fixture

@@ -3,8 +3,8 @@
 use std::net::{Ipv4Addr, SocketAddr};
 
 use torii_render::{ScopedListeners, ScopedRouteTables, XdsResource, XdsSnapshot};
+use torii_testing::{Client, Response};
 
-use crate::backend::{Client, HttpResponse};
 use crate::config::{TypedResource, hosts, listener, route, runtime, scope, scoped_listener};
 use crate::fixture::{Fixture, Load};
 
@@ -14,9 +14,9 @@ fn host(name: &str, header: &str, backend: &str) -> [TypedResource; 2] {
     [scope(name), route(name, header, backend)]
 }
 
-async fn get(addr: SocketAddr, host: &str) -> HttpResponse {
+async fn get(addr: SocketAddr, host: &str) -> Response {
     let mut client = Client::connect(addr).await.expect("failed to connect");
-    client.get_host(host).await.expect("request failed")
+    client.get(host, "/").await.expect("request failed")
 }
 
 async fn check_host_churn(address: Ipv4Addr, api: &str) {
@@ -35,7 +35,11 @@ async fn check_host_churn(address: Ipv4Addr, api: &str) {
         fixture.apply(&[&fixed[..], &one, &two, &green].concat());
         fixture.wait_for_ack().await;
         let response = get(fixture.gateway, "two:80").await;
-        assert_eq!((response.status, response.version), (200, header), "{api}");
+        assert_eq!(
+            (response.status, response.header("x-version")),
+            (200, &*header),
+            "{api}"
+        );
         fixture.apply(&[&fixed[..], &one].concat());
         fixture.wait_for_ack().await;
         assert_eq!(get(fixture.gateway, "two").await.status, 404, "{api}");
@@ -44,7 +48,10 @@ async fn check_host_churn(address: Ipv4Addr, api: &str) {
     let responses = load.finish().await;
     assert!(responses.iter().all(|response| response.status == 200));
     assert_eq!(
-        responses.last().expect("at least one response").version,
+        responses
+            .last()
+            .expect("at least one response")
+            .header("x-version"),
         "10"
     );
 }
@@ -76,7 +83,7 @@ async fn check_listener_churn(address: Ipv4Addr, api: &str) {
             "{api} {round}"
         );
         // Envoy closes a listener's sockets shortly after it ACKs the removal.
-        while Client::connect(fixture.second).await.is_some() {
+        while Client::connect(fixture.second).await.is_ok() {
             tokio::task::yield_now().await;
         }
         // The first response must succeed, because the listener must not accept connections before
@@ -84,8 +91,8 @@ async fn check_listener_churn(address: Ipv4Addr, api: &str) {
         let two = host("two", "0", "blue");
         fixture.apply(&[&first[..], &second, &one, &two, &blue].concat());
         let response = loop {
-            if let Some(mut client) = Client::connect(fixture.second).await {
-                break client.get_host("two").await.expect("request failed");
+            if let Ok(mut client) = Client::connect(fixture.second).await {
+                break client.get("two", "/").await.expect("request failed");
             }
             tokio::task::yield_now().await;
         };
@@ -176,7 +183,10 @@ async fn check_host_moves(address: Ipv4Addr, api: &str) {
             .await
             .expect("failed to connect");
         for (host, body) in [("one.example.com", "green"), ("two.example.com", "blue")] {
-            let response = balancer.get_forwarded("2001:db8::1", host).await;
+            let request = hyper::Request::get("/")
+                .header("host", host)
+                .header("x-forwarded-for", "2001:db8::1");
+            let response = balancer.send(request, "").await;
             assert_eq!(response.expect("request failed").body, body, "{api} {host}");
         }
         fixture.apply(&to_scoped(&alone, &mut tables, &mut listeners));
@@ -185,11 +195,7 @@ async fn check_host_moves(address: Ipv4Addr, api: &str) {
     }
     let responses = load.finish().await;
     let failed = responses.iter().filter(|response| response.status != 200);
-    assert_eq!(
-        failed.collect::<Vec<_>>(),
-        Vec::<&HttpResponse>::new(),
-        "{api}"
-    );
+    assert_eq!(failed.collect::<Vec<_>>(), Vec::<&Response>::new(), "{api}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -15,8 +15,9 @@ use torii_render::tls::secret;
 use torii_render::{DataplaneFeatures, TypeUrl, XdsResource, XdsSnapshot, split_sidecar_listeners};
 use torii_resource::format::universal;
 use torii_resource::{Resource, Stamp};
+use torii_testing::Client;
 
-use crate::backend::{self, Client};
+use crate::backend;
 use crate::config::{TypedResource, runtime};
 use crate::fixture::Fixture;
 use crate::process::free_port;
@@ -109,7 +110,14 @@ async fn check_destination_change(address: Ipv4Addr, api: &str, protocol: &str) 
             .wait_for_response(at, |response| response.body == "old")
             .await;
         let mut client = Client::connect(at).await.expect("failed to connect");
-        assert_eq!(client.get().await.expect("request failed").body, "old");
+        assert_eq!(
+            client
+                .get("gateway", "/")
+                .await
+                .expect("request failed")
+                .body,
+            "old"
+        );
         clients.push(client);
     }
     fixture.apply(&outbounds(at, (protocol, "new"), services));
@@ -120,10 +128,13 @@ async fn check_destination_change(address: Ipv4Addr, api: &str, protocol: &str) 
     let [kept, cut] = &mut clients[..] else {
         panic!("expected two clients");
     };
-    let until_closed = async { while cut.get().await.is_ok() {} };
+    let until_closed = async { while cut.get("gateway", "/").await.is_ok() {} };
     let closed = timeout(TIMEOUT, until_closed).await;
     closed.expect("Envoy should close the connections of a changed listener");
-    let response = kept.get().await.expect("the connection should stay open");
+    let response = kept
+        .get("gateway", "/")
+        .await
+        .expect("the connection should stay open");
     let expected = if protocol == "tcp" { "old" } else { "new" };
     assert_eq!(response.body, expected, "{api}");
 }

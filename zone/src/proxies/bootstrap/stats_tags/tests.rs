@@ -1,12 +1,8 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use bytes::Bytes;
-use http_body_util::{BodyExt as _, Empty};
-use hyper_util::client::legacy::Client;
-use hyper_util::rt::TokioExecutor;
 use serde_json::{Value, json};
-use torii_testing::{Bootstrap, Envoy, eventually};
+use torii_testing::{Bootstrap, Client, Envoy, eventually};
 
 use super::{all, to_json};
 
@@ -92,14 +88,12 @@ async fn collect_stats(envoy: &Path, tags: &Value) -> BTreeSet<String> {
         "--use-dynamic-base-id",
     ];
     let _running = Envoy::spawn(envoy, &arguments, Bootstrap::Json(&bootstrap(tags)));
-    let client = Client::builder(TokioExecutor::new()).build_http::<Empty<Bytes>>();
     let scrape = async || {
         let address = std::fs::read_to_string(&address).ok()?;
-        let page = format!("http://{}/stats?format=prometheus", address.trim());
-        let response = client.get(page.parse().ok()?).await.ok()?;
-        let body = response.into_body().collect().await.ok()?.to_bytes();
-        let text = String::from_utf8(body.into()).ok()?;
-        let lines = text.lines().filter(|line| !line.starts_with('#'));
+        let address = address.trim();
+        let mut client = Client::connect(address.parse().ok()?).await.ok()?;
+        let page = client.get(address, "/stats?format=prometheus").await.ok()?;
+        let lines = page.body.lines().filter(|line| !line.starts_with('#'));
         let found: BTreeSet<String> = lines.filter_map(normalize).collect();
         let has = |needle: &str| found.iter().any(|line| line.contains(needle));
         (has("status=\"14\"") && has("watchdog_mega_miss envoy_worker_id")).then_some(found)
