@@ -1,18 +1,12 @@
 //! `torii dp run` with a real Envoy: graceful shutdown and token renewal.
 
-use std::convert::Infallible;
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use http::Response;
 use http::header::CONNECTION;
-use http::{Request, Response};
-use http_body_util::Full;
-use hyper::body::{Bytes, Incoming};
-use hyper::server::conn::http1;
-use hyper::service::service_fn;
-use hyper_util::rt::TokioIo;
-use tokio::net::TcpListener;
 use torii_local::{HttpProbe, LocalDeployment, route_with_header, wait_until};
+use torii_testing::serve_http;
 
 use crate::{DEADLINE, wait_for_change_header, with_envoy};
 
@@ -23,18 +17,13 @@ const SLOW_DELAY: Duration = Duration::from_secs(3);
 
 /// Starts an application that responds to `/slow` after a delay.
 async fn start_application(address: SocketAddr) {
-    let listener = TcpListener::bind(address).await.unwrap();
-    tokio::spawn(async move {
-        while let Ok((stream, _)) = listener.accept().await {
-            let service = service_fn(|request: Request<Incoming>| async move {
-                if request.uri().path() == "/slow" {
-                    tokio::time::sleep(SLOW_DELAY).await;
-                }
-                Ok::<_, Infallible>(Response::new(Full::new(Bytes::from_static(b"east"))))
-            });
-            tokio::spawn(http1::Builder::new().serve_connection(TokioIo::new(stream), service));
+    serve_http(address, |request| async move {
+        if request.uri().path() == "/slow" {
+            tokio::time::sleep(SLOW_DELAY).await;
         }
-    });
+        Response::new("east".to_owned())
+    })
+    .await;
 }
 
 /// Number of `Connection: close` responses after which a client stops sending requests.

@@ -5,6 +5,7 @@
 pub mod cli_reference;
 mod client;
 pub mod delay_relay;
+mod echo_server;
 mod envoy_process;
 pub mod envoy_validate;
 mod eventually;
@@ -19,6 +20,7 @@ use std::env;
 use std::path::PathBuf;
 
 pub use client::{Client, Response};
+pub use echo_server::{EchoServer, serve_http};
 pub use envoy_process::{Bootstrap, Envoy};
 pub use eventually::{CheckResult, eventually, eventually_blocking};
 pub use fault_proxy::{ConnectionFault, FaultProxy};

@@ -2,48 +2,15 @@
 
 use std::convert::Infallible;
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex};
 
-use bytes::Bytes;
 use http::{HeaderMap, HeaderValue, Request, Response, Version};
 use http_body_util::{BodyExt as _, Full};
 use hyper::body::Incoming;
-use hyper::server::conn::{http1, http2};
+use hyper::server::conn::http2;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
-
-/// An HTTP server that records the host and path of every request.
-#[derive(Clone, Debug, Default)]
-pub(super) struct RecordingBackend(Arc<Mutex<Vec<String>>>);
-
-impl RecordingBackend {
-    pub(super) async fn start(address: SocketAddr) -> Self {
-        let listener = TcpListener::bind(address).await.unwrap();
-        let backend = Self::default();
-        let requests = backend.clone();
-        tokio::spawn(async move {
-            while let Ok((stream, _)) = listener.accept().await {
-                let requests = requests.clone();
-                let service = service_fn(move |request: Request<Incoming>| {
-                    let host = request.headers()["host"].to_str().unwrap();
-                    let line = format!("{host}{}", request.uri());
-                    requests.0.lock().unwrap().push(line);
-                    async { Ok::<_, Infallible>(Response::new(Full::<Bytes>::default())) }
-                });
-                let connection =
-                    http1::Builder::new().serve_connection(TokioIo::new(stream), service);
-                tokio::spawn(connection);
-            }
-        });
-        backend
-    }
-
-    pub(super) fn requests(&self) -> Vec<String> {
-        self.0.lock().unwrap().clone()
-    }
-}
 
 /// Starts a gRPC server that echoes the request body, followed by an OK status trailer.
 pub(super) async fn start_grpc(address: SocketAddr) {

@@ -4,8 +4,8 @@ use std::net::SocketAddr;
 
 use torii_api_types::status::ProxyState;
 use torii_local::{LocalDeployment, wait_until};
+use torii_testing::EchoServer;
 
-use super::backend::RecordingBackend;
 use super::runner::ExampleRunner;
 use super::tls::Connection;
 use super::{backend, protocols, start_deployment, stop_deployment};
@@ -77,13 +77,10 @@ async fn check_egress_rewrites_host_and_forwards_trailers(deployment: &LocalDepl
     let address = deployment.layout().zone_address(0);
     backend::start_grpc(SocketAddr::from((address, 5153))).await;
     // `Host` is rewritten only if the address is a hostname, so use `localhost`.
-    let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-    let named = listener.local_addr().unwrap();
-    drop(listener);
-    let recorder = RecordingBackend::start(named).await;
+    let named = EchoServer::start(([127, 0, 0, 1], 0), "named").await;
     let resources = EXTERNAL_SERVICES
         .replace("GREETER", &format!("{address}:5153"))
-        .replace("NAMED", &format!("localhost:{}", named.port()));
+        .replace("NAMED", &format!("localhost:{}", named.address.port()));
     deployment.apply_and_wait(&resources).await.unwrap();
     let gateway = SocketAddr::from((address, 8096));
     let url = format!("http://{gateway}/named");
@@ -96,7 +93,7 @@ async fn check_egress_rewrites_host_and_forwards_trailers(deployment: &LocalDepl
     })
     .await
     .unwrap();
-    assert_eq!(recorder.requests(), ["localhost/named"]);
+    assert_eq!(named.urls(), ["localhost/named"]);
     assert_eq!(protocols::grpc_call(gateway, "/by.Egress/Greet").await, "0");
 }
 

@@ -1,10 +1,8 @@
 //! Route examples: matching, filters and backend selection.
 
-use std::net::SocketAddr;
-
 use torii_local::{LocalDeployment, wait_until};
+use torii_testing::EchoServer;
 
-use super::backend::RecordingBackend;
 use super::runner::ExampleRunner;
 use super::{start_deployment, stop_deployment};
 use crate::DEADLINE;
@@ -31,10 +29,10 @@ async fn route_examples_match_readmes() {
 
 async fn check_mirror_receives_request(deployment: &LocalDeployment, runner: &mut ExampleRunner) {
     let address = deployment.layout().zone_address(0);
-    let mirror = RecordingBackend::start(SocketAddr::from((address, 5104))).await;
+    let mirror = EchoServer::start((address, 5104), "mirror").await;
     runner.run_example("mirror").await;
     wait_until("the mirrored request arrives", DEADLINE, || async {
-        let requests = mirror.requests();
+        let requests = mirror.urls();
         (requests == ["shop.example.com/cart"])
             .then_some(())
             .ok_or_else(|| format!("{requests:?}"))

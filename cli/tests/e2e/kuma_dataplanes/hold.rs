@@ -1,17 +1,10 @@
 //! A recorded Kuma zone that already has proxies when it first connects.
 
-use std::convert::Infallible;
-
-use bytes::Bytes;
-use http::{Request, Response};
-use http_body_util::Full;
-use hyper::body::Incoming;
-use hyper::service::service_fn;
-use hyper_util::rt::TokioIo;
+use http::Response;
 use serde_json::{Value, json};
-use tokio::net::TcpListener;
 use torii_local::{LocalDeployment, wait_until};
 use torii_proto::envoy::service::discovery::v3::DeltaDiscoveryRequest;
+use torii_testing::serve_http;
 
 use super::{FakeZone, NAMES, ZONE, connect, first_responses, wait_for_dataplanes};
 use crate::https::admin_client;
@@ -22,7 +15,7 @@ use crate::{DEADLINE, without_envoy};
 
 /// Serves the lists of a Kuma whose mesh has one Deny, and returns its URL.
 async fn start_kuma_api() -> String {
-    let service = service_fn(|request: Request<Incoming>| async move {
+    let address = serve_http(([127, 0, 0, 1], 0), |request| async move {
         let from = json!([{"targetRef": {"kind": "Mesh"}, "default": {"action": "Deny"}}]);
         let (status, item) = match request.uri().path() {
             "/meshes" => (200, json!({"type": "Mesh", "name": "default"})),
@@ -33,18 +26,12 @@ async fn start_kuma_api() -> String {
             _ => (404, Value::Null),
         };
         let list = json!({"total": 1, "items": [item], "next": null});
-        let body = Full::new(Bytes::from(list.to_string()));
-        Ok::<_, Infallible>(Response::builder().status(status).body(body).unwrap())
+        Response::builder()
+            .status(status)
+            .body(list.to_string())
+            .unwrap()
     });
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let url = format!("http://{}", listener.local_addr().unwrap());
-    tokio::spawn(async move {
-        while let Ok((stream, _)) = listener.accept().await {
-            let server = hyper::server::conn::http1::Builder::new();
-            tokio::spawn(server.serve_connection(TokioIo::new(stream), service));
-        }
-    });
-    url
+    format!("http://{}", address.await)
 }
 
 #[tokio::test(flavor = "multi_thread")]

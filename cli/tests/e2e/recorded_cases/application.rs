@@ -1,19 +1,13 @@
 //! The applications behind the sidecars, and the client that sends a recorded request.
 
-use std::convert::Infallible;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use bytes::Bytes;
 use http::{Request, Response};
-use http_body_util::Empty;
 use hyper::body::Incoming;
-use hyper::service::service_fn;
-use hyper_util::rt::TokioIo;
 use serde_json::json;
-use tokio::net::TcpListener;
-use torii_testing::Client;
+use torii_testing::{Client, serve_http};
 
 use super::case::{ApplicationReply, CaseAnswer, CaseRequest};
 use crate::DEADLINE;
@@ -33,9 +27,8 @@ struct Exchange {
 impl CaseApplications {
     /// Starts an application that answers with its name in the header `x-backend`.
     pub(super) async fn start(&self, name: &str, address: SocketAddr) {
-        let listener = TcpListener::bind(address).await.unwrap();
         let (shared, name) = (self.clone(), name.to_owned());
-        let service = service_fn(move |request: Request<Incoming>| {
+        let respond = move |request: Request<Incoming>| {
             let host = request
                 .headers()
                 .get("host")
@@ -48,20 +41,13 @@ impl CaseApplications {
             exchange.attempts.push(attempt);
             let ApplicationReply { status, delay } = exchange.reply;
             let response = Response::builder().status(status.unwrap_or(200));
-            let response = response
-                .header("x-backend", &name)
-                .body(Empty::<Bytes>::new());
+            let response = response.header("x-backend", &name).body(String::new());
             async move {
                 tokio::time::sleep(Duration::from_secs_f64(delay)).await;
-                Ok::<_, Infallible>(response.unwrap())
+                response.unwrap()
             }
-        });
-        tokio::spawn(async move {
-            while let Ok((stream, _)) = listener.accept().await {
-                let server = hyper::server::conn::http1::Builder::new();
-                tokio::spawn(server.serve_connection(TokioIo::new(stream), service.clone()));
-            }
-        });
+        };
+        serve_http(address, respond).await;
     }
 
     /// Sends a request to a proxy on a new connection.

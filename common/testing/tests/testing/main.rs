@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used, reason = "test helpers")]
 
 mod client;
+mod echo_server;
 mod envoy;
 mod eventually;
 mod fault_proxy;

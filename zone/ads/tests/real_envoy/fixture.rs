@@ -18,9 +18,8 @@ use torii_ads::{
 };
 use torii_core::Revision;
 use torii_ir::ProxyId;
-use torii_testing::{Client, Envoy, Response};
+use torii_testing::{Client, EchoServer, Envoy, Response};
 
-use crate::backend;
 use crate::config::{TypedResource, cluster, desired_config, endpoints, listener, route, runtime};
 use crate::process;
 
@@ -92,8 +91,8 @@ impl Fixture {
     pub(crate) async fn start(address: Ipv4Addr, api: &str) -> Self {
         let binary = torii_testing::envoy();
         let (blue, green) = (
-            backend::serve(address, "blue").await,
-            backend::serve(address, "green").await,
+            EchoServer::start((address, 0), "blue").await.address,
+            EchoServer::start((address, 0), "green").await.address,
         );
         let listener = tokio::net::TcpListener::bind((address, 0))
             .await

@@ -3,7 +3,6 @@
 
 #![expect(clippy::expect_used, clippy::panic, reason = "tests fail by panicking")]
 
-mod backend;
 mod config;
 mod extensions;
 mod fixture;

@@ -15,9 +15,8 @@ use torii_render::tls::secret;
 use torii_render::{DataplaneFeatures, TypeUrl, XdsResource, XdsSnapshot, split_sidecar_listeners};
 use torii_resource::format::universal;
 use torii_resource::{Resource, Stamp};
-use torii_testing::Client;
+use torii_testing::{Client, EchoServer};
 
-use crate::backend;
 use crate::config::{TypedResource, runtime};
 use crate::fixture::Fixture;
 use crate::process::free_port;
@@ -98,8 +97,14 @@ async fn check_destination_change(address: Ipv4Addr, api: &str, protocol: &str) 
     let mut fixture = Fixture::start(address, api).await;
     let backend_ip = Ipv4Addr::new(127, 0, 0, 80);
     let services = [
-        ("old", backend::serve(backend_ip, "old").await),
-        ("new", backend::serve(backend_ip, "new").await),
+        (
+            "old",
+            EchoServer::start((backend_ip, 0), "old").await.address,
+        ),
+        (
+            "new",
+            EchoServer::start((backend_ip, 0), "new").await.address,
+        ),
     ];
     let at = [(); 2].map(|()| SocketAddr::from((address, free_port(address))));
     fixture.apply(&outbounds(at, (protocol, "old"), services));

@@ -19,9 +19,8 @@ use torii_proto::envoy::service::discovery::v3::{
     DeltaDiscoveryRequest, DeltaDiscoveryResponse, DiscoveryRequest, DiscoveryResponse, Resource,
 };
 use torii_render::TypeUrl;
-use torii_testing::Envoy;
+use torii_testing::{EchoServer, Envoy};
 
-use crate::backend;
 use crate::config::{TypedResource, cluster, endpoints, listener, route, runtime};
 use crate::process;
 
@@ -123,7 +122,7 @@ impl ScriptedStream {
             .await
             .expect("timed out waiting for Envoy to connect")
             .expect("server is running");
-        let blue = backend::serve(address, "blue").await;
+        let blue = EchoServer::start((address, 0), "blue").await.address;
         let gateway = SocketAddr::from((address, process::free_port(address)));
         let mut stream = Self {
             inbound,
