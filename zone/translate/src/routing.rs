@@ -3,7 +3,7 @@
 //! An API decides which virtual hosts exist and which routes each one serves, and tells a
 //! [`TableBuilder`] about those that may have changed. It translates a route through its
 //! [`RouteSource`]. Caching, the order of routes, the policies of a host, and the warnings about
-//! shadowed matches and redirect loops are the same for all APIs.
+//! unreachable matches and redirect loops are the same for all APIs.
 //!
 //! A route is translated once for each listener, and all hosts that serve it share the result. It
 //! is translated again when its `Arc`, its [`TableListener`] or the properties of a cluster that it

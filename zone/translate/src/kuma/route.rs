@@ -15,7 +15,6 @@ use torii_ir::{
 };
 use torii_proto::kuma::mesh::v1alpha1::mesh_gateway_route::http_route::Rule as RuleSpec;
 use torii_proto::kuma::mesh::v1alpha1::mesh_gateway_route::http_route::filter::rewrite::Path as RewriteSpec;
-use torii_resource::http_match;
 use torii_resource::kinds::MeshGatewayRoute;
 use torii_resource::tags::Tags;
 use torii_resource::targetref::TargetRefPolicy;
@@ -226,15 +225,7 @@ fn parse_rules<'a>(
             } else if let Err((field, reason)) = validate::validate_match(criteria) {
                 report.error(location, match_field(i, j) + &field, reason);
             } else {
-                let matcher = HttpMatch::from(criteria);
-                if let Some(reason) = http_match::unsatisfiable_reason(&matcher) {
-                    report.note(
-                        location,
-                        match_field(i, j),
-                        format!("can never match: {reason}"),
-                    );
-                }
-                rule.matches.push((j, matcher));
+                rule.matches.push((j, HttpMatch::from(criteria)));
             }
         }
         parsed.push(rule);

@@ -8,8 +8,8 @@ use torii_index::{GatewayGroupView, ListenerPolicies};
 use torii_ir::{self as ir, Diagnostics, Fallback, Source};
 use torii_resource::tags::Tags;
 
-use super::RouteSource;
 use super::clusters::{ClusterCache, ClusterLease, ClusterUse};
+use super::{RouteSource, warnings};
 use crate::diagnostics::CachedDiagnostics;
 use crate::policy::fault_injection;
 
@@ -98,11 +98,12 @@ impl CachedListener {
     }
 
     /// Records that one more host serves a route, and returns the route's matches. Translates the
-    /// route if no host served it.
+    /// route if no host served it. `table` is the name of the route table.
     pub(super) fn acquire<R: Any + Send + Sync>(
         &mut self,
         route: &Arc<R>,
         source: &impl RouteSource<R>,
+        table: &str,
         view: &GatewayGroupView,
         clusters: &mut ClusterCache,
     ) -> &[Arc<ir::Route>] {
@@ -110,6 +111,7 @@ impl CachedListener {
         let cached = self.routes.entry(version).or_insert_with(|| {
             let mut report = Diagnostics::default();
             let translated = source.translate(route, &mut self.traffic, &mut report);
+            warnings::report_unsatisfiable(&translated.matches, table, &mut report);
             self.diagnostics.set(version, report);
             if !translated.clusters.is_empty() {
                 let leases = translated.clusters.into_iter().map(|(route, reference)| {

@@ -139,7 +139,7 @@ impl TableBuilder<'_> {
         remove_routes(node, &removed, listener, self.clusters);
         let mut matches = Vec::new();
         for route in added.into_iter().map(|index| routes[index]) {
-            let all = listener.acquire(route, source, self.view, self.clusters);
+            let all = listener.acquire(route, source, self.name, self.view, self.clusters);
             matches.extend_from_slice(source.matches_on(domain, route, all));
         }
         insert_sorted(&mut node.routes, matches);
@@ -147,7 +147,7 @@ impl TableBuilder<'_> {
         let (settings, has_routes) = (&listener.settings, !node.routes.is_empty());
         node.fallback = settings.fallback.filter(|_| !has_routes);
         node.common_retry = settings.common_retry.clone().filter(|_| has_routes);
-        let found = warnings::find(node, settings, self.name, source);
+        let found = warnings::find(node, settings.secure, settings.port, self.name, source);
         table.warnings.set(domain.into(), found);
     }
 

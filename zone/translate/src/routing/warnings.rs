@@ -1,4 +1,4 @@
-//! Finds the shadowed matches and the redirect loops of a virtual host.
+//! Finds the matches that get no requests, and redirect loops.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,14 +6,31 @@ use torii_ir::{
     self as ir, Action, DiagnosticLocation, Diagnostics, PathMatch, PathRewrite, RedirectPort,
     TieBreak,
 };
+use torii_resource::http_match;
 
-use super::{RouteSource, TableListener};
+use super::RouteSource;
+
+/// Warns about the matches of one route that no request can satisfy. `table` is the name of the route
+/// table.
+pub(super) fn report_unsatisfiable(matches: &[ir::Route], table: &str, report: &mut Diagnostics) {
+    for route in matches {
+        if let Some(reason) = http_match::unsatisfiable_reason(&route.matcher) {
+            let location = DiagnosticLocation {
+                xds_name: table,
+                resource: &route.source.resource.key(),
+            };
+            let reason = format!("can never match: {reason}");
+            report.note(location, &*route.source.field, reason);
+        }
+    }
+}
 
 /// Returns warnings for shadowed matches and for the first redirect loop of each route resource.
-/// `table` is the name of the route table.
+/// `secure` and `port` describe the listener, and `table` is the name of the route table.
 pub(super) fn find<R>(
     host: &ir::VirtualHost,
-    listener: &TableListener,
+    secure: bool,
+    port: u32,
     table: &str,
     source: &impl RouteSource<R>,
 ) -> Diagnostics {
@@ -22,9 +39,7 @@ pub(super) fn find<R>(
     let shadowed_ids: BTreeSet<_> = shadowed.iter().map(|(route, _)| &route.id).collect();
     let mut loops = BTreeMap::new();
     for route in &host.routes {
-        if is_loop(route, &host.domain, listener.secure, listener.port)
-            && !shadowed_ids.contains(&route.id)
-        {
+        if is_loop(route, &host.domain, secure, port) && !shadowed_ids.contains(&route.id) {
             loops.entry(&route.id.resource).or_insert(&**route);
         }
     }
