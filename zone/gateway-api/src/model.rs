@@ -212,6 +212,8 @@ pub struct ResolvedRule {
     /// In document order, without those of weight 0. Two can have the same target. If there are
     /// none and there is no redirect, requests fail with 500 and connections are closed.
     pub backends: Vec<ResolvedBackend>,
+    /// Whether the rule lists backends, and all of them have weight 0.
+    pub has_only_zero_weights: bool,
     /// `timeouts.request`. Zero disables it.
     pub request_timeout: Option<Duration>,
     /// `timeouts.backendRequest`. Zero disables it.

@@ -60,10 +60,13 @@ impl CheckedRules {
             RuleSpecs::Stream(rules) => {
                 checked.add(Vec::new(), |resolved, field| {
                     let references = rules.iter().take(1).flat_map(|rule| &rule.backend_refs);
-                    let references = references.enumerate();
+                    let mut references = references.enumerate();
                     resolved.backends = references
+                        .clone()
                         .filter_map(|each| backend(each, field, backends))
                         .collect();
+                    resolved.has_only_zero_weights =
+                        resolved.backends.is_empty() && references.next().is_some();
                     Ok(())
                 });
                 if rules.len() > 1 {
@@ -153,6 +156,7 @@ fn forward(
     let resolved: Vec<_> = specs
         .filter_map(|each| backend(each, field, backends))
         .collect();
+    rule.has_only_zero_weights = resolved.is_empty() && !references.is_empty();
     for mut backend in resolved {
         let index = backend.index;
         let field = format!("{field}.backendRefs[{index}]");

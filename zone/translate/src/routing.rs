@@ -30,6 +30,7 @@ pub(crate) use clusters::{ClusterCache, ClusterLease, ClusterParts, ClusterUse, 
 pub(crate) use diff::difference;
 pub(crate) use listener::TableListener;
 pub(crate) use table::TableBuilder;
+pub(crate) use warnings::{ZERO_WEIGHTS, report_zero_weights};
 
 /// What an API decides about its routes of type `R` on one listener.
 pub(crate) trait RouteSource<R> {

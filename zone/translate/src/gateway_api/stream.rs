@@ -9,6 +9,7 @@ use torii_resource::hostname::specificity;
 
 use super::{ApiInput, backends, listeners};
 use crate::kuma::{backend, policies};
+use crate::routing;
 use crate::wildcard::best_match;
 
 /// Returns the route that gets the traffic of a TCP or UDP listener.
@@ -30,7 +31,7 @@ pub(super) fn tcp(
 ) -> Traffic {
     report_newer_routes(input, listener, report);
     match oldest_route(listener) {
-        Some(route) => forward(input, route),
+        Some(route) => forward(input, listener, route, report),
         None => Traffic::Closed("no TCPRoute is attached to the listener"),
     }
 }
@@ -83,7 +84,7 @@ pub(super) fn tls<'a>(
     let mut traffic = BTreeMap::new();
     for rivals in claims.chunk_by(|left, right| left.0 == right.0) {
         let (served, _, winner) = rivals[0];
-        traffic.insert(served, forward(input, winner));
+        traffic.insert(served, forward(input, listener, winner, report));
         let routes = rivals.iter().map(|(.., route)| *route);
         let scope = format!(" for {served}");
         report_shadowed(input, (listener, &scope), winner, routes, report);
@@ -123,7 +124,21 @@ fn report_shadowed<'a>(
     }
 }
 
-fn forward(input: ApiInput<'_>, route: &ResolvedRoute) -> Traffic {
+fn forward(
+    input: ApiInput<'_>,
+    listener: &ResolvedListener,
+    route: &ResolvedRoute,
+    report: &mut Diagnostics,
+) -> Traffic {
+    if route
+        .rules
+        .first()
+        .is_some_and(|rule| rule.has_only_zero_weights)
+    {
+        let first = route.resource.field("spec.rules[0].backendRefs[0]");
+        let xds_name = listeners::port_name(input.gateway, listener);
+        routing::report_zero_weights(&first, "its connections fail", &xds_name, report);
+    }
     let resolved = backends_of(route);
     if resolved.is_empty() {
         return Traffic::Closed("the route has no backend with a weight above zero");

@@ -9,9 +9,7 @@ use torii_resource::tags::Tags;
 use torii_resource::targetref::{BackendRef, TargetRefPolicy};
 
 use crate::kuma::backend::{self, BackendPosition, ClusterRef};
-
-/// Why the traffic of a rule fails if [`report_zero_weights`] returns `true`.
-pub(crate) const ZERO_WEIGHTS: &str = "all backends of the rule have weight 0";
+use crate::routing;
 
 /// A backend or mirror of a route, and the destination that it refers to.
 #[derive(Clone, Debug, PartialEq)]
@@ -145,7 +143,6 @@ pub(crate) fn report_zero_weights(
         BackendPosition::RuleTcp(..) => "its connections fail",
         _ => "its requests fail with 500",
     };
-    let reason = format!("{ZERO_WEIGHTS}, so {outcome}: give a backend a weight above 0");
-    first.report(Category::Configuration, xds_name, reason, report);
+    routing::report_zero_weights(&first.source(), outcome, xds_name, report);
     true
 }

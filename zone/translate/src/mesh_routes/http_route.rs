@@ -12,6 +12,7 @@ use crate::kuma::backend::{ClusterRef, merge};
 use crate::kuma::route::{RouteContext, traffic_policy};
 use crate::mesh_routes::backend::{self, RouteBackend};
 use crate::mesh_routes::listener_rules::HostRule;
+use crate::routing;
 
 /// Translates a rule. Also returns the clusters that it references, each with its backend.
 ///
@@ -31,7 +32,7 @@ pub(crate) fn translate<'a>(
     } else if backend::report_zero_weights(&merged.backends, context.table, report) {
         Action::Fail(ir::FailedRule {
             status: 500,
-            reason: backend::ZERO_WEIGHTS.to_owned(),
+            reason: routing::ZERO_WEIGHTS.to_owned(),
         })
     } else {
         let backends = || backend::weighted(&merged.backends);

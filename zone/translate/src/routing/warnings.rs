@@ -1,4 +1,5 @@
-//! Finds the matches that get no requests, and redirect loops.
+//! The warnings that all route APIs share: matches that get no requests, redirect loops, and rules
+//! whose backends all have weight 0.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,9 +7,29 @@ use torii_ir::{
     self as ir, Action, DiagnosticLocation, Diagnostics, PathMatch, PathRewrite, RedirectPort,
     TieBreak,
 };
+use torii_proto::torii::status::v1::Severity;
 use torii_resource::http_match;
 
 use super::RouteSource;
+
+/// Why the traffic of a rule fails if [`report_zero_weights`] applies to it.
+pub(crate) const ZERO_WEIGHTS: &str = "all backends of the rule have weight 0";
+
+/// Reports a rule whose backends all have weight 0. `first` is its first backend, and `outcome` says
+/// what happens to its traffic.
+pub(crate) fn report_zero_weights(
+    first: &ir::Source,
+    outcome: &str,
+    xds_name: &str,
+    report: &mut Diagnostics,
+) {
+    let location = DiagnosticLocation {
+        xds_name,
+        resource: &first.resource.key(),
+    };
+    let reason = format!("{ZERO_WEIGHTS}, so {outcome}: give a backend a weight above 0");
+    report.note_as(Severity::Error, location, &*first.field, reason);
+}
 
 /// Warns about the matches of one route that no request can satisfy. `table` is the name of the route
 /// table.

@@ -11,6 +11,7 @@ use torii_ir::{
 
 use super::{TableContext, cors, traffic};
 use crate::gateway_api::backends;
+use crate::routing;
 
 /// What a redirect needs to know about the listener.
 #[derive(Clone, Copy, Debug, Default)]
@@ -31,6 +32,14 @@ pub(super) fn translate(
     let rule = &route.rules[index];
     let grpc = route.kind == RouteKind::Grpc;
     let source = |field: &str| route.resource.field(format!("spec.rules[{index}].{field}"));
+    if rule.has_only_zero_weights {
+        let outcome = if grpc {
+            "its requests fail with UNAVAILABLE"
+        } else {
+            "its requests fail with 500"
+        };
+        routing::report_zero_weights(&source("backendRefs[0]"), outcome, context.table, report);
+    }
     if rule.backends.is_empty() {
         let cors = "the CORS filter has no effect on a rule without backends: add the headers with a ResponseHeaderModifier";
         let mirror = "a RequestMirror filter has no effect on a rule without backends: remove it, or add a backend";
