@@ -25,12 +25,15 @@ use crate::{Kind, kinds};
 /// A MeshGateway as bound to proxies with the same tags.
 #[derive(Debug)]
 pub struct GatewayBinding<'a> {
-    /// Key of the MeshGateway.
+    /// Key of the MeshGateway, or of a Gateway of Gateway API.
     pub key: &'a ResourceKey,
     /// Tags of the proxies.
     pub proxy_tags: &'a Tags,
     /// All listeners, in document order.
     pub listeners: Vec<ListenerBinding<'a>>,
+    /// Backends that the gateway has besides those of [`ListenerBinding::routes`]. It suffices to
+    /// list those that `logs` select.
+    pub backends: Vec<Tags>,
     /// At least the TrafficLogs whose sources match a listener.
     pub logs: Vec<&'a Policy<TrafficLog>>,
     /// At least the TrafficPermissions whose destinations match a listener.
@@ -163,6 +166,7 @@ pub fn for_mesh(resources: &[Arc<Resource>], is_relevant: IsRelevant<'_>) -> Vec
                         routes: routes_for(tags),
                     })
                     .collect(),
+                backends: Vec::new(),
                 logs: logs.iter().collect(),
                 permissions: permissions.iter().collect(),
             };

@@ -153,6 +153,15 @@ impl Translator {
             service,
         };
         ineffective::report(view, &mut report);
+        if let Some(source) = &gateway.source {
+            let backends = |service: Option<&str>| self.routing.clusters.destinations(service);
+            ineffective::report_listener_policies(
+                view,
+                &source.resource.key(),
+                backends,
+                &mut report,
+            );
+        }
         let (errors, notes) = report.finish();
         Translation {
             gateway,

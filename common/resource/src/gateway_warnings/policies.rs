@@ -31,8 +31,11 @@ fn check_log(gateway: &GatewayBinding<'_>, log: &Policy<TrafficLog>) -> Option<G
         ("sources", "select only tags that its Dataplanes have")
     } else {
         // A policy for the clients of some other service does not concern the gateway.
-        selected
-            .find(|listener| names(&log.spec.sources, listener.tags) || routes_to(listener, log))?;
+        let mut backends = gateway.backends.iter();
+        let has_backend = backends.any(|backend| policy::has_destination(log, backend));
+        selected.find(|listener| {
+            has_backend || names(&log.spec.sources, listener.tags) || routes_to(listener, log)
+        })?;
         ("destinations", "use the destination kuma.io/service: '*'")
     };
     Some(GatewayWarning {

@@ -42,11 +42,8 @@ impl RouteWarnings {
             ineffective::report_route(view, name, &mut found);
             self.unmatched.set(name.clone(), found);
         }
-        let has_same_policies = previous.is_some_and(|previous| {
-            let mut listeners = previous.listeners.iter().zip(&view.listeners);
-            listeners.all(|(old, new)| Arc::ptr_eq(&old.policies, &new.policies))
-                && previous.has_same_permissions(view)
-        });
+        let has_same_policies =
+            previous.is_some_and(|previous| previous.has_same_permissions(view));
         let matters = |(old, new): &RouteVersions| {
             let [old, new] = [old, new].map(|route| route.as_ref()?.conf.as_ref());
             let versions = old.zip(new);

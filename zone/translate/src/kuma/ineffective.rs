@@ -3,12 +3,13 @@
 
 use torii_index::{GatewayGroupView, IndexedRoute, MeshSettings};
 use torii_ir::{DiagnosticLocation, Diagnostics};
+use torii_proto::kuma::mesh::v1alpha1::mesh_gateway::Listener;
 use torii_proto::kuma::mesh::v1alpha1::mesh_gateway::listener::Protocol;
 use torii_proto::torii::status::v1::{Category, Severity};
 use torii_resource::gateway_warnings::{GatewayBinding, ListenerBinding};
 use torii_resource::kinds::{self, TrafficLog, TrafficRoute, VirtualOutbound};
 use torii_resource::policy::Policy;
-use torii_resource::tags::{SERVICE, match_rank};
+use torii_resource::tags::{ANY, SERVICE, Tags, match_rank};
 use torii_resource::targetref::TargetKind;
 use torii_resource::{ResourceKey, defaults, hostname};
 
@@ -84,7 +85,8 @@ pub(crate) fn report(view: &GatewayGroupView, report: &mut Diagnostics) {
     report_mesh(mesh, report);
 }
 
-/// Reports the warnings that the REST API also returns when the resources are written.
+/// Reports the warnings that the REST API also returns when the resources are written, except
+/// those of [`report_listener_policies`].
 pub(crate) fn report_combinations(view: &GatewayGroupView, report: &mut Diagnostics) {
     let Some(gateway) = &view.gateway else {
         return;
@@ -99,17 +101,68 @@ pub(crate) fn report_combinations(view: &GatewayGroupView, report: &mut Diagnost
                 .collect(),
         }
     });
-    let logs = view
-        .listeners
-        .iter()
-        .flat_map(|listener| listener.policies.of_kind::<TrafficLog>());
     let binding = GatewayBinding {
         key: &gateway.key,
         proxy_tags: &view.tags,
         listeners: listeners.collect(),
-        logs: logs.map(|candidate| candidate.policy).collect(),
+        backends: Vec::new(),
+        logs: Vec::new(),
         permissions: view.permissions().collect(),
     };
+    report_binding(&binding, report);
+}
+
+/// Reports the TrafficLogs that select a listener of the gateway `key` without effect, whatever the
+/// kind of its routes. For a Gateway of Gateway API, also reports such TrafficPermissions.
+///
+/// `backends` returns the gateway's backends that have a service, or all of them.
+pub(crate) fn report_listener_policies(
+    view: &GatewayGroupView,
+    key: &ResourceKey,
+    backends: impl Fn(Option<&str>) -> Vec<Tags>,
+    report: &mut Diagnostics,
+) {
+    // Policies cannot tell the listeners of a Gateway apart, so one stands for all.
+    let any_listener = Listener::default();
+    let of_api = view
+        .api
+        .iter()
+        .map(|api| (&any_listener, &view.tags, &api.policies));
+    let listeners = view
+        .listeners
+        .iter()
+        .map(|own| (&*own.spec, &own.tags, &own.policies));
+    let listeners = listeners.chain(of_api);
+    let logs: Vec<_> = listeners
+        .clone()
+        .flat_map(|(.., policies)| policies.of_kind::<TrafficLog>())
+        .map(|candidate| candidate.policy)
+        .collect();
+    let backends = logs
+        .iter()
+        .flat_map(|log| &log.spec.destinations)
+        // A policy for all destinations needs no backend to have an effect.
+        .filter(|selector| selector.r#match.values().any(|value| value != ANY))
+        .map(|selector| selector.r#match.get(SERVICE).map(String::as_str))
+        .flat_map(|service| backends(service.filter(|service| *service != ANY)));
+    let binding = GatewayBinding {
+        key,
+        proxy_tags: &view.tags,
+        listeners: listeners
+            .map(|(spec, tags, _)| ListenerBinding {
+                spec,
+                tags,
+                routes: Vec::new(),
+            })
+            .collect(),
+        backends: backends.collect(),
+        logs,
+        permissions: view.api.iter().flat_map(|_| view.permissions()).collect(),
+    };
+    report_binding(&binding, report);
+}
+
+fn report_binding(binding: &GatewayBinding<'_>, report: &mut Diagnostics) {
     for warning in binding.warnings(&|_| true) {
         let location = DiagnosticLocation {
             xds_name: "all listeners",

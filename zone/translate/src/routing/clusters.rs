@@ -287,6 +287,23 @@ impl ClusterCache {
         }
     }
 
+    /// Returns the destination of each cluster of a service, or of all services if it is `None`.
+    pub(crate) fn destinations(&self, service: Option<&str>) -> Vec<Tags> {
+        // The name of a cluster starts with its service.
+        let prefix = service.unwrap_or_default();
+        let clusters = self
+            .clusters
+            .range(Arc::<str>::from(prefix)..)
+            .take_while(|(name, _)| name.starts_with(prefix))
+            .filter(|(_, cluster)| service.is_none_or(|service| cluster.service == service));
+        let destinations = clusters.map(|(_, cluster)| {
+            let mut tags = Tags::from(&cluster.tags);
+            tags.insert(SERVICE.to_owned(), cluster.service.clone());
+            tags
+        });
+        destinations.collect()
+    }
+
     /// Copies the cached diagnostics of all clusters and endpoints into `report`.
     pub(super) fn report(&self, report: &mut Diagnostics) {
         self.diagnostics.report(report);
