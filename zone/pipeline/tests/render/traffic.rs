@@ -11,6 +11,7 @@ mod gateway_api_tls;
 mod http_filters;
 mod network;
 mod on_demand;
+mod parity;
 mod retries;
 mod security;
 mod services;

@@ -67,8 +67,13 @@ fn https_app(network: &Network, port: u16, requires_certificate: bool) -> App {
     })
 }
 
-/// Sends an HTTPS request and returns the status.
-fn get(network: &Network, port: u16, host: &str, client: Option<&Identity>) -> io::Result<String> {
+/// Opens a TLS connection with the server name `host`.
+pub(super) fn connect(
+    network: &Network,
+    port: u16,
+    host: &str,
+    client: Option<&Identity>,
+) -> StreamOwned<ClientConnection, TcpStream> {
     let config = ClientConfig::builder_with_provider(Arc::new(default_provider()))
         .with_safe_default_protocol_versions()
         .unwrap()
@@ -79,8 +84,15 @@ fn get(network: &Network, port: u16, host: &str, client: Option<&Identity>) -> i
     };
     let connection = ClientConnection::new(Arc::new(config), host.to_owned().try_into().unwrap());
     let stream = TcpStream::connect(network.address(port)).unwrap();
-    stream.set_read_timeout(Some(Duration::from_secs(60)))?;
-    let mut stream = StreamOwned::new(connection.unwrap(), stream);
+    stream
+        .set_read_timeout(Some(Duration::from_secs(60)))
+        .unwrap();
+    StreamOwned::new(connection.unwrap(), stream)
+}
+
+/// Sends an HTTPS request and returns the status.
+fn get(network: &Network, port: u16, host: &str, client: Option<&Identity>) -> io::Result<String> {
+    let mut stream = connect(network, port, host, client);
     stream.write_all(format!("GET / HTTP/1.1\r\nhost: {host}\r\n\r\n").as_bytes())?;
     let mut head = [0; 12];
     stream.read_exact(&mut head)?;

@@ -1,6 +1,6 @@
 //! Runs the proxies of one test, each in its own Envoy, on a loopback address that no other test uses.
 
-use std::io::{BufRead as _, BufReader, Read as _, Write as _};
+use std::io::{BufRead as _, BufReader, Read, Write};
 use std::net::{Ipv4Addr, SocketAddr, TcpStream};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, Ordering};
@@ -155,29 +155,11 @@ impl Network {
     /// Sends a request such as `GET /` and returns the head of the response, and its body if that
     /// is chunked.
     pub(super) fn send(&self, port: u16, request: &str, headers: &[&str]) -> String {
-        let mut stream = TcpStream::connect(self.address(port)).unwrap();
+        let stream = TcpStream::connect(self.address(port)).unwrap();
         stream
             .set_read_timeout(Some(Duration::from_secs(60)))
             .unwrap();
-        let has_host = headers.iter().any(|header| header.starts_with("host:"));
-        let host = (!has_host).then_some("host: example.com");
-        let headers = headers.iter().copied().chain(host);
-        let headers: Vec<_> = headers
-            .chain(["connection: close", "content-length: 0"])
-            .collect();
-        let head = format!("{request} HTTP/1.1\r\n{}\r\n\r\n", headers.join("\r\n"));
-        stream.write_all(head.as_bytes()).unwrap();
-        let (mut stream, mut response) = (BufReader::new(stream), String::new());
-        while !response.ends_with("\r\n\r\n") {
-            assert_ne!(stream.read_line(&mut response).unwrap(), 0, "{response}");
-        }
-        // After a response of its own, Envoy waits a second before it closes the connection.
-        if !response.contains("content-length") {
-            let mut body = Vec::new();
-            stream.read_to_end(&mut body).unwrap();
-            response += &String::from_utf8_lossy(&body);
-        }
-        response
+        exchange(stream, request, headers)
     }
 
     /// Like [`Self::send`], but returns only the status.
@@ -185,6 +167,34 @@ impl Network {
         let response = self.send(port, request, headers);
         response.split(' ').nth(1).unwrap().parse().unwrap()
     }
+}
+
+/// Like [`Network::send`], on an open connection. `request` may end with another HTTP version.
+pub(super) fn exchange(mut stream: impl Read + Write, request: &str, headers: &[&str]) -> String {
+    let has_host = headers.iter().any(|header| header.starts_with("host:"));
+    let host = (!has_host).then_some("host: example.com");
+    let headers = headers.iter().copied().chain(host);
+    let headers: Vec<_> = headers
+        .chain(["connection: close", "content-length: 0"])
+        .collect();
+    let version = if request.contains(" HTTP/") {
+        ""
+    } else {
+        " HTTP/1.1"
+    };
+    let head = format!("{request}{version}\r\n{}\r\n\r\n", headers.join("\r\n"));
+    stream.write_all(head.as_bytes()).unwrap();
+    let (mut stream, mut response) = (BufReader::new(stream), String::new());
+    while !response.ends_with("\r\n\r\n") {
+        assert_ne!(stream.read_line(&mut response).unwrap(), 0, "{response}");
+    }
+    // After a response of its own, Envoy waits a second before it closes the connection.
+    if !response.contains("content-length") {
+        let mut body = Vec::new();
+        stream.read_to_end(&mut body).unwrap();
+        response += &String::from_utf8_lossy(&body);
+    }
+    response
 }
 
 /// Renders a gateway or sidecar whose host has the trust store `system_ca`.

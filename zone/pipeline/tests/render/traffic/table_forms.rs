@@ -1,9 +1,12 @@
 //! Serves the same routes in each form of route table (decision 011), and checks that the forms
 //! answer requests alike.
 
+use serde::Deserialize;
+use serde_json::Value;
+
 use torii_index::{Index, ProxyId};
 use torii_pipeline::{GroupRenderer, PerProxyInput, PerProxyRenderer};
-use torii_render::{EcdsRouteTables, RouteTrees, ScopedRouteTables};
+use torii_render::{EcdsRouteTables, Rendered, RouteTrees, ScopedRouteTables};
 
 use super::app::App;
 use super::network::Network;
@@ -18,6 +21,12 @@ pub(super) const HOSTS: [&str; 4] = [
     "a.wildcard.test",
     "A.wildcard.test",
 ];
+
+/// Further spellings of [`HOSTS`].
+pub(super) const SPELLINGS: [&str; 3] = ["exact.test.", "exact.test:8080", "a.wildcard.test."];
+
+/// The hostnames of a route for [`HOSTS`].
+pub(super) const HOSTNAMES: &str = "exact.test, '*.wildcard.test'";
 
 /// How Envoy gets a route table.
 #[derive(Clone, Copy, Debug)]
@@ -39,41 +48,125 @@ pub(super) const FORMS: [Form; 4] = [
         scoped: false,
         tree: true,
     },
-    Form {
-        scoped: true,
-        tree: true,
-    },
+    LARGEST,
 ];
 
-/// Returns the hostnames and the number of rules of each route. There are enough hosts for scoped
-/// routes, and each of [`HOSTS`] has enough routes for a matcher tree.
-fn routes() -> [(String, usize); 3] {
-    let many: Vec<_> = (0..50).map(|n| format!("h{n}.test")).collect();
-    [
-        (many.join(", "), 1),
-        ("exact.test".to_owned(), 100),
-        ("'*.wildcard.test'".to_owned(), 100),
-    ]
+/// The form whose routes suffice for all others.
+const LARGEST: Form = Form {
+    scoped: true,
+    tree: true,
+};
+
+/// A kind of route for HTTP.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
+#[allow(clippy::enum_variant_names, reason = "these are the names of kinds")]
+pub(super) enum Api {
+    MeshGatewayRoute,
+    MeshHTTPRoute,
+    HTTPRoute,
 }
 
-/// Returns a MeshGateway with the prefixes `/0` to `/99`, whose backend is on port 7000. `listener`
-/// has further fields of its listener.
+impl Api {
+    pub(super) const ALL: [Self; 3] =
+        [Self::MeshGatewayRoute, Self::MeshHTTPRoute, Self::HTTPRoute];
+
+    /// Returns a route for some path prefixes. It attaches to all listeners, or to the one that has
+    /// `listener` as its name or as its tag `listener`. `action` has the filters and backends.
+    pub(super) fn route(
+        self,
+        name: &str,
+        listener: Option<&str>,
+        hostnames: &str,
+        prefixes: &[String],
+        action: &str,
+    ) -> String {
+        let path_type = match self {
+            Self::MeshGatewayRoute => "match: PREFIX",
+            Self::MeshHTTPRoute | Self::HTTPRoute => "type: PathPrefix",
+        };
+        // A rule of an HTTPRoute may have at most 64 matches.
+        let rules = prefixes.chunks(50).map(|prefixes| {
+            let matches: Vec<_> = prefixes
+                .iter()
+                .map(|prefix| format!("{{path: {{{path_type}, value: '{prefix}'}}}}"))
+                .collect();
+            let matches = matches.join(", ");
+            match self {
+                Self::MeshHTTPRoute => format!("{{matches: [{matches}], default: {{{action}}}}}"),
+                _ => format!("{{matches: [{matches}], {action}}}"),
+            }
+        });
+        let rules = rules.collect::<Vec<_>>().join(", ");
+        let body = format!("hostnames: [{hostnames}], rules: [{rules}]");
+        match self {
+            Self::MeshGatewayRoute => self.attach(
+                "MeshGatewayRoute",
+                name,
+                listener,
+                &format!("http: {{{body}}}"),
+            ),
+            Self::MeshHTTPRoute => self.attach("MeshHTTPRoute", name, listener, &body),
+            Self::HTTPRoute => self.attach("HTTPRoute", name, listener, &body),
+        }
+    }
+
+    /// Returns a route of any `kind` that attaches as this API's routes do.
+    pub(super) fn attach(
+        self,
+        kind: &str,
+        name: &str,
+        listener: Option<&str>,
+        body: &str,
+    ) -> String {
+        let field = |key| listener.map_or_else(String::new, |name| format!("{key}: {name}"));
+        let (tag, section) = (field("listener"), field("sectionName"));
+        match self {
+            Self::MeshGatewayRoute => format!(
+                "type: {kind}\nname: {name}\nselectors: [{{match: {{kuma.io/service: gw, {tag}}}}}]\nconf: {{{body}}}"
+            ),
+            Self::MeshHTTPRoute => format!(
+                "type: {kind}\nname: {name}
+spec: {{targetRef: {{kind: MeshGateway, name: gw, tags: {{{tag}}}}}, to: [{{targetRef: {{kind: Mesh}}, {body}}}]}}"
+            ),
+            Self::HTTPRoute => format!(
+                "type: {kind}\nname: {name}.ns\nspec: {{parentRefs: [{{name: edge, {section}}}], {body}}}"
+            ),
+        }
+    }
+
+    /// Returns routes for the prefixes `/0` to `/9` of [`HOSTS`], and as many further hosts and
+    /// prefixes as `form` needs.
+    pub(super) fn routes(self, form: Form, listener: Option<&str>, action: &str) -> Vec<String> {
+        let count = if form.tree { 100 } else { 10 };
+        let prefixes: Vec<_> = (0..count).map(|n| format!("/{n}")).collect();
+        let mut routes = vec![self.route("paths", listener, HOSTNAMES, &prefixes, action)];
+        if form.scoped {
+            let hostnames: Vec<_> = further_hosts().collect();
+            routes.push(self.route(
+                "hosts",
+                listener,
+                &hostnames.join(", "),
+                &prefixes[..1],
+                action,
+            ));
+        }
+        routes
+    }
+}
+
+/// Returns enough hosts for scoped routes.
+pub(super) fn further_hosts() -> impl Iterator<Item = String> {
+    (0..50).map(|n| format!("h{n}.test"))
+}
+
+/// Returns a MeshGateway that can have every form, with [`Api::routes`] to a backend on port 7000.
+/// `listener` has further fields of its listener.
 pub(super) fn mesh_gateway(listener: &str) -> String {
     let mut documents = vec![
         super::gateway(&format!("{{port: 8080, protocol: HTTP, {listener}}}")),
         instance("app", "app", 7000, ""),
     ];
-    for (index, (hostnames, count)) in routes().into_iter().enumerate() {
-        let matches: Vec<_> = (0..count)
-            .map(|n| format!("{{path: {{match: PREFIX, value: /{n}}}}}"))
-            .collect();
-        documents.push(format!(
-            "type: MeshGatewayRoute\nname: r{index}\nselectors: [{{match: {{kuma.io/service: gw}}}}]
-conf: {{http: {{hostnames: [{hostnames}], rules: [{{matches: [{}], {}}}]}}}}",
-            matches.join(", "),
-            to_service("app")
-        ));
-    }
+    documents.extend(Api::MeshGatewayRoute.routes(LARGEST, None, &to_service("app")));
     documents.join("\n---\n")
 }
 
@@ -83,25 +176,13 @@ pub(super) fn api_gateway(filters: &str) -> String {
         gateway_api_updates::gateway("listeners: [{name: http, port: 8080, protocol: HTTP}]"),
         gateway_api_updates::service("app", &["7000"]),
     ];
-    for (index, (hostnames, count)) in routes().into_iter().enumerate() {
-        let matches: Vec<_> = (0..count)
-            .map(|n| format!("{{path: {{type: PathPrefix, value: /{n}}}}}"))
-            .collect();
-        // A rule may have at most 64 matches.
-        let rules: Vec<_> = matches.chunks(50).map(|matches| {
-            let matches = matches.join(", ");
-            format!("{{matches: [{matches}], filters: [{filters}], backendRefs: [{{name: app, port: 80}}]}}")
-        }).collect();
-        documents.push(format!(
-            "type: HTTPRoute\nname: r{index}.ns\nspec: {{parentRefs: [{{name: edge}}], hostnames: [{hostnames}], rules: [{}]}}",
-            rules.join(", ")
-        ));
-    }
+    let action = format!("filters: [{filters}], backendRefs: [{{name: app, port: 80}}]");
+    documents.extend(Api::HTTPRoute.routes(LARGEST, None, &action));
     documents.join("\n---\n")
 }
 
-/// Starts the gateway `gw` as a zone would configure it, but only with the conversions of `form`.
-pub(super) fn start(network: &mut Network, zone: &Index, form: Form) {
+/// Renders the gateway `gw` as a zone would, but only with the conversions of `form`.
+pub(super) fn render(zone: &Index, form: Form) -> Rendered {
     let id = ProxyId {
         mesh: "default".to_owned(),
         name: "gw".to_owned(),
@@ -114,8 +195,11 @@ pub(super) fn start(network: &mut Network, zone: &Index, form: Form) {
     };
     let shared = group.render(&view.group);
     let mut renderer = PerProxyRenderer::default();
-    let rendered = renderer.render(&shared, &PerProxyInput::new(view.proxy));
-    assert!(rendered.errors.is_empty(), "{:?}", rendered.errors);
+    let input = PerProxyInput {
+        system_ca: Some("/etc/ssl/certs/ca-certificates.crt".into()),
+        ..PerProxyInput::new(view.proxy)
+    };
+    let mut rendered = renderer.render(&shared, &input);
     let mut sent = renderer.convert_to_ecds(
         &shared,
         &rendered.resources,
@@ -127,17 +211,30 @@ pub(super) fn start(network: &mut Network, zone: &Index, form: Form) {
     if form.tree {
         sent = RouteTrees::default().convert(&sent);
     }
-    let config = network.with_identity(&sent, "default", "gw");
+    rendered.resources = sent;
+    rendered
+}
+
+/// Asserts that the bootstrap of a gateway with [`Api::routes`] has this form.
+pub(super) fn assert_form(config: &Value, form: Form) {
     let text = config.to_string();
     assert_eq!(text.contains("scopedRoutes"), form.scoped, "{form:?}");
     // One for the exact host and one for the wildcard.
     let trees = text.matches("matcherTree").count();
     assert_eq!(trees, if form.tree { 2 } else { 0 }, "{form:?}");
+}
+
+/// Starts the gateway `gw` in this form.
+pub(super) fn start(network: &mut Network, zone: &Index, form: Form) {
+    let rendered = render(zone, form);
+    assert!(rendered.errors.is_empty(), "{:?}", rendered.errors);
+    let config = network.with_identity(&rendered.resources, "default", "gw");
+    assert_form(&config, form);
     network.run(config);
 }
 
 /// Calls `check` with each host of both kinds of gateway in each form.
-fn for_each_form(others: &[&str], check: impl Fn(&Network, &App, &str)) {
+fn for_each_form(others: &[&str], check: impl Fn(&Network, &str)) {
     for (kind, gateway) in [
         ("MeshGateway", mesh_gateway("")),
         ("Gateway", api_gateway("")),
@@ -145,57 +242,14 @@ fn for_each_form(others: &[&str], check: impl Fn(&Network, &App, &str)) {
         for form in FORMS {
             println!("{kind}, {form:?}");
             let mut network = Network::new();
-            let app = App::start(network.address(7000));
+            App::start(network.address(7000));
             let zone = network.zone("", &[&[&*gateway], others].concat());
             start(&mut network, &zone, form);
-            for host in
-                HOSTS
-                    .into_iter()
-                    .chain(["exact.test.", "exact.test:8080", "a.wildcard.test."])
-            {
-                check(&network, &app, &format!("host: {host}"));
+            for host in HOSTS.into_iter().chain(SPELLINGS) {
+                check(&network, &format!("host: {host}"));
             }
         }
     }
-}
-
-/// The requests of `docs/reference/defaults.md`.
-#[test]
-#[ignore = "needs Envoy"]
-fn defaults_for_requests_apply_in_every_form() {
-    let upgrade = "connection: upgrade";
-    let cases: [(&str, &[&str], u16); 16] = [
-        ("GET /1", &[], 200),
-        ("GET /none", &[], 404),
-        ("GET /1", &[upgrade, "upgrade: foo"], 403),
-        ("POST /1", &[upgrade, "upgrade: SPDY/3.1"], 403),
-        ("GET /1", &[upgrade, "upgrade: websocket, foo"], 403),
-        ("GET /1", &[upgrade, "upgrade: WebSocket"], 200),
-        ("GET /1", &[upgrade, "upgrade: h2c"], 200),
-        ("GET /1", &[upgrade, "upgrade: TLS/1.2"], 200),
-        ("GET /1", &["upgrade: foo"], 200),
-        ("GET //none/../1", &[], 200),
-        ("GET /1%2Fa", &[], 307),
-        ("GET /1", &["a_b: c"], 400),
-        ("LIST /1", &[], 400),
-        ("OPTIONS *", &[], 404),
-        ("CONNECT exact.test:80", &[], 404),
-        (
-            "GET /1",
-            &["x-envoy-max-retries: 9", "x-torii-table: a"],
-            200,
-        ),
-    ];
-    for_each_form(&[], |network, app, host| {
-        let websockets = app.count("upgrade: WebSocket");
-        for (request, headers, expected) in cases {
-            let status = network.status(8080, request, &[&[host], headers].concat());
-            assert_eq!(status, expected, "{request}, {host}, {headers:?}");
-        }
-        assert_eq!(app.count("upgrade: WebSocket"), websockets + 1, "{host}");
-        assert_eq!(app.count("upgrade: "), websockets + 1, "{host}");
-        assert_eq!(app.count("x-envoy-max-retries"), 0);
-    });
 }
 
 #[test]
@@ -215,7 +269,7 @@ conf:
         typedConfig:
           '@type': type.googleapis.com/envoy.extensions.filters.network.http_connection_manager.v3.HttpConnectionManager
           upgradeConfigs: [{upgradeType: SPDY/3.1}, {upgradeType: \"it's\"}, {upgradeType: disabled, enabled: false}]";
-    for_each_form(&[template], |network, _, host| {
+    for_each_form(&[template], |network, host| {
         for (protocol, expected) in [
             ("spdy/3.1", 200),
             ("it's", 200),

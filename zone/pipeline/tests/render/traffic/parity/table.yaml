@@ -1,0 +1,616 @@
+# Every behavior of a gateway. table.rs describes the fields. Run `make docs` after a change.
+sections:
+- title: Timeouts
+  rows:
+  - name: A request times out after 15 s.
+    defaults: ['Timeouts: Request timeout', 'Gateway API: Request timeout of an HTTPRoute', 'Retries: Per-try timeout']
+    expect:
+      config: {route.timeout: 15s, perTryTimeout: null}
+      requests: [{send: GET $PATH, status: 200, backend: {'x-envoy-expected-rq-timeout-ms: 15000': 1}}]
+  - name: An idle request ends after 30 min.
+    defaults: ['Timeouts: Idle request', 'Gateway API: Idle request']
+    expect: {config: {route.idleTimeout: 1800s}}
+  - name: Connecting to a backend times out after 2 s.
+    defaults: ['Timeouts: Connect timeout']
+    expect: {config: {connectTimeout: 2s}}
+  - name: An idle connection is closed after 16 min to a client, and after 1 h to a backend.
+    defaults: ['Timeouts: Idle backend connection', 'Timeouts: Idle client connection']
+    expect:
+      config:
+        typedConfig.commonHttpProtocolOptions.idleTimeout: 960s
+        commonHttpProtocolOptions.idleTimeout: [960s, 3600s]
+  - name: Backend connections send TCP keepalives after 60 s.
+    defaults: ['Timeouts: TCP keepalive']
+    expect: {config: {tcpKeepalive.keepaliveTime: 60}}
+  - name: Request headers time out after 10 s.
+    defaults: ['Timeouts: Request headers']
+    expect: {config: {requestHeadersTimeout: 10s}}
+  - name: A TCP listener tries 5 times to connect, and closes idle connections after 1 h.
+    defaults: ['Timeouts: Idle connection on a TCP', 'Retries: Connection attempts']
+    given: {listener: {protocol: TCP}, routes: [{on_other: true}]}
+    expect: {config: {maxConnectAttempts: 5, typedConfig.idleTimeout: 3600s}}
+
+- title: Retries
+  rows:
+  - name: A request that was not sent is retried up to 5 times, after 25 to 250 ms.
+    defaults: ['Retries: A request that was not sent', 'Retries: Backoff']
+    given:
+      routes: [{backends: [{service: $APP-down}]}]
+      resources:
+      - {type: Dataplane, networking: {address: $IP, inbound: [{port: 9, tags: {kuma.io/service: $APP-down, kuma.io/protocol: http}}]}}
+      - {type: Dataplane, networking: {address: $IP, inbound: [{port: $APP_PORT, tags: {kuma.io/service: $APP-down, kuma.io/protocol: http}}]}}
+    expect:
+      config: {numRetries: 5, retryBackOff.baseInterval: 0.025s, retryBackOff.maxInterval: 0.250s}
+      requests: [{send: POST /own, status: 200, backend: {POST /own: 1}}]
+  - name: A GET that the backend answers with 503 is retried 5 times.
+    defaults: ['Retries: A GET, HEAD or OPTIONS', 'Gateway API: A GET, HEAD or OPTIONS']
+    given: {routes: [{prefix: /503}]}
+    expect:
+      requests:
+      - {send: GET /503, host: exact.test, status: 503, backend: {GET /503: 6}}
+      - {send: GET /503, host: A.wildcard.test, status: 503, backend: {GET /503: 6}}
+    differs:
+      HTTPRoute:
+        reason: A retry would multiply `backendRequest`. Set `retry` in the rule.
+        expect: {requests: [{send: GET /503, status: 503, backend: {GET /503: 1}}]}
+  - name: A POST that was sent is not retried.
+    defaults: ['Retries: Any other request']
+    given: {routes: [{prefix: /503}]}
+    expect: {requests: [{send: POST /503, status: 503, backend: {POST /503: 1}}]}
+  - name: A client cannot request retries or timeouts with Envoy's control headers.
+    defaults: ['Requests and responses: Envoy control headers']
+    given: {routes: [{prefix: /503}]}
+    expect:
+      requests:
+      - send: POST /503
+        headers: ['x-envoy-retry-on: 5xx', 'x-envoy-max-retries: 9', 'x-envoy-upstream-rq-timeout-ms: 99000', 'x-torii-table: a']
+        status: 503
+        backend: {POST /503: 1, x-envoy-max-retries: 0, ': 99000': 0}
+  - name: Retries move to other zones if the Mesh prefers the local zone.
+    defaults: ['Retries: Zone of a retry']
+    given: {resources: [{type: Mesh, name: default, routing: {localityAwareLoadBalancing: true}}]}
+    expect: {config: {retryPriority.typedConfig.updateFrequency: 2}}
+  - name: Up to 1 MiB of a request is buffered for retries, and 1,024 retries can be active.
+    defaults: ['Retries: Request body', 'Retries: Concurrent retries']
+    expect: {config: {requestBodyBufferLimit: 1048576, thresholds.maxRetries: 1024}}
+
+- title: Limits
+  rows:
+  - name: A service can have 50,000 connections and requests.
+    defaults: ['Limits: Concurrent connections']
+    expect: {config: {thresholds.maxConnections: 50000, thresholds.maxPendingRequests: 50000, thresholds.maxRequests: 50000}}
+  - name: An HTTP/2 connection to a client or a backend has 100 streams, each with a window of 1 MiB.
+    defaults: ['Limits: Concurrent requests per HTTP/2 client', 'Limits: HTTP/2 stream window', 'Limits: Concurrent requests per HTTP/2 backend']
+    given:
+      routes: [{backends: [{service: h2}]}]
+      resources: [{type: Dataplane, networking: {address: $IP, inbound: [{port: 9, tags: {kuma.io/service: h2, kuma.io/protocol: http2}}]}}]
+    expect:
+      config:
+        typedConfig.http2ProtocolOptions.maxConcurrentStreams: 100
+        typedConfig.http2ProtocolOptions.initialStreamWindowSize: 1048576
+        explicitHttpConfig.http2ProtocolOptions.maxConcurrentStreams: 100
+        explicitHttpConfig.http2ProtocolOptions.initialStreamWindowSize: 1048576
+  - name: Request headers can have 60 KiB and 500 lines, and response headers 1 MiB and 1,000 lines.
+    defaults: ['Requests and responses: Request headers over', 'Requests and responses: Response headers over']
+    expect:
+      config: {typedConfig.commonHttpProtocolOptions.maxHeadersCount: 500, maxHeadersCount: [500, 1000], maxResponseHeadersKb: 1024}
+      requests: [{send: GET $PATH, host: exact.test, headers: ['x-long: $61_KIB'], status: 431}]
+
+- title: Endpoints
+  rows:
+  - name: The healthy endpoints get all requests, however few they are.
+    defaults: ['Endpoint selection: Most endpoints']
+    expect: {config: {healthyPanicThreshold.value: '1.0'}}
+  - name: Three consecutive connection failures eject an endpoint for 5 to 30 s.
+    defaults: ['Endpoint selection: Three consecutive']
+    expect: {config: {consecutiveLocalOriginFailure: 3, baseEjectionTime: 5s, maxEjectionTime: 30s, maxEjectionPercent: 100}}
+  - name: Another zone gets a share in proportion to its instances.
+    defaults: ['Endpoint selection: Instances in other zones']
+    given:
+      routes: [{backends: [{service: $APP}]}]
+      resources:
+      - {type: Mesh, name: default, mtls: {enabledBackend: ca, backends: [{name: ca, type: builtin}]}}
+      - type: ZoneIngress
+        zone: west
+        networking: {address: 192.0.2.1, port: 10001, advertisedAddress: 192.0.2.1, advertisedPort: 10001}
+        availableServices: [{mesh: default, instances: 3, tags: {kuma.io/service: $APP, kuma.io/protocol: http, kuma.io/zone: west}}]
+    expect: {config: {lbEndpoints.loadBalancingWeight: [1, 3], endpoints.priority: null}}
+  - name: In an mTLS mesh, connections to other proxies are replaced after 30 s.
+    defaults: ['Endpoint selection: HTTP connections between proxies']
+    given:
+      routes: [{backends: [{service: $APP}]}]
+      resources: [{type: Mesh, name: default, mtls: {enabledBackend: ca, backends: [{name: ca, type: builtin}]}}]
+    expect: {config: {maxConnectionDuration: 30s}}
+  - name: An ExternalService is looked up over IPv4, may use TLS 1.3, and is verified against the host's trust store.
+    defaults: ['Endpoint selection: TLS to an ExternalService', 'Endpoint selection: Certificate of an ExternalService', 'Endpoint selection: DNS lookup']
+    given:
+      routes: [{backends: [{service: outside}]}]
+      resources:
+      - {type: ExternalService, tags: {kuma.io/service: outside, kuma.io/protocol: http}, networking: {address: 'outside.test:443', tls: {enabled: true}}}
+    expect:
+      config:
+        tlsMaximumProtocolVersion: TLSv1_3
+        trustedCa.filename: /etc/ssl/certs/ca-certificates.crt
+        dnsLookupFamily: V4_ONLY
+        dnsRefreshRate: null
+  - name: A mesh service gets the gateway's tags in `x-kuma-tags`.
+    defaults: ["Routing: Mesh services get the gateway's tags"]
+    given: {routes: [{backends: [{service: $APP}]}]}
+    expect: {requests: [{send: GET /own, status: 200, backend: {'x-kuma-tags: &kuma.io/service=': 1}}]}
+  - name: An ExternalService does not get `x-kuma-tags`.
+    given:
+      routes: [{backends: [{service: $APP-outside}]}]
+      resources:
+      - {type: ExternalService, tags: {kuma.io/service: $APP-outside, kuma.io/protocol: http}, networking: {address: '$IP:$APP_PORT'}}
+    expect: {requests: [{send: GET /own, status: 200, backend: {GET /own: 1, x-kuma-tags: 0}}]}
+
+- title: Requests and responses
+  rows:
+  - name: The port, the letter case and a trailing dot of `Host` are ignored.
+    defaults: ['Routing: The port and letter case', 'Requests and responses: Trailing dot']
+    expect: {requests: [{send: GET $PATH, status: 200, backend: {'GET /': 1}}]}
+  - name: A request that no rule matches gets a 404.
+    expect:
+      requests:
+      - {send: GET /none, status: 404}
+      - {send: OPTIONS *, status: 404}
+      - {send: 'CONNECT exact.test:80', status: 404}
+  - name: A host without routes gets a 404 page.
+    defaults: ['Routing: A host that matches no listener', 'Gateway API: A host without routes']
+    expect: {requests: [{send: GET $PATH, host: other.example, status: 404, has: ['content-length: '], lacks: ['content-length: 0']}]}
+    differs:
+      HTTPRoute:
+        reason: The 404 has no body.
+        expect: {requests: [{send: GET $PATH, host: other.example, status: 404, has: ['content-length: 0']}]}
+  - name: HTTP/1.0 is accepted.
+    defaults: ['Requests and responses: HTTP/1.0']
+    expect: {requests: [{send: GET $PATH HTTP/1.0, status: 200}]}
+  - name: WebSockets are forwarded, over HTTP/1.1 only.
+    defaults: ['Listeners: WebSockets']
+    expect:
+      config: {allowConnect: null}
+      requests: [{send: GET $PATH, headers: ['connection: upgrade', 'upgrade: WebSocket'], status: 200, backend: {'upgrade: WebSocket': 1}}]
+  - name: An offer to upgrade to TLS or HTTP/2 is ignored.
+    defaults: ['Requests and responses: `Upgrade: TLS/1.2`']
+    expect:
+      requests:
+      - {send: GET $PATH, headers: ['connection: upgrade', 'upgrade: TLS/1.2'], status: 200, backend: {'upgrade: ': 0}}
+      - {send: GET $PATH, headers: ['connection: upgrade', 'upgrade: h2c'], status: 200, backend: {'upgrade: ': 0}}
+      - {send: GET $PATH, headers: ['upgrade: foo'], status: 200, backend: {'upgrade: ': 0}}
+  - name: Other upgrades get a 403.
+    defaults: ['Requests and responses: Other upgrades']
+    expect:
+      requests:
+      - {send: GET $PATH, headers: ['connection: upgrade', 'upgrade: foo'], status: 403, backend: {'upgrade: ': 0}}
+      - {send: POST $PATH, headers: ['connection: upgrade', 'upgrade: SPDY/3.1'], status: 403, backend: {'upgrade: ': 0}}
+      - {send: GET $PATH, headers: ['connection: upgrade', 'upgrade: websocket, foo'], status: 403, backend: {'upgrade: ': 0}}
+  - name: A path is normalized before routing.
+    defaults: ['Requests and responses: `//`']
+    expect: {requests: [{send: GET //none/.././1, status: 200, backend: {'GET /1 ': 1}}]}
+  - name: An escaped slash in a path gets a 307.
+    defaults: ['Requests and responses: `%2F`']
+    expect: {requests: [{send: GET /1%2Fa, status: 307, has: ['location: /1/a']}]}
+  - name: An underscore in a header name, a nonstandard method or a non-ASCII URL gets a 400.
+    defaults: ['Requests and responses: `_`', 'Requests and responses: Nonstandard methods', 'Requests and responses: Unencoded']
+    expect:
+      requests:
+      - {send: GET $PATH, headers: ['a_b: c'], status: 400}
+      - {send: LIST $PATH, status: 400}
+      - {send: 'GET $PATH?q=ü', status: 400}
+  - name: Text is compressed, except in partial content and responses with an `ETag`.
+    defaults: ['Requests and responses: Text, JSON', 'Requests and responses: Partial content', 'Gateway API: Compression']
+    expect:
+      config: {uncompressibleResponseCodes: 206, disableOnEtagHeader: true}
+      requests: [{send: GET $PATH, headers: ['accept: text/plain', 'accept-encoding: gzip'], status: 200, has: ['content-encoding: gzip']}]
+    differs:
+      HTTPRoute:
+        reason: Responses change only as the route specifies.
+        expect: {requests: [{send: GET $PATH, headers: ['accept: text/plain', 'accept-encoding: gzip'], status: 200, lacks: [content-encoding]}]}
+  - name: 'A response gets `server: Kuma Gateway`.'
+    defaults: ['Requests and responses: Added response headers', 'Gateway API: `server` header']
+    expect: {requests: [{send: GET $PATH, status: 200, has: ['server: Kuma Gateway', x-envoy-upstream-service-time]}]}
+    differs:
+      HTTPRoute:
+        reason: Responses change only as the route specifies.
+        expect: {requests: [{send: GET $PATH, status: 200, has: [x-envoy-upstream-service-time], lacks: ['server: ']}]}
+  - name: A request gets forwarding headers and an ID. Those of the client are not trusted.
+    defaults: ['Requests and responses: Added request headers', 'Listeners: Client information']
+    expect:
+      requests:
+      - send: GET $PATH
+        headers: ['x-request-id: forged', 'x-forwarded-for: 192.0.2.1', 'x-forwarded-proto: https']
+        status: 200
+        backend:
+          'x-forwarded-for: 192.0.2.1,': 1
+          'x-forwarded-proto: https': 0
+          'x-forwarded-proto: http': 1
+          'x-envoy-external-address: 127.': 1
+          'x-request-id: ': 1
+          forged: 0
+  - name: A mirrored request keeps its `Host`.
+    defaults: ['Requests and responses: `Host` of a mirrored request']
+    given:
+      routes:
+      - filters:
+          MeshGatewayRoute: [{mirror: {percentage: 100, backend: {destination: {kuma.io/service: $APP}}}}]
+          MeshHTTPRoute: [{type: RequestMirror, requestMirror: {backendRef: {kind: MeshService, name: $APP}}}]
+          HTTPRoute: [{type: RequestMirror, requestMirror: {backendRef: {group: kuma.io, kind: MeshService, name: $APP}}}]
+    expect: {config: {requestMirrorPolicies.disableShadowHostSuffixAppend: true}}
+  - name: A header filter can set `Host`.
+    given:
+      routes:
+      - filters:
+          MeshGatewayRoute: [{requestHeader: {set: [{name: host, value: inner.test}]}}]
+          HTTPRoute: [{type: RequestHeaderModifier, requestHeaderModifier: {set: [{name: host, value: inner.test}]}}]
+    expect: {requests: [{send: GET /own, status: 200, backend: {'host: inner.test': 1}}]}
+    differs:
+      HTTPRoute:
+        reason: The rule responds with 500, and the status of the route says to use `URLRewrite` with `hostname`.
+        expect: {reports: [URLRewrite], requests: [{send: GET /own, status: 500}]}
+  - name: A redirect to another scheme keeps the query, and uses the default port of that scheme.
+    defaults: ['Routing: A redirect keeps']
+    given:
+      routes:
+      - backends: []
+        filters:
+          MeshGatewayRoute: [{redirect: {scheme: https, statusCode: 302}}]
+          HTTPRoute: [{type: RequestRedirect, requestRedirect: {scheme: https}}]
+    expect: {requests: [{send: 'GET /own?a=b', host: 'exact.test:8080', status: 302, has: ['location: https://exact.test/own?a=b']}]}
+  - name: A redirect to another path keeps the client's port.
+    given:
+      routes:
+      - backends: []
+        filters:
+          MeshGatewayRoute: [{redirect: {statusCode: 302, path: {replaceFull: /new}}}]
+          HTTPRoute: [{type: RequestRedirect, requestRedirect: {path: {type: ReplaceFullPath, replaceFullPath: /new}}}]
+    expect: {requests: [{send: 'GET /own?a=b', host: 'exact.test:8080', status: 302, has: ['location: http://exact.test:8080/new?a=b']}]}
+    differs:
+      MeshHTTPRoute:
+        reason: It uses the listener's port, as in Kuma.
+        expect: {requests: [{send: 'GET /own?a=b', host: 'exact.test:8080', status: 302, has: ['location: http://exact.test:12', '/new?a=b']}]}
+      HTTPRoute:
+        reason: The specification requires the listener's port.
+        expect: {requests: [{send: 'GET /own?a=b', host: 'exact.test:8080', status: 302, has: ['location: http://exact.test:12', '/new?a=b']}]}
+
+- title: Listeners
+  rows:
+  - name: HTTP and TCP listeners do not wait for the client's first bytes.
+    defaults: ['Listeners: Server-first protocols']
+    given: {listener: {protocol: TCP}, routes: [{on_other: true}]}
+    expect: {config: {listenerFilters: null}}
+  - name: HTTPS uses TLS 1.2 or later, offers HTTP/2, and needs neither a client certificate nor a server name.
+    defaults: ['Listeners: TLS', 'Listeners: A TLS client without a server name']
+    given: {https: true}
+    expect:
+      config: {tlsMinimumProtocolVersion: TLSv1_2, alpnProtocols: [h2, http/1.1], serverNames: null}
+      requests: [{send: GET $PATH, status: 200, backend: {'x-forwarded-proto: https': 1}}]
+  - name: A stalled TLS client is disconnected after 15 s.
+    defaults: ['Listeners: Stalled TLS clients']
+    given: {https: true}
+    expect: {config: {transportSocketConnectTimeout: 15s, listenerFiltersTimeout: null}}
+  - name: An HTTPS response gets `strict-transport-security`.
+    defaults: ['Routing: HTTPS responses get', 'Gateway API: `strict-transport-security`']
+    given: {https: true}
+    expect: {requests: [{send: GET $PATH, status: 200, has: ['strict-transport-security: max-age=31536000']}]}
+    differs:
+      HTTPRoute:
+        reason: Browsers remember it for a long time. Add it with a ResponseHeaderModifier.
+        expect: {requests: [{send: GET $PATH, status: 200, lacks: [strict-transport-security]}]}
+  - name: A request for the host of another HTTPS listener gets a 421.
+    defaults: ['Routing: A request gets a 421']
+    given: {https: true, listener: {protocol: HTTPS, hostname: other.example}}
+    expect: {requests: [{send: GET $PATH, host: other.example, status: 421}]}
+  - name: Access logs and tracing are disabled.
+    defaults: ['Listeners: Access logs']
+    expect: {config: {accessLog: null, tracing: null}}
+  - name: New routes, timeouts, retries, limits and faults keep connections open.
+    defaults: ['Connection draining: Gateway']
+    given:
+      routes: [{}]
+      resources:
+      - {type: Timeout, conf: {http: {requestTimeout: 7s}}}
+      - {type: MeshRetry, to: {http: {numRetries: 2}}}
+      - {type: RateLimit, conf: {http: {requests: 1, interval: 1h}}}
+      - {type: MeshFaultInjection, to: {http: [{abort: {httpStatus: 418, percentage: 100}}]}}
+    expect: {same_listeners: true}
+
+- title: Policies
+  rows:
+  - name: A Timeout applies.
+    given: {resources: [{type: Timeout, conf: {connectTimeout: 6s, http: {requestTimeout: 70s}}}]}
+    expect:
+      config: {connectTimeout: 6s, route.idleTimeout: 1800s}
+      requests: [{send: GET $PATH, status: 200, backend: {'x-envoy-expected-rq-timeout-ms: 70000': 1}}]
+  - name: A MeshTimeout applies, and changes only the fields that it sets.
+    given: {resources: [{type: MeshTimeout, to: {http: {requestTimeout: 60s}}}]}
+    expect:
+      config: {connectTimeout: 2s, route.idleTimeout: 1800s}
+      requests: [{send: GET $PATH, status: 200, backend: {'x-envoy-expected-rq-timeout-ms: 60000': 1}}]
+  - name: A Retry applies.
+    given:
+      routes: [{prefix: /503}]
+      resources: [{type: Retry, conf: {http: {numRetries: 1, retryOn: [gateway_error], backOff: {baseInterval: 1ms}}}}]
+    expect: {requests: [{send: POST /503, status: 503, backend: {POST /503: 2}}]}
+  - name: A MeshRetry applies.
+    given:
+      routes: [{prefix: /503}]
+      resources: [{type: MeshRetry, to: {http: {numRetries: 2, retryOn: ['503'], backOff: {baseInterval: 1ms}}}}]
+    expect: {requests: [{send: POST /503, status: 503, backend: {POST /503: 3}}]}
+  - name: A CircuitBreaker applies, and can eject one of any number of endpoints.
+    defaults: ['Endpoint selection: A CircuitBreaker detector']
+    given: {resources: [{type: CircuitBreaker, conf: {thresholds: {maxRequests: 7}, detectors: {gatewayErrors: {consecutive: 8}}}}]}
+    expect: {config: {thresholds.maxRequests: 7, consecutiveGatewayFailure: 8, alwaysEjectOneHost: true}}
+  - name: A MeshCircuitBreaker applies.
+    given: {resources: [{type: MeshCircuitBreaker, to: {connectionLimits: {maxRequests: 7}}}]}
+    expect: {config: {thresholds.maxRequests: 7}}
+  - name: A HealthCheck applies, and does not keep removed endpoints.
+    defaults: ['Endpoint selection: A removed or unready endpoint', 'Endpoint selection: `Host` of a health check']
+    given:
+      resources: [{type: HealthCheck, conf: {interval: 7s, timeout: 1s, unhealthyThreshold: 1, healthyThreshold: 1, http: {path: /health}}}]
+    expect: {config: {httpHealthCheck.path: /health, httpHealthCheck.host: null, healthChecks.interval: 7s, ignoreHealthOnHostRemoval: true}}
+  - name: A MeshHealthCheck applies.
+    given: {resources: [{type: MeshHealthCheck, to: {interval: 7s, http: {path: /health}}}]}
+    expect: {config: {httpHealthCheck.path: /health, healthChecks.interval: 7s, ignoreHealthOnHostRemoval: true}}
+  - name: A RateLimit applies, and responds with 429 or `RESOURCE_EXHAUSTED`.
+    defaults: ['Requests and responses: Rate-limited requests']
+    given: {resources: [{type: RateLimit, conf: {http: {requests: 1, interval: 1h}}}]}
+    expect:
+      requests:
+      - {send: GET $PATH, status: 200}
+      - {send: GET $PATH, status: 429}
+      - {send: POST $PATH, headers: ['content-type: application/grpc'], status: 200, has: ['grpc-status: 8']}
+  - name: A MeshRateLimit applies.
+    given: {resources: [{type: MeshRateLimit, to: {local: {http: {requestRate: {num: 1, interval: 1h}}}}}]}
+    expect: {requests: [{send: GET $PATH, status: 200}, {send: GET $PATH, status: 429}]}
+  - name: A FaultInjection applies.
+    given:
+      resources:
+      - {type: FaultInjection, destinations: [{match: {kuma.io/service: $APP, kuma.io/protocol: http}}], conf: {abort: {httpStatus: 418, percentage: 100}}}
+    expect: {requests: [{send: GET $PATH, status: 418}]}
+  - name: A MeshFaultInjection applies, even if no rule matches.
+    given: {resources: [{type: MeshFaultInjection, to: {http: [{abort: {httpStatus: 418, percentage: 100}}]}}]}
+    expect: {requests: [{send: GET $PATH, status: 418}, {send: GET /none, status: 418}]}
+  - name: A MeshLoadBalancingStrategy applies.
+    given: {resources: [{type: MeshLoadBalancingStrategy, to: {loadBalancer: {type: RingHash}, hashPolicies: [{type: Header, header: {name: x-user}}]}}]}
+    expect: {config: {lbPolicy: RING_HASH, hashPolicy.header.headerName: x-user}}
+  - name: A TrafficLog applies.
+    given:
+      resources:
+      - {type: Mesh, name: default, logging: {backends: [{name: file, type: file, conf: {path: /tmp/access.log}}]}}
+      - {type: TrafficLog, destinations: [{match: {kuma.io/service: '*'}}], conf: {backend: file}}
+    expect: {config: {accessLog.typedConfig.path: /tmp/access.log}}
+  - name: A MeshAccessLog applies.
+    given: {resources: [{type: MeshAccessLog, to: {backends: [{type: File, file: {path: /tmp/access.log}}]}}]}
+    expect: {config: {accessLog.typedConfig.path: /tmp/access.log}}
+  - name: A TrafficTrace applies.
+    given:
+      resources:
+      - {type: Mesh, name: default, tracing: {backends: [{name: zipkin, type: zipkin, sampling: 100, conf: {url: 'http://127.0.0.1:9/spans'}}]}}
+      - {type: TrafficTrace, selectors: [{match: {kuma.io/service: $GATEWAY}}], conf: {backend: zipkin}}
+    expect: {requests: [{send: GET $PATH, status: 200, backend: {x-b3-traceid: 1}}]}
+  - name: A MeshTrace applies.
+    given:
+      resources:
+      - {type: MeshTrace, spec: {targetRef: {kind: MeshGateway, name: $NAME}, default: {backends: [{type: OpenTelemetry, openTelemetry: {endpoint: '127.0.0.1:9'}}]}}}
+    expect: {requests: [{send: GET $PATH, status: 200, backend: {traceparent: 1}}]}
+  - name: A MeshMetric applies.
+    given:
+      resources:
+      - {type: MeshMetric, spec: {targetRef: {kind: MeshGateway, name: $NAME}, default: {backends: [{type: Prometheus, prometheus: {port: 5670, path: /numbers}}]}}}
+    expect: {config: {match.path: /numbers}}
+  - name: A ProxyTemplate applies.
+    given:
+      resources:
+      - type: ProxyTemplate
+        selectors: [{match: {kuma.io/service: $GATEWAY}}]
+        conf:
+          imports: [gateway-proxy]
+          modifications:
+          - networkFilter:
+              operation: patch
+              match: {name: envoy.filters.network.http_connection_manager}
+              value: |
+                name: envoy.filters.network.http_connection_manager
+                typedConfig:
+                  '@type': type.googleapis.com/envoy.extensions.filters.network.http_connection_manager.v3.HttpConnectionManager
+                  preserveExternalRequestId: true
+    expect: {requests: [{send: GET $PATH, headers: ['x-request-id: kept'], status: 200, backend: {'x-request-id: kept': 1}}]}
+  - name: A MeshProxyPatch applies.
+    given:
+      resources:
+      - type: MeshProxyPatch
+        spec:
+          targetRef: {kind: MeshGateway, name: $NAME}
+          default:
+            appendModifications:
+            - virtualHost: {operation: Patch, match: {origin: gateway}, value: 'responseHeadersToAdd: [{header: {key: x-patched, value: here}}]'}
+    expect: {requests: [{send: GET $PATH, status: 200, has: ['x-patched: here']}]}
+  - name: A MeshTLS limits the TLS versions of connections to other proxies.
+    given:
+      resources:
+      - {type: Mesh, name: default, mtls: {enabledBackend: ca, backends: [{name: ca, type: builtin}]}}
+      - {type: MeshTLS, spec: {rules: [{default: {tlsVersion: {min: TLS13, max: TLS13}}}]}}
+    expect: {config: {tlsMinimumProtocolVersion: TLSv1_3}}
+  - name: A MeshPassthrough has no effect, because a gateway forwards only to its backends.
+    given: {resources: [{type: MeshPassthrough, spec: {default: {passthroughMode: All}}}]}
+    expect: {requests: [{send: GET $PATH, status: 200}, {send: GET $PATH, host: 127.0.0.1, status: 404}]}
+  - name: A TrafficPermission restricts the clients of a cross-mesh listener.
+    given:
+      listener: {protocol: HTTP, crossMesh: true}
+      routes: [{on_other: true, hostnames: []}]
+      resources:
+      - {type: Mesh, name: default, mtls: {enabledBackend: ca, backends: [{name: ca, type: builtin}]}}
+      - {type: TrafficPermission, sources: [{match: {kuma.io/mesh: other, kuma.io/service: web}}], destinations: [{match: {kuma.io/service: $GATEWAY, listener: other}}]}
+    expect: {config: {principalName.exact: 'kuma://kuma.io/service/web'}}
+    differs: {HTTPRoute: {reason: A Gateway has no cross-mesh listeners.}}
+
+- title: Warnings about routes
+  rows:
+  - name: A match that an earlier one shadows is reported.
+    defaults: ['Routing: An unreachable match']
+    given: {routes: [{}, {}]}
+    expect: {reports: [can never match on host]}
+    differs:
+      MeshHTTPRoute:
+        reason: Rules with equal matches are merged.
+        expect: {requests: [{send: GET /own, status: 200}]}
+  - name: A match that no request can satisfy is reported.
+    given: {routes: [{prefix: /a/%2e%2e/b}]}
+    expect: {reports: ['matches[0]: can never match: requests for /a/%2e%2e/b are normalized to /b']}
+  - name: A redirect to the URL of the request is reported.
+    defaults: ['Routing: `torii status` reports redirect loops']
+    given:
+      routes:
+      - backends: []
+        filters:
+          MeshGatewayRoute: [{redirect: {statusCode: 302, path: {replacePrefixMatch: /own}}}]
+          HTTPRoute: [{type: RequestRedirect, requestRedirect: {path: {type: ReplacePrefixMatch, replacePrefixMatch: /own}}}]
+    expect: {reports: [redirect loop]}
+  - name: A rule whose backends all have the weight 0 responds with 500, and is reported.
+    given: {routes: [{backends: [{weight: 0}]}]}
+    expect:
+      reports: ['backendRefs[0]: all backends of the rule have weight 0, so its requests fail with 500']
+      requests: [{send: GET /own, status: 500, backend: {GET /own: 0}}]
+    differs:
+      MeshGatewayRoute:
+        reason: It cannot tell 0 from an absent weight, so the backends get equal shares.
+        expect: {requests: [{send: GET /own, status: 200}]}
+  - name: A TCP rule whose backends all have the weight 0 is reported.
+    given: {listener: {protocol: TCP}, routes: [{on_other: true, backends: [{weight: 0}]}]}
+    expect:
+      reports: ['backendRefs[0]: all backends of the rule have weight 0, so its connections fail']
+      may_report: [the listener is not served]
+    differs:
+      MeshGatewayRoute:
+        reason: It cannot tell 0 from an absent weight, so the backends get equal shares.
+        expect: {config: {maxConnectAttempts: 5}}
+  - name: A backend without endpoints responds with 503, and is reported.
+    defaults: ['Routing: The share of a backend']
+    given:
+      routes: [{backends: [{service: $APP-empty, kubernetes: empty}]}]
+      resources: [{type: BackendService, name: empty.ns, spec: {ports: [{port: 80, endpoints: []}]}}]
+    expect:
+      reports: [fail with 503]
+      requests: [{send: GET /own, host: exact.test, status: 503}]
+  - name: A backend whose sidecar denies the gateway is reported.
+    given:
+      routes: [{backends: [{service: closed}]}]
+      resources:
+      - {type: Mesh, name: default, mtls: {enabledBackend: ca, backends: [{name: ca, type: builtin}]}}
+      - {type: Dataplane, networking: {address: $IP, inbound: [{port: 9, tags: {kuma.io/service: closed, kuma.io/protocol: http}}]}}
+      - {type: TrafficPermission, sources: [{match: {kuma.io/service: web}}], destinations: [{match: {kuma.io/service: closed}}]}
+    expect: {reports: [add the gateway to its sources], may_report: [denies a gateway]}
+  - name: A route whose hostnames match no listener is reported.
+    given: {listener: {protocol: HTTP, hostname: other.example}, routes: [{on_other: true, hostnames: [a.example]}]}
+    expect: {reports: [hostname]}
+  - name: A hostname that matches no listener is reported, even if the route has others that do.
+    given: {listener: {protocol: HTTP, hostname: other.example}, routes: [{on_other: true, hostnames: [a.example, other.example]}]}
+    expect: {reports: [a.example is not served]}
+    differs:
+      HTTPRoute:
+        reason: The specification ignores such hostnames, so that a route can have several parents.
+        expect: {}
+  - name: An HTTP route that selects only a TCP listener is reported.
+    given: {listener: {protocol: TCP}, routes: [{on_other: true, prefix: /own}]}
+    expect: {reports: [no selected listener has a matching protocol], may_report: [the listener is not served]}
+    differs:
+      MeshGatewayRoute:
+        reason: The route does not attach, and the zone reports only a listener without a route.
+        expect: {reports: [the listener is not served]}
+      HTTPRoute:
+        reason: The route is not accepted.
+        expect: {reports: [Accepted=False]}
+  - name: A route hostname that no certificate matches is reported.
+    given: {https: true, routes: [{hostnames: [a.example]}]}
+    expect: {reports: [matches a.example, so clients will reject the connection]}
+  - name: On a wildcard listener, a route serves only its own hostnames.
+    defaults: ['Routing: On a listener such as']
+    given: {listener: {protocol: HTTP, hostname: '*.example'}, routes: [{on_other: true, hostnames: [a.example]}]}
+    expect:
+      requests:
+      - {send: GET /own, on_other: true, host: a.example, status: 200}
+      - {send: GET /own, on_other: true, host: b.example, status: 404}
+    differs:
+      MeshGatewayRoute:
+        reason: It serves all hosts of the listener, as in Kuma. This is reported.
+        expect: {reports: ['the route serves all of *.example'], requests: [{send: GET /own, on_other: true, host: b.example, status: 200}]}
+  - name: A host that a route names also gets the routes without hostnames.
+    defaults: ['Routing: A host that a route names']
+    given: {routes: [{hostnames: []}]}
+    expect: {requests: [{send: GET /own, status: 200}]}
+    differs:
+      MeshGatewayRoute:
+        reason: It gets only the routes that name it, as in Kuma. The skipped routes are reported.
+        expect: {reports: [the route is skipped], requests: [{send: GET /own, status: 404}]}
+
+- title: Warnings about policies
+  rows:
+  - name: A request timeout above the stream idle timeout is reported.
+    given: {resources: [{type: MeshTimeout, to: {http: {requestTimeout: 1h}}}]}
+    expect: {reports: [exceeds the stream idle timeout]}
+  - name: A Timeout with only a `grpc` section, for a service without gRPC, is reported.
+    given: {resources: [{type: Timeout, conf: {grpc: {maxStreamDuration: 1h}}}]}
+    expect: {reports: ['conf.grpc: has no effect']}
+  - name: A TrafficLog from the gateway to one service is reported.
+    given: {resources: [{type: TrafficLog}]}
+    expect: {reports: ['destinations: has no effect on']}
+  - name: A TrafficLog from all clients to one of the gateway's backends is reported.
+    given: {resources: [{type: TrafficLog, sources: [{match: {kuma.io/service: '*'}}]}]}
+    expect: {reports: ['destinations: has no effect on']}
+  - name: A TrafficLog or TrafficTrace whose backend is not in the Mesh is reported.
+    given:
+      resources:
+      - {type: TrafficLog, destinations: [{match: {kuma.io/service: '*'}}], conf: {backend: missing}}
+      - {type: TrafficTrace, selectors: [{match: {kuma.io/service: $GATEWAY}}], conf: {backend: missing}}
+    expect: {reports: [logging backend not found, tracing backend not found]}
+  - name: A TrafficPermission for a listener that accepts any client is reported.
+    given:
+      resources:
+      - {type: Mesh, name: default, mtls: {enabledBackend: ca, backends: [{name: ca, type: builtin}]}}
+      - {type: TrafficPermission, sources: [{match: {kuma.io/service: web}}], destinations: [{match: {kuma.io/service: $GATEWAY}}]}
+    expect: {reports: ['destinations: has no effect on the listeners of']}
+  - name: A MeshTrafficPermission for the gateway is reported.
+    given:
+      resources:
+      - {type: Mesh, name: default, mtls: {enabledBackend: ca, backends: [{name: ca, type: builtin}]}}
+      - {type: MeshTrafficPermission, spec: {from: [{targetRef: {kind: Mesh}, default: {action: Allow}}]}}
+      - {type: MeshTrafficPermission, spec: {targetRef: {kind: MeshService, name: $GATEWAY}, from: [{targetRef: {kind: Mesh}, default: {action: Deny}}]}}
+    expect: {reports: ['spec.targetRef: has no effect on builtin gateways']}
+  - name: A TrafficRoute or VirtualOutbound for the gateway is reported.
+    given:
+      resources:
+      - {type: TrafficRoute, conf: {destination: {kuma.io/service: other}}}
+      - type: VirtualOutbound
+        selectors: [{match: {kuma.io/service: $GATEWAY}}]
+        conf: {host: '{{.service}}.test', port: '80', parameters: [{name: service, tagKey: kuma.io/service}]}
+    expect: {reports: ['sources: has no effect on builtin gateways', 'selectors: has no effect on builtin gateways']}
+  - name: An affinity tag that the gateway does not have is reported.
+    given: {resources: [{type: MeshLoadBalancingStrategy, to: {localityAwareness: {localZone: {affinityTags: [{key: rack}]}}}}]}
+    expect: {reports: ["'rack' has no effect on a proxy without that tag"]}
+    differs:
+      HTTPRoute:
+        reason: The endpoints of a Kubernetes Service have no tags, so affinity never applies to them.
+        expect: {}
+  - name: Such an affinity tag is reported if the backend is a mesh service.
+    given:
+      routes: [{backends: [{service: $APP}]}]
+      resources: [{type: MeshLoadBalancingStrategy, to: {localityAwareness: {localZone: {affinityTags: [{key: rack}]}}}}]
+    expect: {reports: ["'rack' has no effect on a proxy without that tag"]}
+  - name: A patch that matches nothing is reported.
+    given:
+      resources:
+      - {type: MeshProxyPatch, spec: {targetRef: {kind: MeshGateway, name: $NAME}, default: {appendModifications: [{cluster: {operation: Remove, match: {name: missing}}}]}}}
+    expect: {reports: ['appendModifications[0]']}
+  - name: Metrics backends in the Mesh are reported.
+    given: {resources: [{type: Mesh, name: default, metrics: {enabledBackend: prometheus, backends: [{name: prometheus, type: prometheus}]}}]}
+    expect: {reports: ['metrics.backends: has no effect']}
+
+not_compared:
+  'Limits: Client connections': The proxy's bootstrap sets it, which does not depend on routes.
+  "Listeners: Envoy's traffic stats": The proxy's bootstrap sets it, which does not depend on routes.
+  'Listeners: A listener that Envoy rejects': The zone's xDS server decides it, from Envoy's response.
+  'Requests and responses: Rate limit counters': It concerns a sequence of updates, and this test runs each configuration once.
+  'Listeners: Server-first protocols at a sidecar': It concerns only sidecars.
+  'Listeners: In a STRICT mesh': It concerns only sidecars.
+  'Connection draining: Sidecar': It concerns only sidecars.
+  'Gateway API: Request timeout of a GRPCRoute': It concerns only GRPCRoutes.
