@@ -1,19 +1,18 @@
 //! Keeps the summed status of every object, and recomputes only those that a change affects. Pure:
 //! no I/O, clock or randomness.
 
+mod report;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use torii_api_types::gateway_api::{
-    ApiObjectId, GatewayInZone, ReportedObjects, StatusMap, changed_entries, object_problems,
-    reason, waiting_problem,
+    ApiObjectId, ReportedObjects, StatusMap, changed_entries, reason,
 };
-use torii_api_types::status::{ProblemCategory, ReportedProblem, Severity};
 use torii_resource::gateway_api::status::{
     ACCEPTED, ApiCondition, ObjectStatus, PROGRAMMED, ParentStatus, SERVED,
 };
 use torii_resource::gateway_api::{self, GatewayClass, ParentRef, SourceMeta};
-use torii_resource::meta::label;
 use torii_resource::{Resource, ResourceKey, ZoneSelection};
 use torii_store::View;
 
@@ -44,6 +43,7 @@ pub(crate) struct ZoneObjects {
     pub(crate) objects: ReportedObjects,
 }
 
+/// A stored object, with the fields that its status depends on.
 #[derive(Debug)]
 struct Object {
     resource: Arc<Resource>,
@@ -51,7 +51,7 @@ struct Object {
     parents: Vec<ParentRef>,
 }
 
-/// See the module documentation.
+/// The Gateway API objects of the global control plane, and their status across zones.
 #[derive(Debug, Default)]
 pub(super) struct Summary {
     view: Option<View>,
@@ -80,18 +80,58 @@ impl Summary {
 
     /// Applies a newer view and the current reports of all zones.
     pub(super) fn update(&mut self, view: View, zones: BTreeMap<String, ZoneObjects>) {
+        // `None` means that any resource may have changed.
         let changed = self.view.as_ref().and_then(|old| view.changed_since(old));
-        let mut is_all_dirty = false;
-        let may_move = |key: &&ResourceKey| GatewayPlacement::depends_on(key.kind.as_str());
-        if changed
-            .as_ref()
-            .is_none_or(|keys| keys.iter().any(may_move))
-        {
-            let placement = GatewayPlacement::new(&view);
-            is_all_dirty = placement != self.placement;
-            self.placement = placement;
+        let placement_changed = self.update_placement(&view, changed.as_ref());
+        let changed_objects = self.changed_objects(&view, changed);
+
+        // A zone may have caught up with an object without changing its report on it.
+        let mut dirty = std::mem::take(&mut self.behind);
+        for key in changed_objects {
+            if let Some(id) = self.ids.remove(&key) {
+                self.objects.remove(&id);
+                dirty.insert(id);
+            }
+            if let Some(resource) = view.get(&key) {
+                dirty.insert(self.insert(resource));
+            }
         }
-        let keys: Vec<ResourceKey> = match changed {
+        if placement_changed || affects_all_objects(&self.zones, &zones) {
+            dirty.extend(self.objects.keys().cloned());
+        } else {
+            for (before, after) in self.zones.values().zip(zones.values()) {
+                let changes = changed_entries(&before.objects.statuses, &after.objects.statuses);
+                dirty.extend(changes.map(|(id, _)| id.clone()));
+            }
+        }
+
+        self.view = Some(view);
+        self.zones = zones;
+        for id in dirty {
+            self.recompute(id);
+        }
+    }
+
+    /// Recomputes the placement if it depends on a `changed` resource. Returns whether it differs.
+    fn update_placement(&mut self, view: &View, changed: Option<&BTreeSet<&ResourceKey>>) -> bool {
+        let may_differ = changed.is_none_or(|keys| {
+            keys.iter()
+                .any(|key| GatewayPlacement::depends_on(key.kind.as_str()))
+        });
+        if !may_differ {
+            return false;
+        }
+        let before = std::mem::replace(&mut self.placement, GatewayPlacement::new(view));
+        before != self.placement
+    }
+
+    /// Returns the keys of the Gateway API objects that may have been written or deleted.
+    fn changed_objects(
+        &self,
+        view: &View,
+        changed: Option<BTreeSet<&ResourceKey>>,
+    ) -> Vec<ResourceKey> {
+        match changed {
             Some(keys) => keys
                 .into_iter()
                 .filter(|key| gateway_api::KINDS.contains(&key.kind.as_str()))
@@ -104,31 +144,6 @@ impl Summary {
                 .chain(self.ids.keys())
                 .cloned()
                 .collect(),
-        };
-        let mut dirty = std::mem::take(&mut self.behind);
-        for key in keys {
-            if let Some(id) = self.ids.remove(&key) {
-                self.objects.remove(&id);
-                dirty.insert(id);
-            }
-            if let Some(resource) = view.get(&key) {
-                dirty.insert(self.insert(resource));
-            }
-        }
-        is_all_dirty |= !zones.keys().eq(self.zones.keys());
-        for (after, before) in zones.values().zip(self.zones.values()) {
-            is_all_dirty |= after.link != before.link || after.position < before.position;
-            if !is_all_dirty {
-                let changes = changed_entries(&before.objects.statuses, &after.objects.statuses);
-                dirty.extend(changes.map(|(id, _)| id.clone()));
-            }
-        }
-        (self.view, self.zones) = (Some(view), zones);
-        if is_all_dirty {
-            dirty.extend(self.objects.keys().cloned());
-        }
-        for id in dirty {
-            self.recompute(id);
         }
     }
 
@@ -148,24 +163,22 @@ impl Summary {
         id
     }
 
+    /// Updates the status of an object. Removes it if the object is gone or has no status.
     fn recompute(&mut self, id: ApiObjectId) {
-        let status = self.objects.get(&id).and_then(|object| {
-            let answers = self.answers(&id, object, &self.placement.zones_of(&object.resource));
-            let status = ObjectStatus {
-                observed_generation: object.generation,
-                ..self.sum(&id, object, &answers)?
-            };
-            Some((
-                status,
-                answers
-                    .iter()
-                    .any(|answer| answer.freshness == Freshness::Behind),
-            ))
-        });
-        let Some((status, is_behind)) = status else {
+        let Some(object) = self.objects.get(&id) else {
             self.statuses.remove(&id);
             return;
         };
+        let gateways = self.placement.zones_of(&object.resource);
+        let answers = self.answers(&id, object, &gateways);
+        let is_behind = answers
+            .iter()
+            .any(|answer| answer.freshness == Freshness::Behind);
+        let Some(mut status) = self.sum(&id, object, &answers) else {
+            self.statuses.remove(&id);
+            return;
+        };
+        status.observed_generation = object.generation;
         if self.statuses.get(&id).is_none_or(|old| **old != status) {
             self.statuses.insert(id.clone(), Arc::new(status));
         }
@@ -182,54 +195,73 @@ impl Summary {
         object: &Object,
         gateways: &[&'a GatewayZones],
     ) -> Vec<ZoneAnswer<'a, &'a ObjectStatus>> {
-        let named = gateways
-            .iter()
-            .filter_map(|gateway| match &gateway.selected {
-                ZoneSelection::Named(zones) => Some(zones),
-                ZoneSelection::All => None,
-            });
-        let named: BTreeSet<&String> = named.flatten().collect();
-        let names: BTreeSet<&String> = self.zones.keys().chain(named.iter().copied()).collect();
-        let epoch = self.view.as_ref().map_or(0, View::epoch);
-        let written = (epoch, object.resource.modified.revision.0);
-        let answer = |name: &'a String| {
-            let zone = self.zones.get(name);
-            let value = zone.and_then(|zone| zone.objects.statuses.get(id));
-            let freshness = match zone.map(|zone| (zone, zone.link)) {
-                _ if gateways.iter().all(|gateway| gateway.mesh.is_none()) => {
-                    Freshness::Unsupported(NO_MESH)
-                }
-                _ if !gateways.iter().any(|gateway| gateway.contains(name)) => {
-                    Freshness::Unsupported("is outside the zones of the Gateway's mesh")
-                }
-                None => Freshness::Unsupported("does not exist; check torii.io/zones"),
-                Some((_, ZoneLink::Unsupported(why))) => Freshness::Unsupported(why),
-                Some((_, ZoneLink::Silent | ZoneLink::Disconnected)) => Freshness::Disconnected,
-                Some((zone, _)) if zone.position < written => Freshness::Behind,
-                // A later change to its Gateway may be what places the object in the zone.
-                Some((zone, _)) if value.is_none() && !self.has_placement(zone) => {
-                    Freshness::Behind
-                }
-                Some(_) => Freshness::Current,
-            };
-            let counts = named.contains(name) || !matches!(freshness, Freshness::Unsupported(_));
-            counts.then_some(ZoneAnswer {
-                zone: name,
-                freshness,
-                value: value.map(Arc::as_ref),
-            })
-        };
-        names.into_iter().filter_map(answer).collect()
+        let mut named: BTreeSet<&String> = BTreeSet::new();
+        for gateway in gateways {
+            if let ZoneSelection::Named(zones) = &gateway.selected {
+                named.extend(zones);
+            }
+        }
+        let candidates: BTreeSet<&String> =
+            self.zones.keys().chain(named.iter().copied()).collect();
+
+        let mut answers = Vec::new();
+        for name in candidates {
+            let reported = self
+                .zones
+                .get(name)
+                .and_then(|zone| zone.objects.statuses.get(id));
+            let freshness = self.freshness(name, object, gateways, reported.is_some());
+            if named.contains(name) || !matches!(freshness, Freshness::Unsupported(_)) {
+                answers.push(ZoneAnswer {
+                    zone: name,
+                    freshness,
+                    value: reported.map(Arc::as_ref),
+                });
+            }
+        }
+        answers
     }
 
-    fn has_placement(&self, zone: &ZoneObjects) -> bool {
-        let latest = self
+    /// Returns whether the zone `name` receives `object` through one of `gateways`, and whether its
+    /// report is about the current version. `is_reported` says whether the report has the object.
+    fn freshness(
+        &self,
+        name: &str,
+        object: &Object,
+        gateways: &[&GatewayZones],
+        is_reported: bool,
+    ) -> Freshness {
+        if gateways.iter().all(|gateway| gateway.mesh.is_none()) {
+            return Freshness::Unsupported(NO_MESH);
+        }
+        if !gateways.iter().any(|gateway| gateway.contains(name)) {
+            return Freshness::Unsupported("is outside the zones of the Gateway's mesh");
+        }
+        let Some(zone) = self.zones.get(name) else {
+            return Freshness::Unsupported("does not exist; check torii.io/zones");
+        };
+        let epoch = self.view.as_ref().map_or(0, View::epoch);
+        let written_at = (epoch, object.resource.modified.revision.0);
+        match zone.link {
+            ZoneLink::Unsupported(why) => Freshness::Unsupported(why),
+            ZoneLink::Silent | ZoneLink::Disconnected => Freshness::Disconnected,
+            ZoneLink::Connected if zone.position < written_at => Freshness::Behind,
+            // A later change to its Gateway may be what places the object in the zone.
+            ZoneLink::Connected if !is_reported && !self.is_up_to_date(zone) => Freshness::Behind,
+            ZoneLink::Connected => Freshness::Current,
+        }
+    }
+
+    /// Returns whether the report of `zone` is complete and about the latest revision.
+    fn is_up_to_date(&self, zone: &ZoneObjects) -> bool {
+        let has_latest = self
             .view
             .as_ref()
-            .map(|view| (view.epoch(), view.revision().0));
-        !zone.objects.is_incomplete && Some(zone.position) >= latest
+            .is_none_or(|view| zone.position >= (view.epoch(), view.revision().0));
+        has_latest && !zone.objects.is_incomplete
     }
 
+    /// Sums up the status of an object over its zones. Returns `None` if Torii gives it no status.
     fn sum(
         &self,
         id: &ApiObjectId,
@@ -237,32 +269,17 @@ impl Summary {
         answers: &[ZoneAnswer<'_, &ObjectStatus>],
     ) -> Option<ObjectStatus> {
         let mut status = ObjectStatus::default();
-        let no_parent = |r#type, reason| ApiCondition::new(r#type, false, reason, NO_PARENT);
         match &*id.kind {
             "GatewayClass" => status.conditions.push(accept_class(&object.resource)?),
             "ListenerSet" if self.is_orphan(id, object) => {
-                let types = [ACCEPTED, PROGRAMMED];
-                status.conditions = types
-                    .map(|r#type| no_parent(r#type, "ParentNotAccepted"))
-                    .into();
+                status.conditions = vec![
+                    no_parent(ACCEPTED, "ParentNotAccepted"),
+                    no_parent(PROGRAMMED, "ParentNotAccepted"),
+                ];
             }
             "Gateway" | "ListenerSet" => status = sum::gateway(answers, &[ACCEPTED, PROGRAMMED]),
             "BackendTLSPolicy" => status.parents = ancestors(answers),
-            _ if self.is_orphan(id, object) => {
-                status.parents = Vec::from_iter(object.parents.iter().map(|parent| {
-                    let target = parent.target(&id.name.namespace);
-                    ParentStatus {
-                        parent_ref: parent.clone(),
-                        gateway: target.map_or_else(String::new, |(_, name)| name.to_string()),
-                        conditions: vec![no_parent(ACCEPTED, reason::NO_MATCHING_PARENT)],
-                    }
-                }));
-            }
-            _ if id.is_route() => {
-                let parents = object.parents.iter();
-                status.parents =
-                    Vec::from_iter(parents.filter_map(|parent| self.parent(id, object, parent)));
-            }
+            _ if id.is_route() => status.parents = self.route_parents(id, object),
             _ => return None,
         }
         Some(status)
@@ -270,142 +287,97 @@ impl Summary {
 
     /// Returns whether the object is a route or ListenerSet without a Gateway on this control plane.
     fn is_orphan(&self, id: &ApiObjectId, object: &Object) -> bool {
-        let mut parents = object.parents.iter();
-        (id.is_route() || &*id.kind == "ListenerSet")
-            && parents.all(|parent| self.placement.parent(parent, &id.name.namespace).is_none())
+        let needs_parent = id.is_route() || &*id.kind == "ListenerSet";
+        let exists = |parent| self.placement.parent(parent, &id.name.namespace).is_some();
+        needs_parent && !object.parents.iter().any(exists)
     }
 
-    /// Returns a message for each parent that this control plane does not have. In a Kubernetes
-    /// cluster, such a parent can be a Gateway of another class.
-    fn missing_parents(&self, id: &ApiObjectId, object: &Object) -> impl Iterator<Item = String> {
-        let namespace = &id.name.namespace;
-        let is_applied = object.resource.label(label::CLUSTER).is_none();
-        let parents = object.parents.iter().enumerate();
-        let missing = parents.filter(move |(_, parent)| {
-            is_applied && self.placement.parent(parent, namespace).is_none()
-        });
-        missing.filter_map(|(index, parent)| {
-            let (kind, name) = parent.target(namespace)?;
-            Some(format!(
-                "spec.parentRefs[{index}]: the global control plane has no {kind} {name}. Apply it there, or correct the reference"
-            ))
-        })
+    /// Returns the status of each parent of a route that this control plane has. If it has none,
+    /// every parent is reported as missing.
+    fn route_parents(&self, id: &ApiObjectId, route: &Object) -> Vec<ParentStatus> {
+        let parents = route.parents.iter();
+        if self.is_orphan(id, route) {
+            parents
+                .map(|parent| missing_parent(parent, &id.name.namespace))
+                .collect()
+        } else {
+            parents
+                .filter_map(|parent| self.sum_parent(id, route, parent))
+                .collect()
+        }
     }
 
     /// Sums up one parent of a route over the zones of that parent.
-    fn parent(
+    fn sum_parent(
         &self,
         id: &ApiObjectId,
-        object: &Object,
+        route: &Object,
         parent: &ParentRef,
     ) -> Option<ParentStatus> {
         let namespace = &id.name.namespace;
         let (gateway, zones) = self.placement.parent(parent, namespace)?;
-        let is_same = |other: &ParentRef| {
-            (other.target(namespace), &other.section_name, other.port)
-                == (parent.target(namespace), &parent.section_name, parent.port)
-        };
-        let answers = self.answers(id, object, &[zones]);
-        let answers = Vec::from_iter(answers.iter().map(|answer| {
-            answer.part(|status| {
-                Some(
-                    &*status
-                        .parents
-                        .iter()
-                        .find(|entry| is_same(&entry.parent_ref))?
-                        .conditions,
-                )
-            })
-        }));
+        let answers: Vec<_> = self
+            .answers(id, route, &[zones])
+            .iter()
+            .map(|answer| answer.part(|status| parent_conditions(status, parent, namespace)))
+            .collect();
         Some(ParentStatus {
             parent_ref: parent.clone(),
             gateway: gateway.to_string(),
             conditions: sum::conditions(&answers, &[ACCEPTED, SERVED]),
         })
     }
+}
 
-    /// Returns the Gateways in each of their zones, and the problems of all objects.
-    pub(super) fn report(&self) -> (Vec<GatewayInZone>, Vec<ReportedProblem>) {
-        let (mut gateways, mut problems) = (Vec::new(), Vec::new());
-        for (id, object) in &self.objects {
-            let problem = |severity, category, reason: String| ReportedProblem {
-                severity,
-                category,
-                resource: object.resource.key.to_string(),
-                reason,
-                ..ReportedProblem::default()
-            };
-            let error = |reason| problem(Severity::Error, ProblemCategory::Configuration, reason);
-            let is_gateway = &*id.kind == "Gateway";
-            if self.is_orphan(id, object) {
-                problems.push(error(NO_PARENT.to_owned()));
-            } else {
-                problems.extend(self.missing_parents(id, object).map(|reason| {
-                    problem(Severity::Warning, ProblemCategory::Configuration, reason)
-                }));
-            }
-            let zones = self.placement.zones_of(&object.resource);
-            let answers = self.answers(id, object, &zones);
-            for answer in &answers {
-                let zone = answer.zone;
-                match (answer.freshness, answer.value) {
-                    (Freshness::Current, Some(status)) => {
-                        problems.extend(object_problems(zone, id, status));
-                    }
-                    (Freshness::Current, None) if is_gateway => problems.push(error(format!(
-                        "zone {zone} could not read it; see the problems of that zone"
-                    ))),
-                    (Freshness::Behind, _) if is_gateway || id.is_route() => {
-                        problems.push(waiting_problem(zone, id));
-                    }
-                    (Freshness::Unsupported(why), _) if is_gateway && why != NO_MESH => {
-                        problems.push(error(format!("zone {zone} {why}")));
-                    }
-                    _ => {}
-                }
-                if is_gateway {
-                    let status = sum::gateway(&[*answer], &[PROGRAMMED]);
-                    gateways.push(GatewayInZone::new(&id.name, zone, &status));
-                }
-            }
-            if !is_gateway {
-                continue;
-            }
-            if zones.iter().all(|placement| placement.mesh.is_none()) {
-                let mesh = object.resource.label(label::MESH).unwrap_or("default");
-                problems.push(error(format!(
-                    "no zone receives it, because Mesh {mesh} does not exist. Create the Mesh, or correct {}",
-                    label::MESH
-                )));
-            } else if answers.is_empty() {
-                let reason = "no zone that supports Gateway API is selected".to_owned();
-                problems.push(problem(Severity::Error, ProblemCategory::NoEffect, reason));
-            }
-            let skipped = self.zones.iter().filter(|(name, _)| {
-                zones.iter().any(|placement| {
-                    placement.selected == ZoneSelection::All && placement.contains(name)
-                })
-            });
-            for (name, zone) in skipped {
-                if let ZoneLink::Unsupported(why) = zone.link {
-                    let reason = format!("is not served in zone {name}, which {why}");
-                    problems.push(problem(
-                        Severity::Warning,
-                        ProblemCategory::Configuration,
-                        reason,
-                    ));
-                }
-            }
-        }
-        (gateways, problems)
+/// Returns whether the zones changed in more than their reports on single objects: a zone was added
+/// or removed, its link changed, or it went back to an earlier revision.
+fn affects_all_objects(
+    before: &BTreeMap<String, ZoneObjects>,
+    after: &BTreeMap<String, ZoneObjects>,
+) -> bool {
+    !before.keys().eq(after.keys())
+        || before
+            .values()
+            .zip(after.values())
+            .any(|(before, after)| after.link != before.link || after.position < before.position)
+}
+
+fn no_parent(r#type: &str, reason: &str) -> ApiCondition {
+    ApiCondition::new(r#type, false, reason, NO_PARENT)
+}
+
+fn missing_parent(parent: &ParentRef, namespace: &str) -> ParentStatus {
+    let target = parent.target(namespace);
+    ParentStatus {
+        parent_ref: parent.clone(),
+        gateway: target.map_or_else(String::new, |(_, name)| name.to_string()),
+        conditions: vec![no_parent(ACCEPTED, reason::NO_MATCHING_PARENT)],
     }
+}
+
+/// Returns the conditions for `parent` in the status of a route in `namespace`.
+fn parent_conditions<'a>(
+    status: &'a ObjectStatus,
+    parent: &ParentRef,
+    namespace: &str,
+) -> Option<&'a [ApiCondition]> {
+    let entry = status.parents.iter().find(|entry| {
+        let other = &entry.parent_ref;
+        other.target(namespace) == parent.target(namespace)
+            && other.section_name == parent.section_name
+            && other.port == parent.port
+    })?;
+    Some(&entry.conditions)
 }
 
 /// Returns `Accepted` for a class of Torii. It needs no zone, because it has no settings.
 fn accept_class(resource: &Resource) -> Option<ApiCondition> {
     let class: GatewayClass = serde_json::from_slice(&resource.spec).ok()?;
+    if class.controller_name != gateway_api::CONTROLLER {
+        return None;
+    }
     let message = "Torii's classes take no parameters; remove spec.parametersRef";
-    (class.controller_name == gateway_api::CONTROLLER).then(|| match class.parameters_ref {
+    Some(match class.parameters_ref {
         Some(_) => ApiCondition::new(ACCEPTED, false, "InvalidParameters", message),
         None => ApiCondition::ok(ACCEPTED),
     })
@@ -421,9 +393,11 @@ fn ancestors(answers: &[ZoneAnswer<'_, &ObjectStatus>]) -> Vec<ParentStatus> {
             zones.push(answer.part(|_| Some(&*ancestor.conditions)));
         }
     }
-    let sum = |(ancestor, zones): (&ParentStatus, Vec<_>)| ParentStatus {
-        conditions: sum::conditions(&zones, &[]),
-        ..ancestor.clone()
-    };
-    ancestors.into_values().map(sum).collect()
+    ancestors
+        .into_values()
+        .map(|(ancestor, zones)| ParentStatus {
+            conditions: sum::conditions(&zones, &[]),
+            ..ancestor.clone()
+        })
+        .collect()
 }

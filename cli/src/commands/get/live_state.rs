@@ -15,7 +15,15 @@ use crate::output::status::{proxy_state, zone_state};
 use super::KindResources;
 use super::columns::{LIVE, advertised_address, zone_of};
 
-/// Sets the field [`LIVE`] of each proxy and zone.
+/// The kinds that have a state in the status.
+const LIVE_KINDS: [Descriptor; 4] = [
+    Dataplane::DESCRIPTOR,
+    ZoneIngress::DESCRIPTOR,
+    ZoneEgress::DESCRIPTOR,
+    Zone::DESCRIPTOR,
+];
+
+/// Sets the field [`LIVE`] of each proxy and zone. Sends no request if there are none.
 ///
 /// # Errors
 /// Fails if a request fails.
@@ -23,21 +31,15 @@ pub(super) async fn add(
     client: &RestClient,
     found: &mut [KindResources],
 ) -> Result<(), ClientError> {
-    let has_state = |(kind, resources): &&mut KindResources| {
-        let kinds = [
-            Dataplane::DESCRIPTOR,
-            ZoneIngress::DESCRIPTOR,
-            ZoneEgress::DESCRIPTOR,
-            Zone::DESCRIPTOR,
-        ];
-        kinds.contains(kind) && !resources.is_empty()
-    };
-    let mut found = found.iter_mut().filter(has_state).peekable();
-    if found.peek().is_none() {
+    let with_state: Vec<&mut KindResources> = found
+        .iter_mut()
+        .filter(|(kind, resources)| LIVE_KINDS.contains(kind) && !resources.is_empty())
+        .collect();
+    if with_state.is_empty() {
         return Ok(());
     }
     let status = client.status().await?;
-    for (kind, resources) in found {
+    for (kind, resources) in with_state {
         if **kind == Zone::DESCRIPTOR {
             add_to_zones(client, &status, resources).await?;
         } else {
@@ -55,63 +57,95 @@ async fn add_to_zones(
     let ingresses = client.list(&ZoneIngress::DESCRIPTOR, None).await?;
     let services = client.services(None).await?;
     for resource in zones {
-        let Some(zone) = status
-            .zones
-            .iter()
-            .find(|zone| resource["name"] == zone.name)
-        else {
+        let name = &resource["name"];
+        let Some(zone) = status.zones.iter().find(|zone| *name == zone.name) else {
             continue;
         };
-        let own = ingresses
+        let ingress_addresses: Vec<_> = ingresses
             .iter()
-            .filter(|ingress| zone_of(ingress) == zone.name);
-        let addresses = own
+            .filter(|ingress| zone_of(ingress) == zone.name)
             .map(advertised_address)
-            .filter(|address| !address.is_empty());
-        let services = services
+            .filter(|address| !address.is_empty())
+            .collect();
+        let service_count = services
             .iter()
-            .filter(|service| service.zones.contains(&zone.name));
+            .filter(|service| service.zones.contains(&zone.name))
+            .count();
+        let (state, _style) = zone_state(zone);
         resource[LIVE] = json!({
-            "state": zone_state(zone).0,
+            "state": state,
             "version": product_version(&zone.version),
             "kind": zone.kind,
             "node": zone.node,
-            "services": services.count().to_string(),
-            "ingresses": addresses.collect::<Vec<_>>(),
+            "services": service_count.to_string(),
+            "ingresses": ingress_addresses,
         });
     }
     Ok(())
 }
 
 fn add_to_proxies(status: &Status, kind: &Descriptor, proxies: &mut [Value]) {
-    let zones = status.zones.iter().map(|zone| {
-        let proxies = zone.proxies.iter().map(|proxy| (proxy.id.as_str(), proxy));
-        (zone.name.as_str(), (zone, proxies.collect()))
-    });
-    let zones: BTreeMap<&str, (&ReportedZone, BTreeMap<&str, &ReportedProxy>)> = zones.collect();
-    let is_zone = status.role == "zone";
+    let zones: BTreeMap<&str, ZoneProxies<'_>> = status
+        .zones
+        .iter()
+        .map(|zone| (zone.name.as_str(), ZoneProxies::new(zone)))
+        .collect();
+    // A zone control plane knows all of its own proxies.
+    let is_from_zone = status.role == "zone";
     for resource in proxies {
         let zone = zones.get(zone_of(resource).as_str());
-        let find = |name: &Value| {
-            let mesh = resource["mesh"].as_str().unwrap_or(kind.name);
-            zone?.1.get(format!("{mesh}/{}", name.as_str()?).as_str())
-        };
-        // A synced copy can have a hash suffix, while its zone reports the original name.
-        let [name, namespace] =
-            [label::DISPLAY_NAME, label::NAMESPACE].map(|key| &resource["labels"][key]);
-        let parts = name.as_str().zip(namespace.as_str());
-        let qualified = Value::from(parts.map(|(name, namespace)| format!("{name}.{namespace}")));
-        let proxy = [&resource["name"], &qualified, name]
-            .into_iter()
-            .find_map(find);
-        let state = match (zone, proxy) {
-            (_, Some(proxy)) => proxy_state(proxy.state).0,
-            (Some((zone, _)), None) if is_zone || zone.reports_proxies() => "no-proxy",
-            _ => "unknown",
+        let proxy = zone.and_then(|zone| zone.find(kind, resource));
+        let state = match (proxy, zone) {
+            (Some(proxy), _) => proxy_state(proxy.state).0,
+            (None, Some(zone)) if is_from_zone || zone.report.reports_proxies() => "no-proxy",
+            (None, _) => "unknown",
         };
         let version = proxy.map(|proxy| &proxy.envoy_version);
         resource[LIVE] = json!({ "state": state, "version": version });
     }
+}
+
+/// The report of a zone, with its proxies indexed by ID.
+struct ZoneProxies<'a> {
+    report: &'a ReportedZone,
+    by_id: BTreeMap<&'a str, &'a ReportedProxy>,
+}
+
+impl<'a> ZoneProxies<'a> {
+    fn new(report: &'a ReportedZone) -> Self {
+        let by_id = report
+            .proxies
+            .iter()
+            .map(|proxy| (proxy.id.as_str(), proxy))
+            .collect();
+        Self { report, by_id }
+    }
+
+    /// Returns the proxy of `resource`. Its ID is `MESH/NAME`, or `KIND/NAME` if it has no mesh.
+    fn find(&self, kind: &Descriptor, resource: &Value) -> Option<&'a ReportedProxy> {
+        let prefix = resource["mesh"].as_str().unwrap_or(kind.name);
+        possible_names(resource)
+            .iter()
+            .find_map(|name| self.by_id.get(format!("{prefix}/{name}").as_str()))
+            .copied()
+    }
+}
+
+/// Returns the names under which a zone may report `resource`, in the order to try them. A synced
+/// copy can have a hash suffix, while its zone reports the original name.
+fn possible_names(resource: &Value) -> Vec<String> {
+    let labels = &resource["labels"];
+    let mut names = Vec::new();
+    if let Some(name) = resource["name"].as_str() {
+        names.push(name.to_owned());
+    }
+    if let Some(display_name) = labels[label::DISPLAY_NAME].as_str() {
+        if let Some(namespace) = labels[label::NAMESPACE].as_str() {
+            names.push(format!("{display_name}.{namespace}"));
+        }
+        names.push(display_name.to_owned());
+    }
+    names
 }
 
 #[cfg(test)]

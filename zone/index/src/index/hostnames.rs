@@ -1,79 +1,39 @@
 //! The hostnames of each mesh, with their targets and VIPs (names §4.3).
 //!
+//! Hostnames come from two sources. *Tagged* ones belong to the services in Dataplane tags,
+//! ExternalServices, cross-mesh gateways and VirtualOutbounds (`sources`). *Generated* ones come
+//! from HostnameGenerators (`generated`). A change marks hostnames as stale (`invalidation`), and a
+//! refresh recomputes only those (`allocated`).
+//!
 //! VIPs are allocated elsewhere. A hostname does not resolve until it has one.
 
 mod allocated;
 mod generated;
 mod invalidation;
+mod sources;
+mod unresolved;
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt;
 use std::sync::Arc;
 
-use jiff::Timestamp;
-
 use torii_resource::kinds::VirtualOutbound;
-use torii_resource::{CompactMap, Resource, ResourceKey};
-use torii_vip::{
-    ActiveVipCidrs, HostnameConflict, HostnameProvider, HostnameSources, HostnameTable,
-    VipAllocator, VipLeases, service_lease_name, validation,
-};
+use torii_resource::{Resource, ResourceKey};
+use torii_vip::{ActiveVipCidrs, HostnameTable, VipLeases, service_lease_name, validation};
 
 use crate::index::mesh::MeshIndex;
-use crate::index::tables::{CrossMeshContext, Tables};
-use crate::model::RemoteService;
-use crate::view::{MissingSecretPolicy, VipOutbound, VipTarget};
+use crate::index::tables::CrossMeshContext;
+use crate::view::{VipOutbound, VipTarget};
 
 pub(super) use allocated::AllocatedHostnames;
 use generated::GeneratedHostnames;
 pub(super) use invalidation::HostnameChanges;
 use invalidation::{HostnameGroup, HostnameVariants};
+use sources::{allocate_offline, is_offline, sources_and_leases};
+pub use unresolved::UnresolvedReason;
 
-/// Why a proxy cannot resolve a hostname that is claimed in its mesh.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum UnresolvedReason {
-    /// The hostname has no VIP yet.
-    NoVip(HostnameProvider),
-    /// The proxy is not allowed to reach the target.
-    NotReachable(HostnameProvider),
-    /// The claim to the hostname was rejected.
-    Conflict(HostnameConflict),
-    /// The hostname is generated for this service, which has no VIP yet.
-    ServiceWithoutVip(ResourceKey),
-    /// The hostname is generated for this service, which the proxy is not allowed to reach.
-    ServiceNotReachable(ResourceKey),
-}
-
-impl fmt::Display for UnresolvedReason {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::NoVip(provider) => {
-                write!(
-                    f,
-                    "{provider} defines this hostname, but it has no VIP yet; allocation takes a few seconds unless the zone's --vip-cidr is full"
-                )
-            }
-            Self::NotReachable(provider) => write!(
-                f,
-                "it belongs to {provider}, which is not in the proxy's transparentProxying.reachableServices or reachableBackends, or which the Mesh's meshServices.mode hides"
-            ),
-            Self::ServiceWithoutVip(service) => write!(
-                f,
-                "it belongs to {service}, which has no VIP yet; allocation takes a few seconds unless the zone's --vip-cidr is full"
-            ),
-            Self::ServiceNotReachable(service) => write!(
-                f,
-                "it belongs to {service}, which has no ports or is not in the proxy's transparentProxying.reachableBackends"
-            ),
-            Self::Conflict(conflict) => write!(
-                f,
-                "{} claims this hostname: {}",
-                conflict.provider, conflict.reason
-            ),
-        }
-    }
-}
+/// The services whose hostnames or VIPs changed, by mesh.
+type ChangedServices = BTreeMap<String, BTreeSet<Arc<str>>>;
 
 /// The VIP leases, and the hostname targets of the meshes that use VIPs.
 #[derive(Debug, Default)]
@@ -105,21 +65,20 @@ impl MeshHostnames {
     pub(super) fn apply(&mut self, key: &ResourceKey, resource: Option<&Resource>) -> bool {
         self.generated.apply(key, resource);
         let before = self.leases.hostname_for_key(key).cloned();
-        let changed = self.leases.apply(key, resource);
-        if changed {
-            let names = before.iter().chain(self.leases.hostname_for_key(key));
-            let names: Vec<_> = names.cloned().collect();
-            if names.is_empty() {
-                // The CIDRs changed, which affects every hostname.
-                self.stale.add(HostnameChanges::all());
-                self.generated.invalidate_all();
-            }
-            for name in &names {
-                self.stale.add_host(name);
-                self.generated.invalidate(name);
-            }
+        if !self.leases.apply(key, resource) {
+            return false;
         }
-        changed
+        let after = self.leases.hostname_for_key(key).cloned();
+        if before.is_none() && after.is_none() {
+            // The resource is not a lease, so the CIDRs changed. That affects every hostname.
+            self.stale.add(HostnameChanges::all());
+            self.generated.invalidate_all();
+        }
+        for name in before.iter().chain(&after) {
+            self.stale.add_host(name);
+            self.generated.invalidate(name);
+        }
+        true
     }
 
     /// Returns the keys of all leases, of the VIP CIDRs and of the HostnameGenerators.
@@ -147,113 +106,109 @@ impl MeshHostnames {
         &mut self,
         meshes: &BTreeMap<String, MeshIndex>,
         context: &CrossMeshContext,
-    ) -> BTreeMap<String, BTreeSet<Arc<str>>> {
-        let known: BTreeSet<String> = self.by_mesh.keys().cloned().collect();
-        let mut changed = self.refresh_tagged(meshes, context);
-        if self.by_mesh.keys().any(|mesh| !known.contains(mesh)) {
+    ) -> ChangedServices {
+        // A mesh is computed in full when it starts using VIPs.
+        if self.update_vip_meshes(meshes) {
+            self.stale = HostnameChanges::all();
             self.generated.invalidate_all();
         }
-        let stale = self.generated.take_stale();
-        let mut leases = Cow::Borrowed(&self.leases);
-        if context.missing_secrets == MissingSecretPolicy::Placeholder {
-            let names = stale.iter().map(|(lease, _)| lease.clone());
-            allocate_offline(&mut leases, &names.collect());
-        }
-        for (lease, mesh) in stale {
-            let Some((allocated, index)) = self.by_mesh.get_mut(&mesh).zip(meshes.get(&mesh))
-            else {
-                continue;
-            };
-            let outbound = self
-                .generated
-                .outbound(&lease, &leases, &index.tables().catalog);
-            if allocated.all.get(&lease).map(Arc::as_ref) != outbound.as_ref() {
-                allocated.put(lease, outbound, changed.entry(mesh).or_default());
-            }
-        }
+        let mut changed = self.refresh_tagged(meshes, context);
+        self.refresh_generated(meshes, context, &mut changed);
         changed
     }
 
-    /// Like [`Self::refresh`], for the hostnames that are not generated by HostnameGenerators.
+    /// Keeps an entry for exactly the meshes that use VIPs. Returns whether one was added.
+    fn update_vip_meshes(&mut self, meshes: &BTreeMap<String, MeshIndex>) -> bool {
+        self.by_mesh
+            .retain(|mesh, _| meshes.get(mesh).is_some_and(MeshIndex::uses_vips));
+        let known = self.by_mesh.len();
+        for (mesh, index) in meshes {
+            if !self.by_mesh.contains_key(mesh) && index.uses_vips() {
+                self.by_mesh
+                    .insert(mesh.clone(), AllocatedHostnames::default());
+            }
+        }
+        self.by_mesh.len() > known
+    }
+
+    /// Recomputes the stale hostnames that do not come from HostnameGenerators.
     fn refresh_tagged(
         &mut self,
         meshes: &BTreeMap<String, MeshIndex>,
         context: &CrossMeshContext,
-    ) -> BTreeMap<String, BTreeSet<Arc<str>>> {
-        let uses_vips = |mesh: &str| meshes.get(mesh).is_some_and(MeshIndex::uses_vips);
-        self.by_mesh.retain(|mesh, _| uses_vips(mesh));
-        let vip_meshes: Vec<&String> = meshes.keys().filter(|mesh| uses_vips(mesh)).collect();
-        let mut stale = std::mem::take(&mut self.stale);
-        // Pending changes can be dropped, because a mesh is computed in full when it starts using
-        // VIPs.
-        if vip_meshes.is_empty() {
-            return BTreeMap::new();
+    ) -> ChangedServices {
+        let stale = std::mem::take(&mut self.stale);
+        if stale.is_empty() || self.by_mesh.is_empty() {
+            return ChangedServices::new();
         }
-        let is_known = |mesh: &&String| self.by_mesh.contains_key(*mesh);
-        if !vip_meshes.iter().all(is_known)
-            || !stale.is_empty() && needs_full_refresh(meshes, context)
-        {
-            stale = HostnameChanges::all();
-        }
-        if stale.is_empty() {
-            return BTreeMap::new();
-        }
-        let group = self.group_to_refresh(&stale, meshes, context);
+        // Without a group, all hostnames are recomputed.
+        let group = match stale.hosts() {
+            Some(hosts) if !needs_full_refresh(meshes, context) => {
+                Some(self.colliding_group(hosts, meshes, context))
+            }
+            _ => {
+                self.variants = all_variants(&self.leases, meshes, context);
+                None
+            }
+        };
         let (sources, leases) = sources_and_leases(&self.leases, meshes, context, group.as_ref());
-        let scope = group.as_ref().map(|group| &group.names);
-        let mut changed = BTreeMap::new();
-        for mesh in vip_meshes {
+        let names = group.as_ref().map(|group| &group.names);
+        let mut changed = ChangedServices::new();
+        for (mesh, allocated) in &mut self.by_mesh {
             let table = sources.hostname_table(mesh);
-            let allocated = self.by_mesh.entry(mesh.clone()).or_default();
-            let services = allocated.replace(vip_outbounds(&table, &leases), scope);
+            let services = allocated.replace(vip_outbounds(&table, &leases), names);
             changed.insert(mesh.clone(), services);
         }
         changed
     }
 
-    /// Returns the hostnames to recompute for `changes`, or `None` for all.
-    fn group_to_refresh(
+    /// Recomputes the stale hostnames of HostnameGenerators, and adds their services to `changed`.
+    fn refresh_generated(
         &mut self,
-        changes: &HostnameChanges,
         meshes: &BTreeMap<String, MeshIndex>,
         context: &CrossMeshContext,
-    ) -> Option<HostnameGroup> {
-        let Some(hosts) = changes.hosts() else {
-            self.variants = HostnameVariants::default();
-            let names = self.leases.names();
-            names.for_each(|name| self.variants.add(name));
-            for (mesh, index) in meshes {
-                let tables = index.tables();
-                let remote_services = context
-                    .ingress_routes
-                    .remotes
-                    .get(mesh)
-                    .into_iter()
-                    .flat_map(|services| services.keys());
-                let services = tables.services.names().chain(remote_services);
-                for service in services.chain(tables.last_protocols.all().keys()) {
-                    self.variants.add(&validation::service_hostname(service));
-                }
+        changed: &mut ChangedServices,
+    ) {
+        let stale = self.generated.take_stale();
+        let mut leases = Cow::Borrowed(&self.leases);
+        if is_offline(context) {
+            let names = stale.iter().map(|(lease, _)| lease.clone()).collect();
+            allocate_offline(&mut leases, &names);
+        }
+        for (lease, mesh) in stale {
+            let (Some(allocated), Some(index)) = (self.by_mesh.get_mut(&mesh), meshes.get(&mesh))
+            else {
+                continue;
+            };
+            let catalog = &index.tables().catalog;
+            let outbound = self.generated.outbound(&lease, &leases, catalog);
+            if allocated.all.get(&lease).map(Arc::as_ref) != outbound.as_ref() {
+                allocated.put(lease, outbound, changed.entry(mesh).or_default());
             }
-            return None;
-        };
-        hosts.iter().for_each(|host| self.variants.add(host));
+        }
+    }
+
+    /// Returns the changed `hosts` and those that can collide with them. Records the spellings of
+    /// the hosts that exist, and forgets the others.
+    fn colliding_group(
+        &mut self,
+        hosts: &BTreeSet<Arc<str>>,
+        meshes: &BTreeMap<String, MeshIndex>,
+        context: &CrossMeshContext,
+    ) -> HostnameGroup {
+        for host in hosts {
+            self.variants.add(host);
+        }
         let group = self.variants.colliding_with(hosts);
         for host in hosts {
-            let has_vip = self.leases.addresses(host).next().is_some();
-            let is_known = |service: &str| {
-                meshes.iter().any(|(mesh, index)| {
-                    let tables = index.tables();
-                    tables.services.contains(service)
-                        || tables.last_protocols.all().contains_key(service)
-                        || context.remote_service(mesh, service).is_some()
-                })
-            };
-            if !has_vip && !validation::service_name(host).is_some_and(is_known) {
+            let is_in_use = self.leases.addresses(host).next().is_some()
+                || validation::service_name(host)
+                    .is_some_and(|service| is_known_service(service, meshes, context));
+            if !is_in_use {
                 self.variants.remove(host);
             }
         }
-        Some(group)
+        group
     }
 
     /// Returns the hostnames of `mesh` that have a VIP, or `None` if the mesh does not use VIPs.
@@ -277,159 +232,72 @@ impl MeshHostnames {
                 None => UnresolvedReason::ServiceWithoutVip(key.clone()),
             });
         }
+
         let (sources, leases) = sources_and_leases(&self.leases, meshes, context, None);
         let table = sources.hostname_table(mesh);
-        let entry = table.names().iter().find(|(primary, entry)| {
-            let mut all = [*primary].into_iter().chain(&entry.aliases);
-            all.any(|spelling| **spelling == *name)
-        });
-        if let Some((primary, entry)) = entry {
-            let provider = entry.ports.values().next()?.provider.clone();
-            let has_vip = leases.addresses(primary).next().is_some();
-            return Some(if has_vip {
-                UnresolvedReason::NotReachable(provider)
-            } else {
-                UnresolvedReason::NoVip(provider)
-            });
+        for (primary, hostname) in table.names() {
+            if **primary == *name || hostname.aliases.iter().any(|alias| **alias == *name) {
+                let provider = hostname.ports.values().next()?.provider.clone();
+                return Some(match leases.addresses(primary).next() {
+                    Some(_) => UnresolvedReason::NotReachable(provider),
+                    None => UnresolvedReason::NoVip(provider),
+                });
+            }
         }
-        let matching = table
+        table
             .conflicts()
             .iter()
-            .find(|conflict| conflict.name.eq_ignore_ascii_case(name));
-        matching.cloned().map(UnresolvedReason::Conflict)
-    }
-}
-
-/// Gives each of `names` that has no VIP its first free candidate.
-fn allocate_offline(leases: &mut Cow<'_, VipLeases>, names: &BTreeSet<Arc<str>>) {
-    let missing = leases.plan(VipAllocator::Global, names, Timestamp::UNIX_EPOCH);
-    for (address, lease) in missing.changes {
-        leases.to_mut().put(address, lease);
+            .find(|conflict| conflict.name.eq_ignore_ascii_case(name))
+            .cloned()
+            .map(UnresolvedReason::Conflict)
     }
 }
 
 /// Returns whether every change requires a full recomputation. VirtualOutbounds can generate
 /// hostnames from any tag, and offline rendering allocates VIPs on the fly.
 fn needs_full_refresh(meshes: &BTreeMap<String, MeshIndex>, context: &CrossMeshContext) -> bool {
-    let mut tables = meshes.values().map(MeshIndex::tables);
-    let has_virtual_outbounds = |tables: &Tables| {
-        tables
-            .policies
-            .of_kind::<VirtualOutbound>()
-            .next()
-            .is_some()
+    let has_virtual_outbounds = |index: &MeshIndex| {
+        let policies = &index.tables().policies;
+        policies.of_kind::<VirtualOutbound>().next().is_some()
     };
-    context.missing_secrets == MissingSecretPolicy::Placeholder || tables.any(has_virtual_outbounds)
+    is_offline(context) || meshes.values().any(has_virtual_outbounds)
 }
 
-/// Collects the hostname sources and their leases. Offline there is no allocator, so each hostname
-/// gets its first free candidate VIP. If `scope` is set, only its services are included.
-fn sources_and_leases<'a>(
-    leases: &'a VipLeases,
+/// Returns whether any mesh has `service`, in this zone or another, or remembers it as removed.
+fn is_known_service(
+    service: &str,
     meshes: &BTreeMap<String, MeshIndex>,
     context: &CrossMeshContext,
-    scope: Option<&HostnameGroup>,
-) -> (HostnameSources, Cow<'a, VipLeases>) {
-    let mut sources = collect_sources(meshes, context, scope);
-    let mut leases = Cow::Borrowed(leases);
-    if context.missing_secrets == MissingSecretPolicy::Placeholder {
-        allocate_offline(&mut leases, &sources.names());
-    }
-    match scope {
-        Some(scope) => {
-            let lingering = scope.names.iter().filter(|name| leases.lingers(name));
-            lingering.for_each(|name| sources.add_lingering(name, &leases));
-        }
-        None => leases
-            .lingering_names()
-            .for_each(|name| sources.add_lingering(name, &leases)),
+) -> bool {
+    meshes.iter().any(|(mesh, index)| {
+        let tables = index.tables();
+        tables.services.contains(service)
+            || tables.last_protocols.all().contains_key(service)
+            || context.remote_service(mesh, service).is_some()
+    })
+}
+
+/// Collects the spellings of all hostnames that have a lease or belong to a known service.
+fn all_variants(
+    leases: &VipLeases,
+    meshes: &BTreeMap<String, MeshIndex>,
+    context: &CrossMeshContext,
+) -> HostnameVariants {
+    let mut variants = HostnameVariants::default();
+    for name in leases.names() {
+        variants.add(name);
     }
     for (mesh, index) in meshes {
         let tables = index.tables();
-        let removed = tables.last_protocols.all();
-        let mut add_removed = |service: &Arc<str>| {
-            let exists = tables.services.contains(service) || tables.externals.contains(service);
-            if !exists && context.remote_service(mesh, service).is_none() {
-                sources.add_removed_service(service, &leases);
-            }
-        };
-        match scope {
-            Some(scope) => {
-                let removed = scope
-                    .services
-                    .iter()
-                    .filter(|service| removed.contains_key(*service));
-                removed.for_each(&mut add_removed);
-            }
-            None => removed.keys().for_each(&mut add_removed),
+        let local = tables.services.names();
+        let remote = context.ingress_routes.remotes.get(mesh);
+        let remote = remote.into_iter().flat_map(|services| services.keys());
+        let removed = tables.last_protocols.all().keys();
+        for service in local.chain(remote).chain(removed) {
+            variants.add(&validation::service_hostname(service));
         }
     }
-    sources.add_removed_tag_hostnames(&leases);
-    (sources, leases)
-}
-
-/// Collects the hostname sources of all meshes. If `scope` is set, only its services are included.
-fn collect_sources(
-    meshes: &BTreeMap<String, MeshIndex>,
-    context: &CrossMeshContext,
-    scope: Option<&HostnameGroup>,
-) -> HostnameSources {
-    let mut sources = HostnameSources::default();
-    for (mesh, index) in meshes {
-        let tables = index.tables();
-        let mut add_instance =
-            |(tags, port): (&CompactMap, u32)| sources.add_instance(mesh, &tags.into(), port);
-        match scope {
-            Some(scope) => {
-                let instances = scope
-                    .services
-                    .iter()
-                    .flat_map(|service| tables.services.instances_of(service));
-                instances.for_each(&mut add_instance);
-            }
-            None => tables.services.instances().for_each(&mut add_instance),
-        }
-        for external in tables.externals.iter() {
-            if let Some((host, port)) = external.host_and_port() {
-                let host = external.has_host_dns_entry.then_some(host);
-                sources.add_external_service(
-                    mesh,
-                    (&external.key.name, external.created),
-                    &external.service,
-                    port,
-                    host,
-                );
-            }
-        }
-        for gateway in tables.gateways.iter() {
-            let listeners = gateway.listeners.iter().map(|listener| &**listener);
-            let tags = (&gateway.tags, gateway.selectors.first());
-            let names = (&*gateway.key.name, &gateway.generated_names);
-            sources.add_gateway(mesh, names, tags, listeners);
-        }
-        for policy in tables.policies.of_kind::<VirtualOutbound>() {
-            sources.add_virtual_outbound(policy);
-        }
-    }
-    for (mesh, services) in &context.ingress_routes.remotes {
-        let mut remote_service = |service: &Arc<RemoteService>| {
-            service
-                .remotes
-                .iter()
-                .for_each(|remote| sources.add_remote_service(mesh, &(&remote.tags).into()));
-        };
-        match scope {
-            Some(scope) => {
-                let in_scope = scope
-                    .services
-                    .iter()
-                    .filter_map(|service| services.get(service));
-                in_scope.for_each(&mut remote_service);
-            }
-            None => services.values().for_each(&mut remote_service),
-        }
-    }
-    sources
+    variants
 }
 
 /// Returns the hostnames that have a VIP, with their targets.
@@ -437,26 +305,28 @@ fn vip_outbounds(
     table: &HostnameTable,
     leases: &VipLeases,
 ) -> impl Iterator<Item = (Arc<str>, VipOutbound)> {
-    let names = table.names().iter().map(|(name, hostname)| {
-        let ports = hostname.ports.iter();
+    table.names().iter().filter_map(|(name, hostname)| {
         let mut outbound = VipOutbound {
-            names: [name]
-                .into_iter()
+            names: std::iter::once(name)
                 .chain(&hostname.aliases)
                 .cloned()
                 .collect(),
             addresses: leases.addresses(name).collect(),
-            ports: ports
+            ports: hostname
+                .ports
+                .iter()
                 .map(|(port, target)| (*port, VipTarget::from(&target.tags)))
                 .collect(),
         };
+        if outbound.addresses.is_empty() {
+            return None;
+        }
         // There may be thousands of hostnames, and most have one element in each vector.
         outbound.names.shrink_to_fit();
         outbound.addresses.shrink_to_fit();
         outbound.ports.shrink_to_fit();
-        (name.clone(), outbound)
-    });
-    names.filter(|(_, outbound)| !outbound.addresses.is_empty())
+        Some((name.clone(), outbound))
+    })
 }
 
 #[cfg(test)]

@@ -1,10 +1,11 @@
 use std::net::Ipv4Addr;
 
+use jiff::Timestamp;
 use proptest::prelude::*;
 
 use torii_resource::format::universal;
 use torii_resource::{Resource, Stamp};
-use torii_vip::{VipDemand, VipLease, VipTracker};
+use torii_vip::{VipAllocator, VipDemand, VipLease, VipTracker};
 
 use super::*;
 use crate::index::Index;

@@ -1,0 +1,151 @@
+//! The Gateways and problems that `torii status` shows for the objects of the global control plane.
+
+use torii_api_types::gateway_api::{ApiObjectId, GatewayInZone, object_problems, waiting_problem};
+use torii_api_types::status::{ProblemCategory, ReportedProblem, Severity};
+use torii_resource::ZoneSelection;
+use torii_resource::gateway_api::status::{ObjectStatus, PROGRAMMED};
+use torii_resource::meta::label;
+
+use super::{NO_MESH, NO_PARENT, Object, Summary, ZoneLink};
+use crate::gateway_api::placement::GatewayZones;
+use crate::gateway_api::sum::{self, Freshness, ZoneAnswer};
+
+impl Summary {
+    /// Returns the Gateways in each of their zones, and the problems of all objects.
+    pub(in crate::gateway_api) fn report(&self) -> (Vec<GatewayInZone>, Vec<ReportedProblem>) {
+        let mut gateways = Vec::new();
+        let mut problems = Vec::new();
+        for (id, object) in &self.objects {
+            let zones = self.placement.zones_of(&object.resource);
+            let answers = self.answers(id, object, &zones);
+            problems.extend(self.parent_problems(id, object));
+            for answer in &answers {
+                problems.extend(zone_problems(id, object, answer));
+            }
+            if !is_gateway(id) {
+                continue;
+            }
+            problems.extend(unserved_problem(object, &zones, &answers));
+            problems.extend(self.skipped_zone_problems(object, &zones));
+            for answer in answers {
+                let status = sum::gateway(&[answer], &[PROGRAMMED]);
+                gateways.push(GatewayInZone::new(&id.name, answer.zone, &status));
+            }
+        }
+        (gateways, problems)
+    }
+
+    /// Returns the problems with parents that this control plane does not have.
+    fn parent_problems(&self, id: &ApiObjectId, object: &Object) -> Vec<ReportedProblem> {
+        if self.is_orphan(id, object) {
+            return vec![error(object, NO_PARENT.to_owned())];
+        }
+        // In a Kubernetes cluster, such a parent can be a Gateway of another class.
+        if object.resource.label(label::CLUSTER).is_some() {
+            return Vec::new();
+        }
+        let namespace = &id.name.namespace;
+        let mut problems = Vec::new();
+        for (index, parent) in object.parents.iter().enumerate() {
+            if self.placement.parent(parent, namespace).is_none()
+                && let Some((kind, name)) = parent.target(namespace)
+            {
+                let reason = format!(
+                    "spec.parentRefs[{index}]: the global control plane has no {kind} {name}. Apply it there, or correct the reference"
+                );
+                problems.push(warning(object, reason));
+            }
+        }
+        problems
+    }
+
+    /// Returns a warning for each zone that cannot serve a Gateway that is meant for all zones.
+    fn skipped_zone_problems(
+        &self,
+        gateway: &Object,
+        placements: &[&GatewayZones],
+    ) -> Vec<ReportedProblem> {
+        let mut problems = Vec::new();
+        for (name, zone) in &self.zones {
+            let is_selected = placements.iter().any(|placement| {
+                placement.selected == ZoneSelection::All && placement.contains(name)
+            });
+            if is_selected && let ZoneLink::Unsupported(why) = zone.link {
+                let reason = format!("is not served in zone {name}, which {why}");
+                problems.push(warning(gateway, reason));
+            }
+        }
+        problems
+    }
+}
+
+/// Returns the problems of an object in the zone that gave `answer`.
+fn zone_problems(
+    id: &ApiObjectId,
+    object: &Object,
+    answer: &ZoneAnswer<'_, &ObjectStatus>,
+) -> Vec<ReportedProblem> {
+    let zone = answer.zone;
+    let mut problems = Vec::new();
+    match (answer.freshness, answer.value) {
+        (Freshness::Current, Some(status)) => problems.extend(object_problems(zone, id, status)),
+        (Freshness::Current, None) if is_gateway(id) => {
+            let reason = format!("zone {zone} could not read it; see the problems of that zone");
+            problems.push(error(object, reason));
+        }
+        (Freshness::Behind, _) if is_gateway(id) || id.is_route() => {
+            problems.push(waiting_problem(zone, id));
+        }
+        // A missing mesh is reported once for the Gateway, and not for each zone.
+        (Freshness::Unsupported(why), _) if is_gateway(id) && why != NO_MESH => {
+            problems.push(error(object, format!("zone {zone} {why}")));
+        }
+        _ => {}
+    }
+    problems
+}
+
+/// Returns why no zone receives a Gateway, if none does.
+fn unserved_problem(
+    gateway: &Object,
+    placements: &[&GatewayZones],
+    answers: &[ZoneAnswer<'_, &ObjectStatus>],
+) -> Option<ReportedProblem> {
+    if placements.iter().all(|placement| placement.mesh.is_none()) {
+        let mesh = gateway.resource.label(label::MESH).unwrap_or("default");
+        let reason = format!(
+            "no zone receives it, because Mesh {mesh} does not exist. Create the Mesh, or correct {}",
+            label::MESH
+        );
+        Some(error(gateway, reason))
+    } else if answers.is_empty() {
+        let reason = "no zone that supports Gateway API is selected".to_owned();
+        Some(ReportedProblem {
+            category: ProblemCategory::NoEffect,
+            ..error(gateway, reason)
+        })
+    } else {
+        None
+    }
+}
+
+fn is_gateway(id: &ApiObjectId) -> bool {
+    &*id.kind == "Gateway"
+}
+
+fn error(object: &Object, reason: String) -> ReportedProblem {
+    ReportedProblem {
+        severity: Severity::Error,
+        category: ProblemCategory::Configuration,
+        resource: object.resource.key.to_string(),
+        reason,
+        ..ReportedProblem::default()
+    }
+}
+
+fn warning(object: &Object, reason: String) -> ReportedProblem {
+    ReportedProblem {
+        severity: Severity::Warning,
+        ..error(object, reason)
+    }
+}
