@@ -315,8 +315,8 @@ pub(crate) fn authenticated_proxy(name: &str, token: &str) -> AuthenticatedProxy
     let ring = KeyRing::from_resources([&key]);
     let token = ProxyToken::verify(token, "east", &ring, clock::now()).unwrap();
     let dataplane = parse_resource(&gateway(name, "edge"), &id(name)).unwrap();
-    let dataplane = (&dataplane.spec, &dataplane.labels);
-    AuthenticatedProxy::authorize(&token, &id(name), dataplane, true).unwrap()
+    AuthenticatedProxy::authorize(&token, &id(name), &dataplane.spec, &dataplane.labels, true)
+        .unwrap()
 }
 
 fn sign<C: Claims>(claims: &C) -> String {

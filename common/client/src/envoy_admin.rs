@@ -15,7 +15,8 @@ impl RestClient {
     /// Fails if the proxy is not connected or its Envoy does not respond.
     pub async fn envoy_admin(
         &self,
-        (mesh, name): (&str, &str),
+        mesh: &str,
+        name: &str,
         page: &str,
         parameters: &[(&str, &str)],
     ) -> Result<String, ClientError> {

@@ -100,7 +100,9 @@ pub fn is_unmodified(stored: &Resource, spec: &Bytes) -> bool {
 /// A TrafficRoute removes the MeshService outbounds of Kuma's sidecars, and a TrafficPermission
 /// opens every inbound that no MeshTrafficPermission selects.
 pub fn superseded_policies(
-    (key, labels, spec): (&ResourceKey, &Labels, &[u8]),
+    key: &ResourceKey,
+    labels: &Labels,
+    spec: &[u8],
     stored: Option<&Resource>,
 ) -> Vec<(ResourceKey, Bytes)> {
     // The owner of one namespace must not change the traffic of others.

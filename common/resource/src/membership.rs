@@ -29,7 +29,9 @@ use crate::violation::Violations;
 /// Returns the first set of tags that is not allowed, with the field of the Mesh that excludes it.
 /// Also fails if a spec cannot be decoded.
 pub fn check(
-    (key, labels, spec): (&ResourceKey, &Labels, &[u8]),
+    key: &ResourceKey,
+    labels: &Labels,
+    spec: &[u8],
     mesh: &[u8],
 ) -> Result<(), Violations> {
     if key.kind.as_str() != kinds::Dataplane::DESCRIPTOR.name {
@@ -127,7 +129,9 @@ mod tests {
             "{{type: Dataplane, name: a.tenant, labels: {{{labels}}}, networking: {{{networking}}}}}"
         ));
         let result = check(
-            (&dataplane.key, &dataplane.labels, &dataplane.spec),
+            &dataplane.key,
+            &dataplane.labels,
+            &dataplane.spec,
             &mesh.spec,
         );
         result.err().unwrap_or_default().to_string()

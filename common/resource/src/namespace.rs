@@ -64,7 +64,8 @@ pub fn decode_multi_zone_service(
 /// system namespace. Values that the author supplied are overwritten.
 pub(crate) fn set_labels(
     kind: &KindEntry,
-    (name, namespace): (&str, Option<&str>),
+    name: &str,
+    namespace: Option<&str>,
     spec: &[u8],
     labels: &mut BTreeMap<String, String>,
     violations: &mut Violations,

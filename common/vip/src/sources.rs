@@ -103,14 +103,20 @@ impl HostnameSources {
             let networking = spec.networking.unwrap_or_default();
             if let Some((host, port)) = split_host_port(&networking.address) {
                 let host = (!networking.disable_host_dns_entry).then_some(host);
-                self.add_external_service(mesh, (name, resource.created), service, port, host);
+                self.add_external_service(mesh, name, resource.created, service, port, host);
             }
         } else if kind == MeshGateway::DESCRIPTOR.name {
             let spec = resource.decode::<MeshGateway>().unwrap_or_default();
             let conf = spec.conf.unwrap_or_default();
             let selector = spec.selectors.first().map(|selector| &selector.r#match);
-            let names = (name, &generated_gateway_names(resource));
-            self.add_gateway(mesh, names, (&spec.tags, selector), &conf.listeners);
+            self.add_gateway(
+                mesh,
+                name,
+                &generated_gateway_names(resource),
+                &spec.tags,
+                selector,
+                &conf.listeners,
+            );
         } else if kind == VirtualOutbound::DESCRIPTOR.name
             && let Ok(policy) = Policy::decode(resource)
         {

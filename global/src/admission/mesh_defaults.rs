@@ -53,7 +53,8 @@ fn superseded_in_request(write: &PlannedWrite<'_>) -> BTreeSet<ResourceKey> {
     let others =
         others.map(|(key, spec)| (key, write.after.labels(key).unwrap_or(&no_labels), spec));
     let all = others.chain([(key, labels, &**spec)]);
-    let superseded = all.flat_map(|resource| superseded_policies(resource, None));
+    let superseded =
+        all.flat_map(|(key, labels, spec)| superseded_policies(key, labels, spec, None));
     superseded.map(|(key, _)| key).collect()
 }
 
@@ -62,7 +63,7 @@ pub(super) fn delete_superseded_policies(write: &PlannedWrite<'_>) -> Vec<Change
     let Resource {
         key, labels, spec, ..
     } = write.resource;
-    let superseded = superseded_policies((key, labels, spec), write.stored);
+    let superseded = superseded_policies(key, labels, spec, write.stored);
     let unmodified = superseded.into_iter().filter_map(|(key, spec)| {
         let stored = write.after.stored(&key);
         stored.filter(|stored| is_unmodified(stored, &spec))

@@ -72,12 +72,12 @@ impl GatewayPlacement {
             let backend = gateway.tls.as_ref().and_then(|tls| tls.backend.as_ref());
             let client = backend.and_then(|backend| backend.client_certificate_ref.as_ref());
             let references = certificates(&gateway.listeners).chain(client);
-            placement.add_secrets(&name, ("Gateway", &name), references, &grants);
+            placement.add_secrets(&name, "Gateway", &name, references, &grants);
         }
         for (name, set) in decode_all::<ListenerSet>(view, "ListenerSet") {
             if let Some(("Gateway", gateway)) = set.parent_ref.target(&name.namespace) {
                 let references = certificates(&set.listeners);
-                placement.add_secrets(&gateway, ("ListenerSet", &name), references, &grants);
+                placement.add_secrets(&gateway, "ListenerSet", &name, references, &grants);
                 placement.listener_sets.insert(name, gateway);
             }
         }
@@ -92,7 +92,8 @@ impl GatewayPlacement {
     fn add_secrets<'a>(
         &mut self,
         gateway: &NamespacedName,
-        (kind, owner): (&str, &NamespacedName),
+        kind: &str,
+        owner: &NamespacedName,
         references: impl Iterator<Item = &'a ObjectRef>,
         grants: &[(NamespacedName, ReferenceGrant)],
     ) {

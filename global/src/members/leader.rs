@@ -137,7 +137,7 @@ impl Members {
             match &step {
                 AddStep::Done => {
                     return self
-                        .finish_adding((&before, &former_keys), member, join_token, caller)
+                        .finish_adding(&before, &former_keys, member, join_token, caller)
                         .await;
                 }
                 AddStep::AddLearner => self.store.add_learner(member).await?,
@@ -168,7 +168,8 @@ impl Members {
     /// `before` is the membership before the change, and `former_keys` lists the keys to drop.
     async fn finish_adding(
         &self,
-        (before, former_keys): (&[Node], &[&str]),
+        before: &[Node],
+        former_keys: &[&str],
         member: &Member,
         join_token: Option<&str>,
         caller: &PeerCaller,

@@ -63,7 +63,7 @@ impl ProxyQuerySource for ZoneQueryRouter {
                 return Err(Problem::internal(ERROR_TITLE));
             }
         };
-        self.query_owning_zone((&mesh, &proxy), zone, subject).await
+        self.query_owning_zone(&mesh, &proxy, zone, subject).await
     }
 }
 
@@ -76,7 +76,8 @@ fn parse_body<T: for<'a> Deserialize<'a>>(body: &[u8]) -> Result<T, Problem> {
 /// zone.
 fn find_proxy<'a>(
     view: &'a View,
-    (mesh, name): (&str, &str),
+    mesh: &str,
+    name: &str,
     zone: Option<&str>,
 ) -> Option<&'a Resource> {
     let key = proxy_key(mesh, name);
@@ -165,12 +166,13 @@ impl ZoneQueryRouter {
     /// Queries the zone that the proxy belongs to.
     async fn query_owning_zone(
         &self,
-        (mesh, name): (&str, &str),
+        mesh: &str,
+        name: &str,
         zone: Option<&str>,
         subject: Subject,
     ) -> Result<Response, Problem> {
         let view = self.store.view();
-        let Some(dataplane) = find_proxy(&view, (mesh, name), zone) else {
+        let Some(dataplane) = find_proxy(&view, mesh, name, zone) else {
             let location = zone.map_or_else(String::new, |zone| format!(" in zone {zone}"));
             let key = proxy_key(mesh, name);
             let plural = key.kind.as_str().to_lowercase();
@@ -267,14 +269,14 @@ mod tests {
             ("web-0", Some("west"), Some("west")),
             ("web-0", Some("north"), None),
         ] {
-            let found = find_proxy(&view, ("default", name), zone);
+            let found = find_proxy(&view, "default", name, zone);
             assert_eq!(
                 found.and_then(|proxy| proxy.label(label::ZONE)),
                 expected_zone
             );
             assert!(found.is_none_or(|proxy| proxy.display_name() == "web-0"));
         }
-        assert!(find_proxy(&view, ("ZoneIngress", "in-1"), None).is_none());
+        assert!(find_proxy(&view, "ZoneIngress", "in-1", None).is_none());
         let ingress = Resource::new::<ZoneIngress>(
             "",
             "in-1",
@@ -286,9 +288,9 @@ mod tests {
         };
         store.propose(proposal).await.unwrap();
         let found = store.view();
-        let found = find_proxy(&found, ("ZoneIngress", "in-1"), None);
+        let found = find_proxy(&found, "ZoneIngress", "in-1", None);
         assert_eq!(found.unwrap().key.to_string(), "ZoneIngress in-1");
-        let mut pod = Resource::clone(find_proxy(&view, ("default", "web-0"), None).unwrap());
+        let mut pod = Resource::clone(find_proxy(&view, "default", "web-0", None).unwrap());
         pod.labels.insert(label::NAMESPACE, "shop");
         assert_eq!(name_in_zone(&pod, "kuma"), "web-0.shop");
         assert_eq!(name_in_zone(&pod, "torii"), "web-0");

@@ -57,7 +57,7 @@ fn merge(base: &mut DynamicMessage, patch: &DynamicMessage, json: &Value) -> boo
     let descriptor = patch.descriptor();
     let fields = json.as_object().into_iter().flatten();
     fields.fold(false, |changed, (name, json)| {
-        merge_field(base, patch, &descriptor, (name, json)) || changed
+        merge_field(base, patch, &descriptor, name, json) || changed
     })
 }
 
@@ -65,7 +65,8 @@ fn merge_field(
     base: &mut DynamicMessage,
     patch: &DynamicMessage,
     descriptor: &MessageDescriptor,
-    (name, json): (&str, &Value),
+    name: &str,
+    json: &Value,
 ) -> bool {
     let field = descriptor
         .get_field_by_json_name(name)
@@ -128,6 +129,7 @@ fn merge_struct(existing: &mut DynamicMessage, object: &DynamicMessage) -> bool 
             existing,
             object,
             &object.descriptor(),
-            (ENTRIES, &Value::Null),
+            ENTRIES,
+            &Value::Null,
         )
 }

@@ -86,9 +86,15 @@ impl EnvoyAdmin {
     /// # Errors
     /// Fails if the admin request fails or the response is longer than `max_bytes`.
     pub(crate) async fn get_at_most(&self, path: &str, max_bytes: usize) -> io::Result<Vec<u8>> {
-        let limits = (PAGE_TIMEOUT, max_bytes);
-        let response =
-            send_limited_request(&self.socket, Method::GET, path, HeaderMap::new(), limits).await?;
+        let response = send_limited_request(
+            &self.socket,
+            Method::GET,
+            path,
+            HeaderMap::new(),
+            PAGE_TIMEOUT,
+            max_bytes,
+        )
+        .await?;
         match response.status() {
             status if status.is_success() => Ok(response.into_body().into()),
             status => {

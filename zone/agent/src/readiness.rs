@@ -63,7 +63,8 @@ impl ReadinessPort {
     /// # Errors
     /// Fails if the address cannot be bound.
     pub(crate) async fn open(
-        (address, listener): (SocketAddr, Option<TcpListener>),
+        address: SocketAddr,
+        listener: Option<TcpListener>,
         admin: EnvoyAdmin,
         mesh: &str,
         dns_table: Option<SharedDnsTable>,
@@ -239,7 +240,8 @@ mod tests {
         let probes = vec![format!("{app_port}/health").parse().unwrap()];
         let (table_tx, dns_table) = watch::channel(None);
         let port = ReadinessPort::open(
-            (any, None),
+            any,
+            None,
             EnvoyAdmin::new(&socket),
             "m",
             Some(dns_table),
@@ -286,7 +288,8 @@ mod tests {
         assert_eq!(status(port.address, "/healthy").await, 503);
         let address = port.address;
         let second = ReadinessPort::open(
-            (address, None),
+            address,
+            None,
             EnvoyAdmin::new(&socket),
             "m",
             None,

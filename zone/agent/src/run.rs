@@ -170,8 +170,17 @@ impl AgentFlags {
             Some(address) => {
                 let probes = self.application_probes.clone();
                 let dns_table = local_services.as_ref().and_then(LocalServices::dns_table);
-                let (port, admin) = ((address, readiness_listener), EnvoyAdmin::new(&admin));
-                Some(ReadinessPort::open(port, admin, &proxy.mesh, dns_table, probes).await?)
+                let admin = EnvoyAdmin::new(&admin);
+                let port = ReadinessPort::open(
+                    address,
+                    readiness_listener,
+                    admin,
+                    &proxy.mesh,
+                    dns_table,
+                    probes,
+                )
+                .await?;
+                Some(port)
             }
             None => None,
         };

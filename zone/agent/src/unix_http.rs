@@ -21,8 +21,7 @@ pub(super) async fn send_request(
     path: &str,
     headers: HeaderMap,
 ) -> io::Result<Response<Bytes>> {
-    let limits = (REQUEST_TIMEOUT, usize::MAX);
-    send_limited_request(socket, method, path, headers, limits).await
+    send_limited_request(socket, method, path, headers, REQUEST_TIMEOUT, usize::MAX).await
 }
 
 /// Like [`send_request`], with a timeout and a maximum size of the response body in bytes.
@@ -34,7 +33,8 @@ pub(super) async fn send_limited_request(
     method: Method,
     path: &str,
     headers: HeaderMap,
-    (timeout, max_bytes): (Duration, usize),
+    timeout: Duration,
+    max_bytes: usize,
 ) -> io::Result<Response<Bytes>> {
     let no_response =
         |error: reqwest::Error| io::Error::other(format!("no response: {}", root_cause(&error)));

@@ -55,7 +55,7 @@ pub(crate) fn handle_query(
         .filter(|zone| zone.zone_of(question.name()));
     let max_size = max_response_size(&question, transport);
     let answer = match entry {
-        Some((addresses, ttl)) => address_answer(question, (addresses, ttl), is_reachable, true),
+        Some((addresses, ttl)) => address_answer(question, addresses, ttl, is_reachable, true),
         // Return SERVFAIL, because clients would cache NXDOMAIN.
         None if table.is_none() && zone.is_some() => {
             DnsAnswer::new(question, ResponseCode::ServFail, false)
@@ -96,7 +96,7 @@ pub(crate) fn resolve_mesh_cname(
     }
     let addresses = table.addresses(&wire::cname_target(answer)?)?;
     let max_size = max_response_size(&question, transport);
-    let answer = address_answer(question, (addresses, table.ttl()), is_reachable, false);
+    let answer = address_answer(question, addresses, table.ttl(), is_reachable, false);
     Some(answer.finish(max_size))
 }
 
@@ -104,7 +104,8 @@ pub(crate) fn resolve_mesh_cname(
 /// `authoritative` is true if the queried name is itself a mesh hostname.
 fn address_answer(
     question: DnsQuestion,
-    (addresses, ttl): (&[IpAddr], u32),
+    addresses: &[IpAddr],
+    ttl: u32,
     is_reachable: fn(Ipv6Addr) -> bool,
     authoritative: bool,
 ) -> DnsAnswer {

@@ -30,7 +30,8 @@ impl Observations<'_> {
     /// Corrects the outcome of a request that reached these nodes of `gateway`.
     pub(crate) fn apply(
         &self,
-        (gateway, reached): (&ir::Gateway, &Reached<'_>),
+        gateway: &ir::Gateway,
+        reached: &Reached<'_>,
         request: &GatewayRequest,
         outcome: &mut RequestOutcome,
     ) {

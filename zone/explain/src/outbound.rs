@@ -53,7 +53,7 @@ pub fn explain_outbound(
     };
     explanation.outcome = match observed.proxy_failure.clone() {
         Some(reason) => OutboundOutcome::Refused { reason },
-        None => evaluate_request((context, observed), query, &mut explanation, &mut report),
+        None => evaluate_request(context, observed, query, &mut explanation, &mut report),
     };
     let (errors, _) = report.finish();
     let errors = errors.iter().map(ToString::to_string);
@@ -63,7 +63,8 @@ pub fn explain_outbound(
 
 /// Runs the steps in order until one determines the outcome.
 fn evaluate_request(
-    (context, observed): (&OutboundContext, &Observations<'_>),
+    context: &OutboundContext,
+    observed: &Observations<'_>,
     query: &OutboundQuery,
     explanation: &mut OutboundExplanation,
     report: &mut Diagnostics,
@@ -85,7 +86,7 @@ fn evaluate_request(
         .and_then(|item| item.names.first())
         .map(ToString::to_string);
     let Some(address) = address else {
-        return unresolved_outcome((context, query), redirected, explanation);
+        return unresolved_outcome(context, query, redirected, explanation);
     };
     explanation.address = Some(SocketAddr::new(address, port).to_string());
 
@@ -113,15 +114,17 @@ fn evaluate_request(
     let generated = generated.as_ref().map(AddressOutbound::served);
     let Some(outbound) = configured.or(vip_outbound).or(generated) else {
         return no_listener_outcome(
-            (view, query),
+            view,
+            query,
             redirected,
             hostname,
-            (address, port),
+            address,
+            port,
             &mut explanation.notes,
         );
     };
     explanation.listener = Some(outbound.listener_name());
-    route_outcome((context, observed), outbound, query, explanation, report)
+    route_outcome(context, observed, outbound, query, explanation, report)
 }
 
 /// Looks up a mesh hostname among those that the sidecar resolves for its application.
@@ -146,7 +149,8 @@ fn literal_address(host: &str) -> Option<IpAddr> {
 
 /// Returns the outcome for a hostname that the sidecar does not resolve.
 fn unresolved_outcome(
-    (context, query): (&OutboundContext, &OutboundQuery),
+    context: &OutboundContext,
+    query: &OutboundQuery,
     redirected: bool,
     explanation: &mut OutboundExplanation,
 ) -> OutboundOutcome {
@@ -164,8 +168,7 @@ fn unresolved_outcome(
         return OutboundOutcome::Refused { reason };
     }
     if redirected
-        && let Some(denial) =
-            access::passthrough_denial(view, (query, None), &mut explanation.notes)
+        && let Some(denial) = access::passthrough_denial(view, query, None, &mut explanation.notes)
     {
         return OutboundOutcome::Refused {
             reason: format!("{reason}; {denial}"),
@@ -190,10 +193,12 @@ fn outbound_port_notes(view: &SidecarView) -> impl Iterator<Item = String> {
 
 /// Returns the outcome for an address and port that match no listener of the sidecar.
 fn no_listener_outcome(
-    (view, query): (&SidecarView, &OutboundQuery),
+    view: &SidecarView,
+    query: &OutboundQuery,
     redirected: bool,
     hostname: Option<&VipOutbound>,
-    (address, port): (IpAddr, u16),
+    address: IpAddr,
+    port: u16,
     notes: &mut Vec<String>,
 ) -> OutboundOutcome {
     let refused = |reason: String| OutboundOutcome::Refused { reason };
@@ -213,7 +218,7 @@ fn no_listener_outcome(
     }
     if redirected
         && !address.is_loopback()
-        && let Some(denial) = access::passthrough_denial(view, (query, Some(address)), notes)
+        && let Some(denial) = access::passthrough_denial(view, query, Some(address), notes)
     {
         return refused(format!("{denial}, and this address is outside the mesh"));
     }
@@ -224,7 +229,8 @@ fn no_listener_outcome(
 
 /// Returns the outcome for a connection that an outbound listener accepts.
 fn route_outcome(
-    (context, observed): (&OutboundContext, &Observations<'_>),
+    context: &OutboundContext,
+    observed: &Observations<'_>,
     outbound: ServedOutbound<'_>,
     query: &OutboundQuery,
     explanation: &mut OutboundExplanation,
@@ -296,7 +302,8 @@ fn route_outcome(
         let limits = limits::for_outbound(
             &client,
             outbound,
-            (requests, destinations),
+            requests,
+            destinations,
             &explanation.request.method,
         );
         explanation.limits = limits.map(Box::new);
@@ -307,16 +314,21 @@ fn route_outcome(
         .sum();
     let backends = destinations.iter().map(|share| {
         let trace = backend::share(&share.cluster, share.weight, total);
-        let pod = share
-            .pod_protocol
-            .map(|_| (outbound.address, outbound.port));
+        let destination = TracedDestination {
+            share,
+            pod: share
+                .pod_protocol
+                .map(|_| (outbound.address, outbound.port)),
+            http: protocol.is_http(),
+        };
         let mut trace = trace_endpoints(
-            (context, observed),
+            context,
+            observed,
             &client,
-            (share, pod),
+            destination,
             trace,
-            protocol.is_http(),
-            (&mut explanation.notes, report),
+            &mut explanation.notes,
+            report,
         );
         let denial = trace
             .gateway
@@ -336,16 +348,26 @@ fn route_outcome(
     }
 }
 
-/// Adds a destination's endpoints to its trace, and the reason if the request would fail. `pod` is
-/// the IP and port if the destination is a single pod.
-fn trace_endpoints(
-    (context, observed): (&OutboundContext, &Observations<'_>),
-    client: &OutboundResolver<'_>,
-    (share, pod): (&WeightedDestination, Option<(&str, u32)>),
-    trace: BackendTrace,
+/// One of the destinations of a request.
+#[derive(Clone, Copy)]
+struct TracedDestination<'a> {
+    share: &'a WeightedDestination,
+    /// The IP and port, if the destination is a single pod.
+    pod: Option<(&'a str, u32)>,
     http: bool,
-    (notes, report): (&mut Vec<String>, &mut Diagnostics),
+}
+
+/// Adds a destination's endpoints to its trace, and the reason if the request would fail.
+fn trace_endpoints(
+    context: &OutboundContext,
+    observed: &Observations<'_>,
+    client: &OutboundResolver<'_>,
+    destination: TracedDestination<'_>,
+    trace: BackendTrace,
+    notes: &mut Vec<String>,
+    report: &mut Diagnostics,
 ) -> BackendTrace {
+    let TracedDestination { share, pod, http } = destination;
     let other_tags = share.destination.iter().filter(|(key, _)| *key != SERVICE);
     let tags = other_tags.map(|(key, value)| format!("{key}={value}"));
     let mesh = share.mesh.iter().map(|mesh| format!("kuma.io/mesh={mesh}"));
@@ -385,7 +407,7 @@ fn trace_endpoints(
         };
     };
     let in_mesh = match pod {
-        Some(address) => Some(pod_endpoint(&context.view, in_mesh, address, share)),
+        Some((ip, port)) => Some(pod_endpoint(&context.view, in_mesh, ip, port, share)),
         None => in_mesh,
     };
     let endpoints: Vec<_> = backend::endpoints(&cluster, in_mesh.as_ref()).collect();
@@ -418,7 +440,8 @@ fn trace_endpoints(
     let zone = zones.min_by_key(|zone| **zone != *upstreams.zone);
     let gateway = share.mesh.as_deref().zip(zone);
     BackendTrace {
-        gateway: gateway.and_then(|at| context.cross_mesh_listener(at, &share.destination)),
+        gateway: gateway
+            .and_then(|(mesh, zone)| context.cross_mesh_listener(mesh, zone, &share.destination)),
         endpoints: endpoints.len(),
         addresses: endpoints
             .into_iter()
@@ -434,7 +457,8 @@ fn trace_endpoints(
 fn pod_endpoint(
     view: &SidecarView,
     ready: Option<Endpoints>,
-    (ip, port): (&str, u32),
+    ip: &str,
+    port: u32,
     share: &WeightedDestination,
 ) -> Endpoints {
     let mut ready = ready.into_iter().flat_map(|ready| ready.endpoints);

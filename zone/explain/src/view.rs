@@ -85,7 +85,7 @@ pub fn explain_observed(
     let gateway = &translation.gateway;
     let (mut explanation, reached) = evaluate(gateway, request);
     explanation.proxy = view.proxy.id.to_string();
-    observed.apply((gateway, &reached), request, &mut explanation.outcome);
+    observed.apply(gateway, &reached, request, &mut explanation.outcome);
     if let Some(chain) = reached.chain {
         explanation
             .notes

@@ -75,7 +75,7 @@ impl RouteBackends<'_, '_> {
         service: NamespacedName,
         port: Option<u32>,
     ) -> Result<BackendTarget, ApiFailure> {
-        self.reader.permit(self.route, ("", "Service"), &service)?;
+        self.reader.permit(self.route, "", "Service", &service)?;
         let not_found = |message: String| ApiFailure::new("BackendNotFound", message);
         let port = port.ok_or_else(|| not_found("a Service needs a port".to_owned()))?;
         self.reader.depend_on("BackendService", &service);
@@ -185,7 +185,7 @@ impl RouteBackends<'_, '_> {
                 name: name.name.clone(),
             };
             self.reader
-                .permit(self.route, (api::MESH_GROUP, kind), &name)?;
+                .permit(self.route, api::MESH_GROUP, kind, &name)?;
         }
         if self.usage == BackendUse::Udp {
             return Err(ApiFailure::new(

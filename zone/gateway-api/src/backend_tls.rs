@@ -30,11 +30,12 @@ impl CheckedTlsPolicy {
         reader: &mut ObjectReader<'_>,
     ) -> Self {
         let (spec, namespace) = (&policy.spec.validation, &policy.meta.name.namespace);
-        let references = (
-            &spec.ca_certificate_refs[..],
+        let (ca, unresolved) = reader.ca_bundle(
+            &policy.meta,
+            &spec.ca_certificate_refs,
             "spec.validation.caCertificateRefs",
+            "InvalidKind",
         );
-        let (ca, unresolved) = reader.ca_bundle(&policy.meta, references, "InvalidKind");
         let tls = validate(spec).and_then(|(dns_names, uris)| {
             if ca.is_none() && !spec.ca_certificate_refs.is_empty() {
                 let message = "there is no valid CA certificate, so requests to the targets fail";

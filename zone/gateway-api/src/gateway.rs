@@ -129,19 +129,23 @@ impl GatewayListeners {
             .filter_map(|key| objects.listener_sets.get(key))
             .collect();
         sets.sort_by_cached_key(|set| set.meta.precedence());
-        let allowed = gateway.spec.spec.allowed_listeners.as_ref();
-        let allowed = (allowed.and_then(|all| all.namespaces.as_ref()), "None");
+        let allowed = gateway
+            .spec
+            .spec
+            .allowed_listeners
+            .as_ref()
+            .and_then(|allowed| allowed.namespaces.as_ref());
         for set in sets {
             let owner = if is_rejected || set.meta.is_global && !gateway.meta.is_global {
                 let message = format!("Gateway {name} is not accepted");
                 ListenerOwner::rejected(set, &ApiFailure::new("ParentNotAccepted", message))
-            } else if !reader.selects(allowed, &name.namespace, &set.meta) {
+            } else if !reader.selects(allowed, "None", &name.namespace, &set.meta) {
                 let message = format!(
                     "spec.allowedListeners of Gateway {name} does not include this namespace"
                 );
                 ListenerOwner::rejected(set, &ApiFailure::new("NotAllowed", message))
             } else {
-                let listeners = check(&set.spec.listeners, (set, gateway), &mut claims, reader);
+                let listeners = check(&set.spec.listeners, set, gateway, &mut claims, reader);
                 ListenerOwner::new(set, listeners, |listener| listener.served().is_some())
             };
             resolved.owners.push(owner);
@@ -173,7 +177,7 @@ impl GatewayListeners {
     ) -> ListenerOwner {
         let gateway = &*self.gateway;
         let (spec, tls) = (&gateway.spec.spec, gateway.spec.spec.tls.as_ref());
-        let listeners = check(&spec.listeners, (gateway, gateway), claims, reader);
+        let listeners = check(&spec.listeners, gateway, gateway, claims, reader);
         // A listener that waits for its certificate is accepted, so that the Gateway gets an address.
         let mut owner = ListenerOwner::new(gateway, listeners, CheckedListener::is_accepted);
 
@@ -244,13 +248,16 @@ impl GatewayListeners {
 
 fn check<T>(
     specs: &[api::Listener],
-    (owner, gateway): (&ApiObject<T>, &ApiObject<MeshedGateway>),
+    owner: &ApiObject<T>,
+    gateway: &ApiObject<MeshedGateway>,
     claims: &mut PortClaims,
     reader: &mut ObjectReader<'_>,
 ) -> Vec<CheckedListener> {
-    let listeners = specs.iter().enumerate();
-    let listeners = listeners.map(|spec| CheckedListener::new(spec, owner, gateway, reader));
-    let mut listeners: Vec<_> = listeners.collect();
+    let mut listeners: Vec<_> = specs
+        .iter()
+        .enumerate()
+        .map(|(index, spec)| CheckedListener::new(index, spec, owner, gateway, reader))
+        .collect();
     claims.claim(&mut listeners);
     listeners
 }

@@ -46,7 +46,8 @@ pub(crate) struct CheckedListener {
 impl CheckedListener {
     /// Validates the listener at `index` of `owner`, which is `gateway` or one of its ListenerSets.
     pub(crate) fn new<T>(
-        (index, spec): (usize, &api::Listener),
+        index: usize,
+        spec: &api::Listener,
         owner: &ApiObject<T>,
         gateway: &ApiObject<MeshedGateway>,
         reader: &mut ObjectReader<'_>,
@@ -202,12 +203,12 @@ impl CheckedListener {
             format!("spec.tls.frontend.{field}.validation"),
             config.validation.as_ref()?,
         );
-        let references = (
-            &validation.ca_certificate_refs[..],
-            &*format!("{field}.caCertificateRefs"),
+        let (ca, failures) = reader.ca_bundle(
+            &gateway.meta,
+            &validation.ca_certificate_refs,
+            &format!("{field}.caCertificateRefs"),
+            "InvalidCACertificateKind",
         );
-        let (ca, failures) =
-            reader.ca_bundle(&gateway.meta, references, "InvalidCACertificateKind");
         self.unresolved.extend(failures);
         if ca.is_none() {
             let message = "the listener is not served because it has no valid CA certificate";

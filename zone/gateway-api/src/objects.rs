@@ -185,7 +185,8 @@ impl ObjectChange {
     fn put<K: JsonKind, T>(
         &mut self,
         table: &mut ObjectTable<T>,
-        (key, resource): (&ResourceKey, Option<&Resource>),
+        key: &ResourceKey,
+        resource: Option<&Resource>,
         convert: impl FnOnce(K::Spec) -> T,
     ) {
         let new = self.decode::<K, T>(resource, convert);
@@ -206,33 +207,43 @@ impl ApiObjects {
         last_known_good: Option<&[u8]>,
     ) -> ObjectChange {
         let mut change = ObjectChange::default();
-        let object = (key, resource);
         match key.kind.as_str() {
             "GatewayClass" => {
-                change.put::<api::GatewayClass, _>(&mut self.classes, object, |spec| spec)
+                change.put::<api::GatewayClass, _>(&mut self.classes, key, resource, |spec| spec)
             }
             "KubernetesNamespace" => {
-                change
-                    .put::<api::KubernetesNamespace, _>(&mut self.namespaces, object, |spec| spec);
+                change.put::<api::KubernetesNamespace, _>(
+                    &mut self.namespaces,
+                    key,
+                    resource,
+                    |spec| spec,
+                );
             }
             "BackendTLSPolicy" => {
-                change.put::<api::BackendTLSPolicy, _>(&mut self.policies, object, |spec| spec);
+                change.put::<api::BackendTLSPolicy, _>(&mut self.policies, key, resource, |spec| {
+                    spec
+                });
             }
-            "TLSSecret" => change.put::<api::TLSSecret, _>(&mut self.secrets, object, |spec| {
-                let previous = last_known_good.and_then(|spec| api::TLSSecret::decode(spec).ok());
-                let parse = |parse: fn(&api::TLSSecret) -> Result<_, _>| ParsedCertificate {
-                    current: parse(&spec),
-                    previous: previous.as_ref().and_then(|spec| parse(spec).ok()),
-                };
-                ParsedSecret {
-                    server: parse(server_certificate),
-                    client: parse(client_certificate),
-                }
-            }),
-            "CABundle" => change.put::<api::CABundle, _>(&mut self.ca_bundles, object, |spec| {
-                // There is no fallback, because the update may have been meant to withdraw trust.
-                CaBundle::parse(spec.certificates.as_bytes()).map(Arc::new)
-            }),
+            "TLSSecret" => {
+                change.put::<api::TLSSecret, _>(&mut self.secrets, key, resource, |spec| {
+                    let previous =
+                        last_known_good.and_then(|spec| api::TLSSecret::decode(spec).ok());
+                    let parse = |parse: fn(&api::TLSSecret) -> Result<_, _>| ParsedCertificate {
+                        current: parse(&spec),
+                        previous: previous.as_ref().and_then(|spec| parse(spec).ok()),
+                    };
+                    ParsedSecret {
+                        server: parse(server_certificate),
+                        client: parse(client_certificate),
+                    }
+                })
+            }
+            "CABundle" => {
+                change.put::<api::CABundle, _>(&mut self.ca_bundles, key, resource, |spec| {
+                    // There is no fallback, because the update may have been meant to withdraw trust.
+                    CaBundle::parse(spec.certificates.as_bytes()).map(Arc::new)
+                })
+            }
             "Gateway" => {
                 let mesh = resource.and_then(|gateway| gateway.label(label::MESH));
                 let new = change.decode::<api::Gateway, _>(resource, |spec| MeshedGateway {
@@ -242,7 +253,7 @@ impl ApiObjects {
                 let versions = self.gateways.put(key, new).into_iter().flatten();
                 change.gateways = versions.map(|gateway| gateway.meta.name.clone()).collect();
             }
-            "ListenerSet" => self.put_listener_set(object, &mut change),
+            "ListenerSet" => self.put_listener_set(key, resource, &mut change),
             "ReferenceGrant" => {
                 let new = change.decode::<api::ReferenceGrant, _>(resource, |spec| spec);
                 for grant in self.grants.put(key, new).into_iter().flatten() {
@@ -250,7 +261,7 @@ impl ApiObjects {
                     change.inputs.push(ResolverInput::Grants(namespace));
                 }
             }
-            "BackendService" => self.put_service(object, &mut change),
+            "BackendService" => self.put_service(key, resource, &mut change),
             _ => {
                 let valid = resource.filter(|route| change.decode_route(route).is_some());
                 match valid {
@@ -269,7 +280,8 @@ impl ApiObjects {
 
     fn put_listener_set(
         &mut self,
-        (key, resource): (&ResourceKey, Option<&Resource>),
+        key: &ResourceKey,
+        resource: Option<&Resource>,
         change: &mut ObjectChange,
     ) {
         let new = change.decode::<api::ListenerSet, _>(resource, |spec| spec);
@@ -296,7 +308,8 @@ impl ApiObjects {
 
     fn put_service(
         &mut self,
-        (key, resource): (&ResourceKey, Option<&Resource>),
+        key: &ResourceKey,
+        resource: Option<&Resource>,
         change: &mut ObjectChange,
     ) {
         let new = change.decode::<api::BackendService, _>(resource, |mut spec| {

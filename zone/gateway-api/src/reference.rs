@@ -80,7 +80,8 @@ impl<'a> ObjectReader<'a> {
     pub(crate) fn permit(
         &mut self,
         from: &SourceMeta,
-        (group, kind): (&str, &str),
+        group: &str,
+        kind: &str,
         to: &NamespacedName,
     ) -> Result<(), ApiFailure> {
         if from.name.namespace == to.namespace {
@@ -117,7 +118,8 @@ impl<'a> ObjectReader<'a> {
     /// `candidate`. Labels are those of the place where the candidate was written.
     pub(crate) fn selects(
         &mut self,
-        (selection, default): (Option<&api::NamespaceSelection>, &str),
+        selection: Option<&api::NamespaceSelection>,
+        default: &str,
         own_namespace: &str,
         candidate: &SourceMeta,
     ) -> bool {
@@ -157,7 +159,7 @@ impl<'a> ObjectReader<'a> {
         };
         let name = target(from, reference);
         let kind = reference.kind.as_deref().unwrap_or("Secret");
-        if let Err(denied) = self.permit(from, (&reference.group, kind), &name) {
+        if let Err(denied) = self.permit(from, &reference.group, kind, &name) {
             return (None, Some(denied));
         }
         if !reference.group.is_empty() || kind != "Secret" {
@@ -210,7 +212,8 @@ impl<'a> ObjectReader<'a> {
     pub(crate) fn ca_bundle(
         &mut self,
         from: &SourceMeta,
-        (references, field): (&[ObjectRef], &str),
+        references: &[ObjectRef],
+        field: &str,
         kind_reason: &'static str,
     ) -> (Option<Arc<CaBundle>>, Vec<ApiFailure>) {
         let (mut bundles, mut failures) = (Vec::new(), Vec::new());
@@ -237,7 +240,7 @@ impl<'a> ObjectReader<'a> {
             return Err(ApiFailure::new(kind_reason, message));
         }
         let name = target(from, reference);
-        self.permit(from, ("", "ConfigMap"), &name)?;
+        self.permit(from, "", "ConfigMap", &name)?;
         self.depend_on("CABundle", &name);
         let invalid = |message| ApiFailure::new("InvalidCACertificateRef", message);
         match self.objects.ca_bundles.find(&name, from.is_global) {

@@ -157,7 +157,7 @@ pub(crate) fn attach<'a>(
         Some(ParentAttachment {
             reference,
             parent,
-            listeners: select(route, reference, (parent, &name), reader),
+            listeners: select(route, reference, parent, &name, reader),
         })
     });
     attachments.collect()
@@ -166,7 +166,8 @@ pub(crate) fn attach<'a>(
 fn select<'a>(
     route: &ApiObject<RouteSpec>,
     reference: &ParentRef,
-    (parent, name): (&'a RouteParent, &NamespacedName),
+    parent: &'a RouteParent,
+    name: &NamespacedName,
     reader: &mut ObjectReader<'_>,
 ) -> Result<Vec<&'a AttachmentRules>, ApiFailure> {
     let fail = |reason, cause: &str| {
@@ -202,7 +203,8 @@ fn select<'a>(
     }
     listeners.retain(|listener| {
         reader.selects(
-            (listener.namespaces.as_ref(), "Same"),
+            listener.namespaces.as_ref(),
+            "Same",
             &name.namespace,
             &route.meta,
         )

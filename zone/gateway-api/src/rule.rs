@@ -32,12 +32,7 @@ impl CheckedRules {
                 for rule in rules {
                     let matches = checked.matches(&rule.matches, matches::http);
                     checked.add(matches, |resolved, field| {
-                        forward(
-                            resolved,
-                            (&rule.filters, &rule.backend_refs),
-                            field,
-                            backends,
-                        )?;
+                        forward(resolved, &rule.filters, &rule.backend_refs, field, backends)?;
                         reject_persistence(rule.session_persistence.is_some(), field)?;
                         timeouts_and_retry(resolved, rule, field)
                     });
@@ -47,12 +42,7 @@ impl CheckedRules {
                 for rule in rules {
                     let matches = checked.matches(&rule.matches, matches::grpc);
                     checked.add(matches, |resolved, field| {
-                        forward(
-                            resolved,
-                            (&rule.filters, &rule.backend_refs),
-                            field,
-                            backends,
-                        )?;
+                        forward(resolved, &rule.filters, &rule.backend_refs, field, backends)?;
                         reject_persistence(rule.session_persistence.is_some(), field)
                     });
                 }
@@ -63,7 +53,7 @@ impl CheckedRules {
                     let mut references = references.enumerate();
                     resolved.backends = references
                         .clone()
-                        .filter_map(|each| backend(each, field, backends))
+                        .filter_map(|(index, spec)| backend(index, spec, field, backends))
                         .collect();
                     resolved.has_only_zero_weights =
                         resolved.backends.is_empty() && references.next().is_some();
@@ -129,7 +119,8 @@ impl CheckedRules {
 
 /// Resolves a backend. Returns `None` if its weight is zero.
 fn backend(
-    (index, spec): (usize, &api::BackendRef),
+    index: usize,
+    spec: &api::BackendRef,
     rule: &str,
     backends: &mut RouteBackends<'_, '_>,
 ) -> Option<ResolvedBackend> {
@@ -147,14 +138,15 @@ fn backend(
 /// Adds the filters and backends of an HTTP or gRPC rule.
 fn forward(
     rule: &mut ResolvedRule,
-    (filters, references): (&[api::Filter], &[api::HttpBackendRef]),
+    filters: &[api::Filter],
+    references: &[api::HttpBackendRef],
     field: &str,
     backends: &mut RouteBackends<'_, '_>,
 ) -> Result<(), String> {
     // All references are resolved first, so that an invalid filter hides none from the status.
     let specs = references.iter().map(|spec| &spec.backend).enumerate();
     let resolved: Vec<_> = specs
-        .filter_map(|each| backend(each, field, backends))
+        .filter_map(|(index, spec)| backend(index, spec, field, backends))
         .collect();
     rule.has_only_zero_weights = resolved.is_empty() && !references.is_empty();
     for mut backend in resolved {

@@ -42,7 +42,8 @@ impl CatalogPort {
     pub fn new(
         resource: &Resource,
         kind: TargetKind,
-        (port, name): (u32, &str),
+        port: u32,
+        name: &str,
         protocol: Protocol,
     ) -> Self {
         let identity = ResourceIdentity::of(resource);

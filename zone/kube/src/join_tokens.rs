@@ -142,7 +142,7 @@ async fn reconcile(
     }
     let now = clock::now();
     let node =
-        next_without_token(&tracker.nodes, (is_healthy, is_member), &expirations, now).cloned();
+        next_without_token(&tracker.nodes, is_healthy, is_member, &expirations, now).cloned();
     if let Some(node) = &node {
         let services = Api::<Service>::namespaced(client.clone(), namespace);
         let service = services.get_opt(node).await.map_err(to_message)?;
@@ -191,7 +191,8 @@ async fn reconcile(
 /// lost.
 fn next_without_token<'a>(
     nodes: &'a [String],
-    (is_healthy, is_member): (impl Fn(&str) -> bool, impl Fn(&str) -> bool),
+    is_healthy: impl Fn(&str) -> bool,
+    is_member: impl Fn(&str) -> bool,
     expirations: &BTreeMap<String, Timestamp>,
     now: Timestamp,
 ) -> Option<&'a String> {
@@ -233,7 +234,7 @@ mod tests {
         let now = "2026-12-21T00:00:00Z".parse().unwrap();
         let next = |voters: &[&str]| {
             let is_healthy = |node: &str| voters.contains(&node);
-            next_without_token(&nodes, (is_healthy, is_healthy), &expirations, now)
+            next_without_token(&nodes, is_healthy, is_healthy, &expirations, now)
                 .map(String::as_str)
         };
         assert_eq!(next(&[]), Some("a"));
@@ -250,7 +251,7 @@ mod tests {
             let is_member = |node: &str| members.contains(node);
             let is_healthy = |node: &str| is_member(node) && !unhealthy.contains(node);
             let now = Timestamp::UNIX_EPOCH;
-            next_without_token(&nodes, (is_healthy, is_member), &expirations.collect(), now)
+            next_without_token(&nodes, is_healthy, is_member, &expirations.collect(), now)
                 .map(String::as_str)
         };
         assert_eq!(next("abcde", "ab", ""), Some("a"));

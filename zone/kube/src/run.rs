@@ -203,10 +203,16 @@ impl Replica {
             Some(namespaces) => Some(build_injector(&self.flags, &self.client, namespaces).await),
             None => None,
         };
-        let process = (&self.tasks, &self.readiness);
         Started {
             origin,
-            webhook_ca: webhook::start(&self.flags, &self.client, process, (validator, injector)),
+            webhook_ca: webhook::start(
+                &self.flags,
+                &self.client,
+                &self.tasks,
+                &self.readiness,
+                validator,
+                injector,
+            ),
             namespaces,
         }
     }

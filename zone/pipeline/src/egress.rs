@@ -14,7 +14,7 @@ use torii_translate::policy::load_balancer::locality::apply_localities_at_egress
 use torii_translate::upstream::backend::UpstreamKind;
 use torii_translate::upstream::resolve;
 
-use crate::egress::route::build_egress_route;
+use crate::egress::route::{EgressDestination, build_egress_route};
 use crate::ingress::sni_route::{ServerNames, SniRoute};
 use crate::ingress::{cluster, listener};
 use crate::sidecar::{add_secrets, referenced_secrets};
@@ -56,8 +56,13 @@ pub fn render_egress(
         for service in &mesh.services {
             for requested_tags in &service.subsets {
                 let backend = client.upstreams.backends.get(&service.name);
-                let target = (&*service.name, backend.map(Arc::as_ref));
-                let assigned = names.register(mesh_name, target, requested_tags, &mut report);
+                let assigned = names.register(
+                    mesh_name,
+                    &service.name,
+                    backend.map(Arc::as_ref),
+                    requested_tags,
+                    &mut report,
+                );
                 let Some((server_name, cluster)) = assigned else {
                     continue;
                 };
@@ -65,10 +70,10 @@ pub fn render_egress(
                 destination.insert(SERVICE.to_owned(), service.name.as_ref().to_owned());
                 if backend.is_none() && client.upstreams.remote_services.contains_key(&service.name)
                 {
-                    let cluster_ref = (cluster.as_str(), &destination);
                     let addresses = resolve::addresses(
                         &client.upstreams,
-                        cluster_ref,
+                        &cluster,
+                        &destination,
                         UpstreamKind::Mesh,
                         &mut report,
                     );
@@ -97,10 +102,15 @@ pub fn render_egress(
                         report.error(location, "mtls.backends", reason);
                     }
                 } else if let Some(route) = build_egress_route(
-                    (&view.proxy, system_ca),
-                    (mesh, client),
-                    &destination,
-                    (&server_name, &cluster),
+                    &view.proxy,
+                    system_ca,
+                    mesh,
+                    client,
+                    EgressDestination {
+                        tags: &destination,
+                        server_name: &server_name,
+                        cluster: &cluster,
+                    },
                     &mut report,
                 ) {
                     snapshot.insert(TypeUrl::Cluster, route.cluster);

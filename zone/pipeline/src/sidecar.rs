@@ -53,7 +53,7 @@ pub fn render_sidecar(
 ) -> Rendered {
     let outbounds = RenderedOutbounds::new(view, features);
     let records = dns_table::records(view, features);
-    let own = OwnResources::new(view, identity, features, (&records, &outbounds.cache));
+    let own = OwnResources::new(view, identity, features, &records, &outbounds.cache);
     own.with_outbounds(view, &outbounds)
 }
 
@@ -71,7 +71,8 @@ impl OwnResources {
         view: &SidecarView,
         identity: Option<&ProxyIdentity>,
         features: &DataplaneFeatures,
-        (records, outbounds): (&Records<'_>, &OutboundCache),
+        records: &Records<'_>,
+        outbounds: &OutboundCache,
     ) -> Self {
         let mut report = Diagnostics::default();
         let mut snapshot = XdsSnapshot::new();
@@ -83,7 +84,7 @@ impl OwnResources {
             passthrough::add_listeners(view, redirection, features, &mut snapshot, &mut report);
         }
         security::report_unused(view, &mut report);
-        telemetry.add_resources(view, (&mut snapshot, outbounds), &mut report);
+        telemetry.add_resources(view, &mut snapshot, outbounds, &mut report);
         patch::sidecar::patch_own(&mut snapshot, &telemetry.patches, &mut report);
         // Not patched, because all sidecars of the mesh share the table.
         if let Some(mode) = dns_mode(view, features) {

@@ -63,13 +63,15 @@ impl GatewayRenderer {
         update(
             snapshot,
             TypeUrl::Cluster,
-            (&last.clusters, &gateway.clusters),
+            &last.clusters,
+            &gateway.clusters,
             |name, node| cluster::render(name, node, DEFAULT_SYSTEM_CA),
         );
         update(
             snapshot,
             TypeUrl::Endpoint,
-            (&last.endpoints, &gateway.endpoints),
+            &last.endpoints,
+            &gateway.endpoints,
             endpoint::render,
         );
         if last.collector != gateway.collector {
@@ -120,7 +122,7 @@ impl GatewayRenderer {
                 (can_split, &mut self.host_tables, &table.exact_hosts)
             {
                 let parts = split.entry(name.clone()).or_default();
-                parts.update(name, (table, exact), snapshot);
+                parts.update(name, table, exact, snapshot);
             } else if let Some(resource) = self
                 .tables
                 .entry(name.clone())
@@ -165,7 +167,8 @@ type Nodes<T> = OrdMap<Arc<str>, Arc<T>>;
 fn update<T: PartialEq>(
     snapshot: &mut XdsSnapshot,
     type_url: TypeUrl,
-    (before, after): (&Nodes<T>, &Nodes<T>),
+    before: &Nodes<T>,
+    after: &Nodes<T>,
     render: fn(&str, &T) -> XdsResource,
 ) {
     for change in before.diff(after) {

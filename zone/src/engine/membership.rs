@@ -20,7 +20,7 @@ pub(crate) fn check_stored(resource: &Resource, view: &View) -> Result<(), Viola
     } = resource;
     let mesh = view.get(&ResourceKey::of::<Mesh>("", &key.mesh));
     mesh.map_or(Ok(()), |mesh| {
-        membership::check((key, labels, spec), &mesh.spec)
+        membership::check(key, labels, spec, &mesh.spec)
     })
 }
 

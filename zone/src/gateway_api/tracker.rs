@@ -218,7 +218,7 @@ impl StatusTracker {
         let delivery = |name: &NamespacedName, listener: Option<&str>| {
             proxies_of(name).delivery(|resource| {
                 let gateway = gateways.get(name);
-                gateway.is_none_or(|gateway| uses(gateway, (key, listener), resource))
+                gateway.is_none_or(|gateway| uses(gateway, key, listener, resource))
             })
         };
         let (id, since) = (&object.id, object.since);
@@ -294,7 +294,7 @@ impl StatusTracker {
 
 /// Returns whether an object uses an xDS resource of `gateway`. If `name` is set, only the listeners
 /// with that name count.
-fn uses(gateway: &ResolvedGateway, (key, name): (&ResourceKey, Option<&str>), xds: &str) -> bool {
+fn uses(gateway: &ResolvedGateway, key: &ResourceKey, name: Option<&str>, xds: &str) -> bool {
     let mut listeners = gateway
         .listeners
         .iter()

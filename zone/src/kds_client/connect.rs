@@ -108,9 +108,11 @@ pub(super) async fn open_channel(
         .authority(address.authority())
         .path_and_query("/")
         .build()?;
-    let names = (address.host.clone(), config.global_san.clone());
-    let connector =
-        tower::service_fn(move |uri| connect_as_either(uri, names.clone(), tls.clone()));
+    let host = address.host.clone();
+    let san = config.global_san.clone();
+    let connector = tower::service_fn(move |uri| {
+        connect_as_either(uri, host.clone(), san.clone(), tls.clone())
+    });
     let endpoint = endpoint.origin(origin);
     endpoint
         .connect_with_connector(connector)
@@ -121,7 +123,8 @@ pub(super) async fn open_channel(
 /// Verifies the certificate against `host`, and tries `san` if the certificate lacks that name.
 async fn connect_as_either(
     uri: Uri,
-    (host, san): (String, Option<String>),
+    host: String,
+    san: Option<String>,
     tls: TlsConnector,
 ) -> io::Result<TokioIo<TlsStream<TcpStream>>> {
     let lacks_name = |error: &io::Error| {

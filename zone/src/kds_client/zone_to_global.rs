@@ -76,7 +76,7 @@ pub(super) async fn run(kds: &KdsClient, channel: Channel) -> String {
     });
     tokio::select! {
         end = sending => end.to_string(),
-        () = send_store_events(kds, &scope, peer.torii, (events_tx, &acks.retries)) => "the zone's store stopped".to_owned(),
+        () = send_store_events(kds, &scope, peer.torii, events_tx, &acks.retries) => "the zone's store stopped".to_owned(),
     }
 }
 
@@ -123,7 +123,8 @@ async fn send_store_events(
     kds: &KdsClient,
     scope: &SyncScope,
     is_torii: bool,
-    (events_tx, retries): (mpsc::Sender<sender::SenderEvent>, &RetrySchedule<KindName>),
+    events_tx: mpsc::Sender<sender::SenderEvent>,
+    retries: &RetrySchedule<KindName>,
 ) {
     let load = |view: &View| {
         let mut snapshot = full_snapshot(kds, scope, view);

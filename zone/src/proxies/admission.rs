@@ -32,7 +32,9 @@ use crate::proxies::authn::{AuthenticatedProxy, ProxyAuthError, check_token_subj
 use crate::proxies::grace_period::{DisconnectTracker, RECONNECT_WINDOW};
 use crate::proxies::instance_id::ProxyInstanceId;
 use crate::proxies::name_conflicts::NameConflicts;
-use crate::proxies::registration::{RegistrationAction, SubmittedDataplane, decide, spec_address};
+use crate::proxies::registration::{
+    NameClaim, RegistrationAction, SubmittedDataplane, decide, spec_address,
+};
 use crate::{engine, proxies::unready, storage::replica};
 
 pub(crate) use stream_authz::NAME_RELEASE_TIMEOUT;
@@ -315,7 +317,7 @@ impl ProxyAdmission {
                 id.key()
             ))
         })?;
-        AuthenticatedProxy::authorize_stored(token, id, stored, (view, self.allow_name_only_tokens))
+        AuthenticatedProxy::authorize_stored(token, id, stored, view, self.allow_name_only_tokens)
             .map_err(|reason| auth_error_status(id, &reason))
     }
 
@@ -330,11 +332,9 @@ impl ProxyAdmission {
             token,
             id,
             resource,
-            (
-                &self.api.mode,
-                &self.store.view(),
-                self.allow_name_only_tokens,
-            ),
+            &self.api.mode,
+            &self.store.view(),
+            self.allow_name_only_tokens,
         )
         .map_err(|reason| auth_error_status(id, &reason))
     }
@@ -358,7 +358,7 @@ impl ProxyAdmission {
                 let stored_proxy = self
                     .authorize_stored(token, id, &view)
                     .map_err(|status| name_taken_status(&status))?;
-                let action = self.registration_action(id, (&submitted, resource), stored, &view)?;
+                let action = self.registration_action(id, &submitted, resource, stored, &view)?;
                 if action == RegistrationAction::Keep {
                     check_membership(id, &view)?;
                 }
@@ -422,7 +422,8 @@ impl ProxyAdmission {
     fn registration_action(
         &self,
         id: &ProxyId,
-        (submitted, resource): (&SubmittedDataplane, &ParsedResource),
+        submitted: &SubmittedDataplane,
+        resource: &ParsedResource,
         stored: &Resource,
         view: &View,
     ) -> Result<RegistrationAction, Status> {
@@ -434,8 +435,14 @@ impl ProxyAdmission {
             (parse_address(&resource.spec)?, parse_address(&stored.spec)?);
         let connected = self.snapshots.is_connected(id);
         Ok(decide(
-            (submitted, &submitted_address),
-            (&previous, &stored_address),
+            NameClaim {
+                submitted,
+                address: &submitted_address,
+            },
+            NameClaim {
+                submitted: &previous,
+                address: &stored_address,
+            },
             connected,
         ))
     }

@@ -136,7 +136,8 @@ impl AuthenticatedProxy {
     pub(crate) fn authorize(
         token: &ProxyToken,
         id: &ProxyId,
-        (spec, labels): (&Bytes, &CompactMap),
+        spec: &Bytes,
+        labels: &CompactMap,
         allow_name_only: bool,
     ) -> Result<Self, ProxyAuthError> {
         let principal = match token {
@@ -169,9 +170,10 @@ impl AuthenticatedProxy {
         token: &ProxyToken,
         id: &ProxyId,
         stored: &Resource,
-        (view, allow_name_only): (&View, bool),
+        view: &View,
+        allow_name_only: bool,
     ) -> Result<Self, ProxyAuthError> {
-        let proxy = Self::authorize(token, id, (&stored.spec, &stored.labels), allow_name_only)?;
+        let proxy = Self::authorize(token, id, &stored.spec, &stored.labels, allow_name_only)?;
         proxy.check_gateway_selection(&stored.spec, view)?;
         Ok(proxy)
     }
@@ -184,7 +186,9 @@ impl AuthenticatedProxy {
         token: &ProxyToken,
         id: &ProxyId,
         resource: &ParsedResource,
-        (mode, view, allow_name_only): (&Mode, &View, bool),
+        mode: &Mode,
+        view: &View,
+        allow_name_only: bool,
     ) -> Result<Self, ProxyAuthError> {
         // Check the Dataplane as it will be stored: with the zone tag and the registration label.
         let context = AdmissionContext {
@@ -200,7 +204,7 @@ impl AuthenticatedProxy {
             .into();
         let mut labels = resource.labels.clone();
         labels.insert(label::REGISTERED, "true");
-        let proxy = Self::authorize(token, id, (&spec, &labels), allow_name_only)?;
+        let proxy = Self::authorize(token, id, &spec, &labels, allow_name_only)?;
         proxy.check_gateway_selection(&spec, view)?;
         Ok(proxy)
     }
@@ -245,7 +249,6 @@ impl AuthenticatedProxy {
     /// # Errors
     /// Fails if the token no longer authorizes the proxy.
     pub(crate) fn reauthorize(&self, stored: &Resource, view: &View) -> Result<(), ProxyAuthError> {
-        Self::authorize_stored(&self.token, &self.id, stored, (view, self.allow_name_only))
-            .map(drop)
+        Self::authorize_stored(&self.token, &self.id, stored, view, self.allow_name_only).map(drop)
     }
 }

@@ -80,24 +80,31 @@ pub(crate) enum RegistrationAction {
     Conflict(String),
 }
 
-/// Decides how to handle a submission. The tuples hold the new submission with its address, and the
-/// previous submission with the stored address. `connected` is whether a proxy with this name has a
-/// stream.
+/// A proxy's claim to a name.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct NameClaim<'a> {
+    pub(crate) submitted: &'a SubmittedDataplane,
+    /// The address of the proxy. For an earlier claim, it is the one that is stored now.
+    pub(crate) address: &'a str,
+}
+
+/// Decides how to handle a submission. `connected` is whether a proxy with this name has a stream.
 pub(crate) fn decide(
-    (submitted, new_address): (&SubmittedDataplane, &str),
-    (previous, stored_address): (&SubmittedDataplane, &str),
+    new: NameClaim<'_>,
+    previous: NameClaim<'_>,
     connected: bool,
 ) -> RegistrationAction {
-    if submitted.is_same_as(previous) {
+    if new.submitted.is_same_as(previous.submitted) {
         return RegistrationAction::Keep;
     }
-    if !connected || new_address == stored_address {
+    if !connected || new.address == previous.address {
         RegistrationAction::Write
-    } else if submitted.replace_unix_ms > previous.replace_unix_ms {
+    } else if new.submitted.replace_unix_ms > previous.submitted.replace_unix_ms {
         RegistrationAction::TakeOver
     } else {
         RegistrationAction::Conflict(format!(
-            "a proxy with this name is already running at {stored_address}. Rename this proxy (at {new_address}), stop the other one, or start this one with --replace"
+            "a proxy with this name is already running at {}. Rename this proxy (at {}), stop the other one, or start this one with --replace",
+            previous.address, new.address
         ))
     }
 }
@@ -131,6 +138,10 @@ mod tests {
         }
     }
 
+    fn claim<'a>(submitted: &'a SubmittedDataplane, address: &'a str) -> NameClaim<'a> {
+        NameClaim { submitted, address }
+    }
+
     #[test]
     fn resubmitting_same_dataplane_keeps_stored_one() {
         let (original, edited) = ("10.0.0.1", "10.0.0.9");
@@ -141,14 +152,20 @@ mod tests {
             ..submitted("", 0)
         };
         assert_eq!(SubmittedDataplane::from_bytes(&unready.to_bytes()), unready);
-        let resubmitted = (&submitted("a", 0), original);
+        let resubmitted = NameClaim {
+            submitted: &submitted("a", 0),
+            address: original,
+        };
         assert_eq!(
-            decide(resubmitted, (&recorded, edited), true),
+            decide(resubmitted, claim(&recorded, edited), true),
             RegistrationAction::Keep
         );
-        let newer = (&submitted("b", 0), original);
+        let newer = NameClaim {
+            submitted: &submitted("b", 0),
+            address: original,
+        };
         assert_eq!(
-            decide(newer, (&recorded, original), true),
+            decide(newer, claim(&recorded, original), true),
             RegistrationAction::Write
         );
     }
@@ -156,9 +173,12 @@ mod tests {
     #[test]
     fn first_proxy_keeps_name_unless_replaced() {
         let (first, second) = ("10.0.0.1", "10.0.0.2");
-        let recorded = (&submitted("a", 0), first);
+        let recorded = NameClaim {
+            submitted: &submitted("a", 0),
+            address: first,
+        };
         let RegistrationAction::Conflict(message) =
-            decide((&submitted("b", 0), second), recorded, true)
+            decide(claim(&submitted("b", 0), second), recorded, true)
         else {
             panic!()
         };
@@ -167,17 +187,20 @@ mod tests {
             "{message}"
         );
         assert_eq!(
-            decide((&submitted("b", 0), second), recorded, false),
+            decide(claim(&submitted("b", 0), second), recorded, false),
             RegistrationAction::Write
         );
         assert_eq!(
-            decide((&submitted("b", 5), second), recorded, true),
+            decide(claim(&submitted("b", 5), second), recorded, true),
             RegistrationAction::TakeOver
         );
         // The replaced proxy cannot take the name back.
-        let replacement = (&submitted("b", 5), second);
+        let replacement = NameClaim {
+            submitted: &submitted("b", 5),
+            address: second,
+        };
         assert!(matches!(
-            decide((&submitted("a", 3), first), replacement, true),
+            decide(claim(&submitted("a", 3), first), replacement, true),
             RegistrationAction::Conflict(_)
         ));
     }

@@ -170,7 +170,7 @@ impl GeneratorState {
                 }
                 let key = ResourceKey::new(MeshService::DESCRIPTOR.name, mesh, &name);
                 let stored = view.get(&key).map(|stored| &**stored);
-                let planned = plan_service(sources, (&key, stored), zone, now);
+                let planned = plan_service(sources, &key, stored, zone, now);
                 self.expiries.remove(&key);
                 self.expiries
                     .extend(planned.expiry.map(|time| (key.clone(), time)));
@@ -203,7 +203,8 @@ struct ServicePlan {
 
 fn plan_service(
     sources: &mut ServiceSources,
-    (key, stored): (&ResourceKey, Option<&Resource>),
+    key: &ResourceKey,
+    stored: Option<&Resource>,
     zone: &str,
     now: Timestamp,
 ) -> ServicePlan {
@@ -219,7 +220,7 @@ fn plan_service(
     }
     // A service that a user wrote takes precedence over a generated one.
     let generated = (stored.is_none() || grace_period.is_some())
-        .then(|| generate::service(sources, (key, stored), zone, &mut plan.conflict))
+        .then(|| generate::service(sources, key, stored, zone, &mut plan.conflict))
         .flatten();
     let grace_period = grace_period.filter(|_| generated.is_none());
     let Some(mut desired) = generated.or_else(|| stored.cloned()) else {

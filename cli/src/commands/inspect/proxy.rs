@@ -103,7 +103,7 @@ impl Proxy {
                 "xds"
             }
         };
-        let text = client.envoy_admin((mesh, name), page, &parameters).await?;
+        let text = client.envoy_admin(mesh, name, page, &parameters).await?;
         if !is_json {
             print(&text)?;
             return Ok(Exit::Success);

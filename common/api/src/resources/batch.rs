@@ -128,7 +128,7 @@ fn default_permission_warnings(
     let superseded = intents.iter().flat_map(|intent| match &intent.op {
         WriteOp::Put(put) => {
             let stored = view.get(&put.key).map(|stored| &**stored);
-            defaults::superseded_policies((&put.key, &put.labels, &put.spec), stored)
+            defaults::superseded_policies(&put.key, &put.labels, &put.spec, stored)
         }
         WriteOp::Delete(_) => Vec::new(),
     });

@@ -202,7 +202,7 @@ impl ProposalBuilder {
         }
         let resource = admit_resource(input.mode, parsed, stored)?;
         if let Some(mesh) = after.get(&ResourceKey::of::<Mesh>("", &resource.key.mesh)) {
-            membership::check((&resource.key, &resource.labels, &resource.spec), mesh)
+            membership::check(&resource.key, &resource.labels, &resource.spec, mesh)
                 .map_err(|violations| Problem::invalid(title::PROCESS, violations))?;
         }
         if *input.mode == Mode::Global {

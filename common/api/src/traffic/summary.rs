@@ -57,7 +57,7 @@ pub(super) fn summarize(
         let report = received.and_then(|received| received.report.as_ref());
         for gateway in report.into_iter().flat_map(|report| &report.gateways) {
             if selects(&query.mesh, &gateway.mesh) && selects(&query.gateway, &gateway.name) {
-                add_gateway(&mut sums, gateway, (name, zone.stale), query);
+                add_gateway(&mut sums, gateway, name, zone.stale, query);
             }
         }
         zones.push(zone);
@@ -94,7 +94,8 @@ fn describe_zone(name: &str, received: Option<&ReceivedTraffic>, now: Timestamp)
 fn add_gateway<'a>(
     sums: &mut BTreeMap<RowKey<'a>, RowSum<'a>>,
     gateway: &'a GatewayTraffic,
-    (zone, is_stale): (&'a str, bool),
+    zone: &'a str,
+    is_stale: bool,
     query: &TrafficQuery,
 ) {
     let steps = || gateway.history.iter().rev().take(HISTORY_STEPS);

@@ -242,8 +242,14 @@ pub(crate) fn read(
         _ if is_secret(kind) => read_secret_spec(node, &mut violations),
         _ => read_spec(kind, node, options, &mut violations),
     };
-    let id = (name.as_str(), namespace.as_deref());
-    crate::namespace::set_labels(kind, id, &spec, &mut labels, &mut violations);
+    crate::namespace::set_labels(
+        kind,
+        name.as_str(),
+        namespace.as_deref(),
+        &spec,
+        &mut labels,
+        &mut violations,
+    );
     let name = match namespace {
         Some(namespace) => format!("{name}.{namespace}"),
         None => name,

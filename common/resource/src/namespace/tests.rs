@@ -183,11 +183,9 @@ fn only_system_permission_supersedes_default_permission() {
     let spec = "{from: [{targetRef: {kind: Mesh}, default: {action: Allow}}]}";
     for (namespace, count) in [("kuma-system", 1), ("shop", 0)] {
         let policy = admitted("MeshTrafficPermission", namespace, spec).unwrap();
-        let written = (&policy.key, &policy.labels, &*policy.spec);
-        assert_eq!(
-            crate::defaults::superseded_policies(written, None).len(),
-            count
-        );
+        let superseded =
+            crate::defaults::superseded_policies(&policy.key, &policy.labels, &policy.spec, None);
+        assert_eq!(superseded.len(), count);
     }
 }
 

@@ -29,7 +29,8 @@ impl HostnameSources {
     pub fn add_external_service(
         &mut self,
         mesh: &str,
-        (name, created): (&str, Stamp),
+        name: &str,
+        created: Stamp,
         service: &str,
         port: u32,
         host: Option<&str>,

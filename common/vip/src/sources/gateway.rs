@@ -48,8 +48,10 @@ impl HostnameSources {
     pub fn add_gateway<'a>(
         &mut self,
         mesh: &str,
-        (name, [generated, alias]): (&str, &[String; 2]),
-        (tags, selector): (&Tags, Option<&Tags>),
+        name: &str,
+        [generated, alias]: &[String; 2],
+        tags: &Tags,
+        selector: Option<&Tags>,
         listeners: impl IntoIterator<Item = &'a Listener>,
     ) {
         let Some(selector) = selector.filter(|selector| selector.contains_key(SERVICE)) else {

@@ -73,7 +73,8 @@ pub(super) fn verdict(
 /// the policy that allows it. `address` is `None` if the hostname is not resolved.
 pub(super) fn passthrough_denial(
     view: &SidecarView,
-    (query, address): (&OutboundQuery, Option<IpAddr>),
+    query: &OutboundQuery,
+    address: Option<IpAddr>,
     notes: &mut Vec<String>,
 ) -> Option<String> {
     let passthrough = passthrough::translate(view, &mut Diagnostics::default());

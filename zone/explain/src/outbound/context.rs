@@ -71,7 +71,8 @@ impl OutboundContext {
     /// no other value for its other tags. The rest may be tags of the gateway's proxies.
     pub(super) fn cross_mesh_listener(
         &self,
-        (mesh, zone): (&str, &str),
+        mesh: &str,
+        zone: &str,
         destination: &Tags,
     ) -> Option<CrossMeshTrace> {
         let gateways = self.gateways.iter().filter(|item| item.key.mesh == mesh);

@@ -13,7 +13,8 @@ use crate::limits::for_route;
 pub(super) fn for_outbound(
     client: &OutboundResolver<'_>,
     outbound: ServedOutbound<'_>,
-    (traffic, destinations): (&ir::TrafficPolicy, &[WeightedDestination]),
+    traffic: &ir::TrafficPolicy,
+    destinations: &[WeightedDestination],
     method: &str,
 ) -> Option<RequestLimits> {
     let translated = destinations.iter().filter_map(|share| {

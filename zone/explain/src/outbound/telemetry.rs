@@ -21,11 +21,14 @@ pub(super) fn notes(
         return Vec::new();
     };
     let proxy = TelemetryProxy::of_sidecar(view, ProxyHost::ASSUMED);
-    let destination = (
+    let logs = access_log::mesh::outbound(
+        &proxy,
+        &view.matched,
         client.upstreams.catalog.destination(service, &view.zone),
         service,
+        http,
+        report,
     );
-    let logs = access_log::mesh::outbound(&proxy, &view.matched, destination, http, report);
     let tracing = ProxyTracing::new(&proxy, &view.matched, report).filter(|_| http.is_some());
     let tracing =
         tracing.map(|found| describe_tracing(&found.for_sidecar("OUTBOUND"), &found.collector));

@@ -151,9 +151,7 @@ impl GatewayResolver {
             observed_generation: route.meta.generation,
             parents: attachments
                 .iter()
-                .map(|attachment| {
-                    parent_status(attachment, (&rules.errors, is_accepted), &failures)
-                })
+                .map(|attachment| parent_status(attachment, &rules.errors, is_accepted, &failures))
                 .collect(),
             ..ObjectStatus::default()
         };
@@ -259,7 +257,8 @@ fn yield_to(own: &mut [ParentAttachment<'_>], hostnames: &[Arc<str>], rival: &At
 
 fn parent_status(
     attachment: &ParentAttachment<'_>,
-    (errors, is_accepted): (&[String], bool),
+    errors: &[String],
+    is_accepted: bool,
     unresolved: &[ApiFailure],
 ) -> ParentStatus {
     let dropped = || format!("Dropped Rule(s): {}", errors.join(". "));

@@ -79,7 +79,8 @@ pub(super) fn add_to_rule(
                 rule.cors = Some(spec.clone());
             }
             _ => edit_headers(
-                (&mut rule.request, &mut rule.response),
+                &mut rule.request,
+                &mut rule.response,
                 filter,
                 &field,
                 backends,
@@ -98,7 +99,8 @@ pub(super) fn add_to_backend(
     filters.iter().enumerate().try_for_each(|(index, filter)| {
         let field = format!("{field}.filters[{index}]");
         edit_headers(
-            (&mut backend.request, &mut backend.response),
+            &mut backend.request,
+            &mut backend.response,
             filter,
             &field,
             backends,
@@ -108,7 +110,8 @@ pub(super) fn add_to_backend(
 
 /// Adds a header filter, and rejects any other.
 fn edit_headers(
-    (request, response): (&mut HeaderEdits, &mut HeaderEdits),
+    request: &mut HeaderEdits,
+    response: &mut HeaderEdits,
     filter: &api::Filter,
     field: &str,
     backends: &mut RouteBackends<'_, '_>,

@@ -154,9 +154,14 @@ impl MeshIndex {
         let mut sources = HostnameSources::default();
         for gateway in tables.gateways.iter() {
             let listeners = gateway.listeners.iter().map(|listener| &**listener);
-            let tags = (&gateway.tags, gateway.selectors.first());
-            let names = (&*gateway.key.name, &gateway.generated_names);
-            sources.add_gateway(&tables.mesh, names, tags, listeners);
+            sources.add_gateway(
+                &tables.mesh,
+                &gateway.key.name,
+                &gateway.generated_names,
+                &gateway.tags,
+                gateway.selectors.first(),
+                listeners,
+            );
         }
         let mut virtual_outbounds = tables.policies.of_kind::<VirtualOutbound>().peekable();
         if virtual_outbounds.peek().is_some() {

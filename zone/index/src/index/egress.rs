@@ -125,8 +125,9 @@ impl MeshIndex {
                 .flat_map(|name| tables.external_secrets(name).cloned())
                 .collect(),
         };
-        let local = (proxy.local_addresses(), proxy.address.contains(':'));
-        let mut upstreams = tables.upstreams(referenced, &[], local, context);
+        let ipv6 = proxy.address.contains(':');
+        let mut upstreams =
+            tables.upstreams(referenced, &[], proxy.local_addresses(), ipv6, context);
         let mut spec = upstreams.mesh.spec.clone();
         if let Some(routing) = &mut spec.routing {
             routing.zone_egress = false;

@@ -496,8 +496,8 @@ impl GatewayGroup {
             services: self.services.keys(),
             secrets: self.secrets(tables),
         };
-        let local = (self.local_addresses(tables, context), self.ipv6);
-        let mut upstreams = tables.upstreams(referenced, &[&self.tags], local, context);
+        let local = self.local_addresses(tables, context);
+        let mut upstreams = tables.upstreams(referenced, &[&self.tags], local, self.ipv6, context);
         if !mesh.uses_zone_egress() {
             // Unlike a sidecar, a gateway then reaches MeshExternalServices directly
             // (targetref §5.2).

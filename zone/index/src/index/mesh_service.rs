@@ -43,7 +43,8 @@ impl MeshServices {
     /// Adds, replaces or removes a service. `before` has the ports that it had.
     pub(super) fn put(
         &mut self,
-        (key, kind): (&ResourceKey, TargetKind),
+        key: &ResourceKey,
+        kind: TargetKind,
         new: Option<IndexedMeshService>,
         before: &[Arc<CatalogPort>],
         zone: &str,
@@ -118,7 +119,8 @@ impl MeshServices {
     /// Computes the stale ports. Returns the generated names of those that changed.
     pub(super) fn refresh(
         &mut self,
-        (catalog, dataplanes): (&ServiceCatalog, &Dataplanes),
+        catalog: &ServiceCatalog,
+        dataplanes: &Dataplanes,
         context: &CrossMeshContext,
     ) -> Vec<Arc<str>> {
         self.members.refresh(dataplanes);

@@ -127,7 +127,8 @@ impl Tables {
         &self,
         referenced: ReferencedNames<impl Iterator<Item = &'a Arc<str>> + Clone>,
         proxy_tags: &[&Tags],
-        (local_addresses, ipv6): (LocalAddresses, bool),
+        local_addresses: LocalAddresses,
+        ipv6: bool,
         context: &CrossMeshContext,
     ) -> UpstreamView {
         let mesh = self.settings();
@@ -185,7 +186,8 @@ impl Tables {
     pub(super) fn all_upstreams(
         &self,
         proxy_tags: &[&Tags],
-        local: (LocalAddresses, bool),
+        local_addresses: LocalAddresses,
+        ipv6: bool,
         context: &CrossMeshContext,
     ) -> UpstreamView {
         let external = ReferencedNames {
@@ -203,7 +205,7 @@ impl Tables {
             last_protocols: self.last_protocols.all().clone(),
             backends: self.mesh_services.backends().clone(),
             remote_services: remote_services.cloned().unwrap_or_default(),
-            ..self.upstreams(external, proxy_tags, local, context)
+            ..self.upstreams(external, proxy_tags, local_addresses, ipv6, context)
         }
     }
 

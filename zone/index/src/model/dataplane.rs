@@ -282,7 +282,7 @@ impl IndexedDataplane {
             ..
         } = networking;
         let inbounds = inbound.into_iter().filter_map(|inbound| {
-            IndexedInbound::from_spec(&name, (&address, &advertised_address), inbound)
+            IndexedInbound::from_spec(&name, &address, &advertised_address, inbound)
         });
         Ok(Self {
             inbounds: inbounds.collect(),
@@ -316,7 +316,8 @@ impl IndexedInbound {
     /// the inbound is not an endpoint of a service.
     fn from_spec(
         dataplane: &Arc<str>,
-        (dataplane_address, advertised): (&String, &String),
+        dataplane_address: &String,
+        advertised: &String,
         inbound: InboundSpec,
     ) -> Option<Self> {
         if inbound.state() == State::Ignored || !PodInboundRole::is_load_balanced(&inbound.tags) {

@@ -37,7 +37,8 @@ impl IndexedEgress {
         let networking = spec.networking.unwrap_or_default();
         let proxy = ZoneProxy::new(
             ProxyId::egress(&resource.key.name),
-            (&networking.address, networking.port),
+            &networking.address,
+            networking.port,
             networking.admin.as_ref(),
         );
         Ok(Self {

@@ -39,7 +39,8 @@ impl Ingress {
         let networking = spec.networking.unwrap_or_default();
         let proxy = ZoneProxy::new(
             ProxyId::ingress(&resource.key.name),
-            (&networking.address, networking.port),
+            &networking.address,
+            networking.port,
             networking.admin.as_ref(),
         );
         Ok(Self {

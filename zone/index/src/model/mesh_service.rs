@@ -92,7 +92,8 @@ impl IndexedMeshService {
             CatalogPort::new(
                 resource,
                 kind,
-                (port, name.as_deref().unwrap_or_default()),
+                port,
+                name.as_deref().unwrap_or_default(),
                 protocol,
             )
         };

@@ -19,11 +19,7 @@ pub struct ZoneProxy {
 }
 
 impl ZoneProxy {
-    pub(crate) fn new(
-        id: ProxyId,
-        (address, port): (&str, u32),
-        admin: Option<&EnvoyAdmin>,
-    ) -> Self {
+    pub(crate) fn new(id: ProxyId, address: &str, port: u32, admin: Option<&EnvoyAdmin>) -> Self {
         Self {
             id,
             address: address.to_owned(),

@@ -123,25 +123,28 @@ pub(super) fn core_objects(
     client: &Client,
     readiness: &Readiness,
 ) -> Vec<(WatchedKind, ClusterEvents)> {
-    let (all, access) = (watch_config, (client, readiness));
+    let all = watch_config;
     let certificates = all().fields(&format!("type={TLS_SECRET_TYPE}"));
     let mut watches = vec![
         core_kind(
             WatchedKind::Namespace,
             all(),
-            access,
+            client,
+            readiness,
             CachedObject::from_namespace,
         ),
         core_kind(
             WatchedKind::Secret,
             certificates,
-            access,
+            client,
+            readiness,
             CachedObject::unread::<Secret>,
         ),
         core_kind(
             WatchedKind::ConfigMap,
             all(),
-            access,
+            client,
+            readiness,
             CachedObject::unread::<ConfigMap>,
         ),
     ];
@@ -151,13 +154,15 @@ pub(super) fn core_objects(
             core_kind(
                 WatchedKind::Service,
                 all(),
-                access,
+                client,
+                readiness,
                 CachedObject::from_service,
             ),
             core_kind(
                 WatchedKind::EndpointSlice,
                 of_services,
-                access,
+                client,
+                readiness,
                 CachedObject::from_slice,
             ),
         ]);
@@ -168,7 +173,8 @@ pub(super) fn core_objects(
 fn core_kind<K>(
     kind: WatchedKind,
     config: Config,
-    (client, readiness): (&Client, &Readiness),
+    client: &Client,
+    readiness: &Readiness,
     convert: fn(K) -> CachedObject,
 ) -> (WatchedKind, ClusterEvents)
 where

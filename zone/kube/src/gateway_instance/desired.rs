@@ -73,7 +73,8 @@ pub(crate) struct DesiredInstance {
 /// If no MeshGateway matches, the existing objects are kept, so that a briefly missing gateway does
 /// not release a public address.
 pub(crate) fn desired_state(
-    (instance, namespace): (&GatewayInstance, Option<&Namespace>),
+    instance: &GatewayInstance,
+    namespace: Option<&Namespace>,
     gateways: &[GatewayPorts],
     settings: &GatewaySettings,
     observed: &ObservedInstance,
@@ -102,7 +103,7 @@ pub(crate) fn desired_state(
         service: None,
         deployment: None,
         token: None,
-        status: build_status(instance, (mesh, gateway), observed, error.as_ref(), now),
+        status: build_status(instance, mesh, gateway, observed, error.as_ref(), now),
     };
     let (Some(gateway), Ok(annotations)) = (
         gateway.filter(|gateway| !gateway.ports.is_empty()),
@@ -118,7 +119,7 @@ pub(crate) fn desired_state(
     let ports = gateway.ports.iter().map(port).collect();
     let objects = instance
         .workload()
-        .objects((mesh, ports), annotations, settings, observed, now);
+        .objects(mesh, ports, annotations, settings, observed, now);
     desired.deployment = Some(objects.deployment);
     desired.service = Some(objects.service);
     desired.token = objects.token;

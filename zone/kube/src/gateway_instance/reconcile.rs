@@ -59,14 +59,7 @@ pub(super) async fn reconcile(
     let (workload, namespace) = (instance.workload(), input.namespace.as_deref());
     let objects = |observed: &ObservedInstance| {
         let gateways = &input.gateways;
-        let desired = desired_state(
-            (instance, namespace),
-            gateways,
-            settings,
-            observed,
-            None,
-            now,
-        );
+        let desired = desired_state(instance, namespace, gateways, settings, observed, None, now);
         Some(WorkloadObjects {
             service: desired.service?,
             deployment: desired.deployment?,
@@ -108,7 +101,8 @@ async fn write_status(
 ) -> Result<(), ApiError> {
     let instance = &*input.instance;
     let DesiredInstance { status, .. } = desired_state(
-        (instance, input.namespace.as_deref()),
+        instance,
+        input.namespace.as_deref(),
         &input.gateways,
         &context.settings,
         &input.observed,

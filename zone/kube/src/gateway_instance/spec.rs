@@ -221,7 +221,7 @@ impl GatewayInstance {
     pub(crate) fn mesh<'a>(&'a self, namespace: Option<&'a Namespace>) -> &'a str {
         let meta = &self.metadata;
         let namespace = namespace.map(|namespace| &namespace.metadata);
-        resolve_mesh((meta.labels.as_ref(), meta.annotations.as_ref()), namespace)
+        resolve_mesh(meta.labels.as_ref(), meta.annotations.as_ref(), namespace)
     }
 
     /// Returns the proxy tags, with a generated `kuma.io/service` if none is set and with the zone
@@ -269,7 +269,8 @@ type OptionalMap<'a> = Option<&'a BTreeMap<String, String>>;
 /// Returns the mesh from an object's labels or annotations, or else from those of its namespace, or
 /// else `default`.
 pub(crate) fn resolve_mesh<'a>(
-    (labels, annotations): (OptionalMap<'a>, OptionalMap<'a>),
+    labels: OptionalMap<'a>,
+    annotations: OptionalMap<'a>,
     namespace: Option<&'a ObjectMeta>,
 ) -> &'a str {
     let inherited = namespace.map(|meta| [meta.labels.as_ref(), meta.annotations.as_ref()]);

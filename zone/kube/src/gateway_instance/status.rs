@@ -18,7 +18,8 @@ const GATEWAY_SHARED: &str = "GatewayShared";
 /// Returns the complete status. Fields that cannot be determined now keep their last value.
 pub(super) fn build_status(
     instance: &GatewayInstance,
-    (mesh, gateway): (&str, Option<&GatewayPorts>),
+    mesh: &str,
+    gateway: Option<&GatewayPorts>,
     observed: &ObservedInstance,
     error: Option<&InstanceError>,
     now: Timestamp,
@@ -43,7 +44,7 @@ pub(super) fn build_status(
     }
     let ready = error
         .map(error_condition)
-        .unwrap_or_else(|| ready_condition(instance, (mesh, gateway), observed));
+        .unwrap_or_else(|| ready_condition(instance, mesh, gateway, observed));
     let generation = instance.metadata.generation.unwrap_or_default();
     let mut updates = vec![ready];
     updates.extend(observed.duplicate.as_ref().map(shared_condition));
@@ -122,7 +123,8 @@ impl InstanceError {
 
 fn ready_condition(
     instance: &GatewayInstance,
-    (mesh, gateway): (&str, Option<&GatewayPorts>),
+    mesh: &str,
+    gateway: Option<&GatewayPorts>,
     observed: &ObservedInstance,
 ) -> StatusCondition {
     if gateway.is_none() {

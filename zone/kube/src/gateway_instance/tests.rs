@@ -70,7 +70,8 @@ fn edge_gateway(ports: &[u16]) -> GatewayPorts {
 
 fn desired_for(instance: &GatewayInstance, observed: &ObservedInstance) -> DesiredInstance {
     desired_state(
-        (instance, None),
+        instance,
+        None,
         &[edge_gateway(&[8080])],
         &settings(),
         observed,
@@ -157,7 +158,8 @@ fn service_ports_are_deduplicated_listener_ports() {
         let instance = instance(json!({ "serviceType": service_type }), json!({}));
         let gateways = [edge_gateway(&[443, 80, 443, 30080])];
         let desired = desired_state(
-            (&instance, None),
+            &instance,
+            None,
             &gateways,
             &settings(),
             &ObservedInstance::default(),
@@ -453,7 +455,8 @@ fn token_is_renewed_at_half_life_or_when_claims_change() {
     let later = |days: i64, settings: &GatewaySettings, instance: &GatewayInstance| {
         let now = Timestamp::from_second(now().as_second() + days * 86_400).unwrap();
         desired_state(
-            (instance, None),
+            instance,
+            None,
             &[gateway("all", "", json!({}), &[80])],
             settings,
             &observed,

@@ -44,7 +44,9 @@ impl TokenAnnotation {
     /// The current token is kept if its claims match, more than half of its lifetime remains, and
     /// its signing key is not being retired.
     pub(super) fn desired(
-        (mesh, tags, ca_digest): (&str, &str, &str),
+        mesh: &str,
+        tags: &str,
+        ca_digest: &str,
         observed: &ObservedInstance,
         now: Timestamp,
     ) -> (Self, bool) {

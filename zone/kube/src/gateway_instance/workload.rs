@@ -48,7 +48,8 @@ impl GatewayWorkload {
     /// Builds the objects for proxies in `mesh` that listen on `ports`.
     pub(crate) fn objects(
         &self,
-        (mesh, ports): (&str, Vec<ServicePort>),
+        mesh: &str,
+        ports: Vec<ServicePort>,
         proxy_annotations: &ProxyAnnotations,
         settings: &GatewaySettings,
         observed: &ObservedInstance,
@@ -60,8 +61,8 @@ impl GatewayWorkload {
             .map(|(tag, value)| format!("{tag}={value}"));
         // Spaces separate the fields of the annotation.
         let pairs = pairs.collect::<Vec<_>>().join(",").replace(' ', "%20");
-        let claims = (mesh, pairs.as_str(), settings.ca_digest.as_str());
-        let (token, is_new) = TokenAnnotation::desired(claims, observed, now);
+        let (token, is_new) =
+            TokenAnnotation::desired(mesh, &pairs, &settings.ca_digest, observed, now);
         let input = DeploymentInput {
             workload: self,
             mesh,

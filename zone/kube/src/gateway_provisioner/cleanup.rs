@@ -24,7 +24,8 @@ use crate::gateway_instance::ObservedDeployment;
 /// Fails if a request to the API server fails.
 pub(super) async fn delete_if_class_changed(
     client: &Client,
-    (kind, name): (&ApiResource, &str),
+    kind: &ApiResource,
+    name: &str,
     deployment: &ObservedDeployment,
 ) -> Result<(), ApiError> {
     let namespace = deployment.namespace().unwrap_or_default();

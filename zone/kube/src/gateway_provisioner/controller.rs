@@ -212,8 +212,9 @@ impl Provisioner {
             let Some(deployment) = self.deployments.get(&name) else {
                 return;
             };
-            let gateway = (&gateway_kind(), id.1.as_str());
-            match delete_if_class_changed(&self.context.client, gateway, &deployment).await {
+            match delete_if_class_changed(&self.context.client, &gateway_kind(), &id.1, &deployment)
+                .await
+            {
                 Ok(()) => return,
                 Err(error) => {
                     let (namespace, name) = &id;

@@ -111,11 +111,11 @@ impl<'a> DesiredGateway<'a> {
                 let name = format!("{}-{number}", protocol.to_lowercase());
                 service_port(name, protocol, number.into())
             });
-        let mesh = resolve_mesh((definition.metadata.labels.as_ref(), None), None);
-        let (listeners, annotations) = ((mesh, ports.collect()), &self.proxy_annotations);
-        let mut objects = self
-            .workload
-            .objects(listeners, annotations, settings, observed, now);
+        let mesh = resolve_mesh(definition.metadata.labels.as_ref(), None, None);
+        let annotations = &self.proxy_annotations;
+        let mut objects =
+            self.workload
+                .objects(mesh, ports.collect(), annotations, settings, observed, now);
         let class = definition.spec.gateway_class_name.clone();
         let annotations = objects
             .deployment

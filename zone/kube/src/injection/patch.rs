@@ -95,7 +95,7 @@ pub(crate) fn inject(
         return InjectionResult::Rejected(reason);
     }
     let namespace = namespace.map(|namespace| &namespace.metadata);
-    let mesh = resolve_mesh((Some(labels), Some(annotations)), namespace).to_owned();
+    let mesh = resolve_mesh(Some(labels), Some(annotations), namespace).to_owned();
     let injector = SidecarInjector {
         mesh,
         settings,

@@ -82,7 +82,7 @@ impl SlimPod {
     pub(super) fn mesh<'a>(&'a self, namespace: Option<&'a Namespace>) -> &'a str {
         let meta = &self.metadata;
         let namespace = namespace.map(|namespace| &namespace.metadata);
-        resolve_mesh((meta.labels.as_ref(), meta.annotations.as_ref()), namespace)
+        resolve_mesh(meta.labels.as_ref(), meta.annotations.as_ref(), namespace)
     }
 }
 

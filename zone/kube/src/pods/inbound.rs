@@ -94,7 +94,7 @@ pub(super) fn build_inbounds<'a>(
                 port: number,
                 name: port_name(container, number),
                 address: None,
-                tags: inbound_tags(pod, service, (port.port, protocol)),
+                tags: inbound_tags(pod, service, port.port, protocol),
                 ready: if ignores_readiness && !pod.is_terminating() && !pod.is_marked_unready() {
                     pod.is_ready(SIDECAR)
                 } else {
@@ -257,7 +257,7 @@ fn pod_tags(pod: &SlimPod) -> Tags {
     tags
 }
 
-fn inbound_tags(pod: &SlimPod, service: &SlimService, (number, protocol): (u32, String)) -> Tags {
+fn inbound_tags(pod: &SlimPod, service: &SlimService, number: u32, protocol: String) -> Tags {
     let name = &service.name_any();
     let mut tags = pod_tags(pod);
     let service_tags = [

@@ -41,8 +41,11 @@ pub(super) fn mesh_services(
     }
     let meta = &service.metadata;
     let (name, namespace_name) = (service.name_any(), service.namespace().unwrap_or_default());
-    let maps = (meta.labels.as_ref(), meta.annotations.as_ref());
-    let mesh = resolve_mesh(maps, namespace.map(|namespace| &namespace.metadata));
+    let mesh = resolve_mesh(
+        meta.labels.as_ref(),
+        meta.annotations.as_ref(),
+        namespace.map(|namespace| &namespace.metadata),
+    );
     let template = |own_name: String, selector: Value, mut labels: StringMap| {
         labels.extend(user_labels(service.labels()));
         let headless = service.is_headless().to_string();

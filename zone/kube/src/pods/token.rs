@@ -51,7 +51,8 @@ impl SlimPod {
         &self,
         issued: Option<IssuedPodToken>,
         now: Timestamp,
-        (keys, mesh): (&ProxyKeys, &str),
+        keys: &ProxyKeys,
+        mesh: &str,
     ) -> bool {
         if self.token_secret_name().is_none() || self.is_terminating() || self.has_terminated() {
             return false;
@@ -110,7 +111,7 @@ mod tests {
                 issued_at,
                 key: None,
             });
-            pod.needs_token(issued, now, (&ProxyKeys::default(), "shop"))
+            pod.needs_token(issued, now, &ProxyKeys::default(), "shop")
         };
         let new = pod("torii-proxy-7f", "");
         assert!(needs(&new, None, at(1)));
@@ -140,7 +141,7 @@ mod tests {
                 key,
             })
         };
-        let needs = |issued| running.needs_token(issued, at(6), (&keys, "shop"));
+        let needs = |issued| running.needs_token(issued, at(6), &keys, "shop");
         assert!(needs(None));
         assert!(
             needs(issued(None)),

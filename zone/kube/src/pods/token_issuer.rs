@@ -116,7 +116,7 @@ impl PodTokenIssuer {
             let issued = self.issued.get(&id).copied();
             let pod = cache.pod(&id).map(|pod| (cache.mesh(&pod), pod));
             let pod =
-                pod.filter(|(mesh, pod)| pod.needs_token(issued, wall_time, (&self.keys, mesh)));
+                pod.filter(|(mesh, pod)| pod.needs_token(issued, wall_time, &self.keys, mesh));
             let Some((mesh, pod)) = pod else {
                 self.failed.remove(&id);
                 continue;

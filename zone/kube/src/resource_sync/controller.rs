@@ -109,9 +109,14 @@ async fn run(context: ResourceSyncContext, mut queue: BatchQueue<SyncEvent, Obje
                 state.on_status_change();
             }
         }
-        let cluster = (&context.client, &context.events);
         let (pending, failed) = state
-            .update_statuses(batch.writes, cluster, &cp_status, clock::now())
+            .update_statuses(
+                batch.writes,
+                &context.client,
+                &context.events,
+                &cp_status,
+                clock::now(),
+            )
             .await;
         schedule.mark_pending(pending);
         let write_failed = state.take_write_failure();

@@ -23,8 +23,10 @@ use crate::config::KubeFlags;
 pub(crate) fn start(
     flags: &KubeFlags,
     client: &Client,
-    (tasks, readiness): (&Tasks, &Readiness),
-    (validator, injector): (AdmissionValidator, Option<Injector>),
+    tasks: &Tasks,
+    readiness: &Readiness,
+    validator: AdmissionValidator,
+    injector: Option<Injector>,
 ) -> Arc<SetOnce<String>> {
     let mut hold = ReadinessHold::new(readiness, "webhook");
     let ca = Arc::new(SetOnce::new());

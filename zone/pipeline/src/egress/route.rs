@@ -34,15 +34,30 @@ pub(crate) struct EgressRoute {
     pub(crate) secrets: Vec<Arc<str>>,
 }
 
-/// Builds the route to the ExternalServices with the `destination` tags. Returns `None` if none has
+/// An external destination, and its names at the egress.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct EgressDestination<'a> {
+    pub(crate) tags: &'a Tags,
+    /// The SNI that sidecars send for it.
+    pub(crate) server_name: &'a str,
+    pub(crate) cluster: &'a str,
+}
+
+/// Builds the route to the ExternalServices with the tags of `target`. Returns `None` if none has
 /// these tags, or if none can be reached as configured, which is reported in the diagnostics.
 pub(crate) fn build_egress_route(
-    (proxy, system_ca): (&ZoneProxy, Option<&str>),
-    (mesh, client): (&EgressMesh, &OutboundView),
-    destination: &Tags,
-    (server_name, cluster): (&str, &str),
+    proxy: &ZoneProxy,
+    system_ca: Option<&str>,
+    mesh: &EgressMesh,
+    client: &OutboundView,
+    target: EgressDestination<'_>,
     report: &mut Diagnostics,
 ) -> Option<EgressRoute> {
+    let EgressDestination {
+        tags: destination,
+        server_name,
+        cluster,
+    } = target;
     let matched =
         ServiceInfo::lookup(&client.upstreams, destination).matching_externals(destination);
     let tags = &Tags::from(&matched.first()?.tags);

@@ -114,7 +114,7 @@ impl PerProxyRenderer {
         for patches in gateway.all_patches() {
             let generated = snapshot.clone();
             patch::apply(&mut snapshot, patches, &mut origins, &mut report);
-            patch::report_removed(gateway, patches, (&generated, &snapshot), &mut report);
+            patch::report_removed(gateway, patches, &generated, &snapshot, &mut report);
         }
         self.last = Some(last);
         let (errors, notes) = report.finish();

@@ -44,7 +44,8 @@ impl<'a> ServerNames<'a> {
     pub(crate) fn register(
         &mut self,
         mesh: &str,
-        (service, backend): (&str, Option<&ServiceBackend>),
+        service: &str,
+        backend: Option<&ServiceBackend>,
         tags: &Tags,
         report: &mut Diagnostics,
     ) -> Option<(String, String)> {
@@ -111,11 +112,11 @@ pub(crate) fn sni_routes(
     for mesh in view.meshes.iter().filter(|mesh| mesh.mtls) {
         for service in &mesh.services {
             for subset in &service.subsets {
-                let registered = names.register(&mesh.name, (&service.name, None), subset, report);
+                let registered = names.register(&mesh.name, &service.name, None, subset, report);
                 let Some((server_name, cluster)) = registered else {
                     continue;
                 };
-                let addresses = subset_addresses(view, mesh, (service, subset), &cluster, report);
+                let addresses = subset_addresses(view, mesh, service, subset, &cluster, report);
                 routes.push(SniRoute {
                     server_names: vec![server_name],
                     cluster,
@@ -145,7 +146,8 @@ pub(crate) fn sni_routes(
 fn subset_addresses(
     view: &IngressView,
     mesh: &ExportedMesh,
-    (service, subset): (&ExportedService, &Tags),
+    service: &ExportedService,
+    subset: &Tags,
     cluster: &str,
     report: &mut Diagnostics,
 ) -> Vec<ir::Endpoint> {

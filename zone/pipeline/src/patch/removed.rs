@@ -37,7 +37,8 @@ const ROUTE_NAME_FIELD: (&str, &str) = ("envoy.config.route.v3.Route", "name");
 pub(crate) fn report_removed(
     gateway: &ir::Gateway,
     patches: &Patches,
-    (generated, patched): (&XdsSnapshot, &XdsSnapshot),
+    generated: &XdsSnapshot,
+    patched: &XdsSnapshot,
     report: &mut Diagnostics,
 ) {
     let mut removed: BTreeMap<&Source, &str> = BTreeMap::new();
@@ -52,7 +53,7 @@ pub(crate) fn report_removed(
         }
         for chain in chains {
             if let Traffic::Http { route_table } = &chain.traffic {
-                let routes = removed_routes(gateway, route_table, (generated, patched));
+                let routes = removed_routes(gateway, route_table, generated, patched);
                 removed.extend(routes.into_iter().map(|source| (source, "route")));
             }
         }
@@ -140,7 +141,8 @@ fn serves_listener(before: &XdsResource, patched: &XdsSnapshot) -> bool {
 fn removed_routes<'a>(
     gateway: &'a ir::Gateway,
     table: &Arc<str>,
-    (generated, patched): (&XdsSnapshot, &XdsSnapshot),
+    generated: &XdsSnapshot,
+    patched: &XdsSnapshot,
 ) -> Vec<&'a Source> {
     let [before, after] = [generated, patched].map(|snapshot| snapshot.get(TypeUrl::Route, table));
     if before.map(|before| &before.version) == after.map(|after| &after.version) {

@@ -205,10 +205,15 @@ impl<'a> OutboundParams<'a> {
                 };
                 // External endpoints are inlined in the cluster, and a pod's cluster has none.
                 if info.kind != UpstreamKind::External && weighted.pod_protocol.is_none() {
-                    let cluster_ref = (&*weighted.cluster, &weighted.destination);
                     let source = self.policy_source(outbound, &target);
-                    let endpoints =
-                        endpoints(upstream, cluster_ref, info.kind, source, &mut report);
+                    let endpoints = endpoints(
+                        upstream,
+                        &weighted.cluster,
+                        &weighted.destination,
+                        info.kind,
+                        source,
+                        &mut report,
+                    );
                     has_endpoints &= endpoints.no_endpoints.is_none();
                     resources.push(endpoint::render(&weighted.cluster, &endpoints));
                 }

@@ -158,7 +158,7 @@ impl IncrementalOutbounds {
                 continue;
             }
             if type_url == TypeUrl::Listener {
-                replace_listener((&mut *snapshot, interner), Some(before), Some(after));
+                replace_listener(snapshot, interner, Some(before), Some(after));
             } else {
                 snapshot.insert(type_url, interner.intern(type_url, Arc::new(after)));
             }
@@ -205,7 +205,7 @@ impl IncrementalOutbounds {
             } = &mut self.rendered;
             if outbounds.owner(type_url, &name).is_none() {
                 if type_url == TypeUrl::Listener {
-                    replace_listener((snapshot, &self.interner), Some(resource), None);
+                    replace_listener(snapshot, &self.interner, Some(resource), None);
                 } else {
                     snapshot.remove(type_url, &name);
                 }
@@ -270,7 +270,7 @@ impl IncrementalOutbounds {
             } = &mut self.rendered;
             if snapshot.get(type_url, &name).is_none() {
                 if type_url == TypeUrl::Listener {
-                    replace_listener((snapshot, &self.interner), None, Some(resource));
+                    replace_listener(snapshot, &self.interner, None, Some(resource));
                 } else {
                     snapshot.insert(type_url, self.interner.intern(type_url, Arc::new(resource)));
                 }
@@ -364,7 +364,8 @@ fn owners_by_resource(
 /// Replaces the ECDS-form resources of the listener `before` with those of `after`. Unchanged
 /// resources are kept.
 fn replace_listener(
-    (snapshot, interner): (&mut XdsSnapshot, &XdsInterner),
+    snapshot: &mut XdsSnapshot,
+    interner: &XdsInterner,
     before: Option<XdsResource>,
     after: Option<XdsResource>,
 ) {

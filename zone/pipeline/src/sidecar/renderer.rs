@@ -79,7 +79,7 @@ impl SidecarRenderer {
         });
         let mut own = last.map(|last| last.own).unwrap_or_else(|| {
             let (identity, features) = (inputs.identity.as_deref(), &inputs.features);
-            let mut own = OwnResources::new(&view, identity, features, (&Records::new(), cache));
+            let mut own = OwnResources::new(&view, identity, features, &Records::new(), cache);
             own.snapshot = interner.intern_snapshot(&split_sidecar_listeners(&own.snapshot));
             own
         });

@@ -63,7 +63,8 @@ impl<'a> SidecarTelemetry<'a> {
     pub(super) fn add_resources(
         &self,
         view: &SidecarView,
-        (snapshot, outbounds): (&mut XdsSnapshot, &OutboundCache),
+        snapshot: &mut XdsSnapshot,
+        outbounds: &OutboundCache,
         report: &mut Diagnostics,
     ) {
         let mut collectors = self.tracing.collectors(report);
@@ -107,11 +108,11 @@ impl<'a> SidecarTelemetry<'a> {
                 continue;
             };
             let [http, tcp] = [Some(&[][..]), None].map(|rules| {
-                let destination = (destination, "external");
                 translate::access_log::mesh::outbound(
                     &self.proxy,
                     &view.matched,
                     destination,
+                    "external",
                     rules,
                     report,
                 )

@@ -28,7 +28,8 @@ impl HostTables {
     pub(super) fn update(
         &mut self,
         name: &str,
-        (table, exact): (&ir::RouteTable, &ir::ExactHosts),
+        table: &ir::RouteTable,
+        exact: &ir::ExactHosts,
         snapshot: &mut XdsSnapshot,
     ) {
         if self.tags_header != table.tags_header {

@@ -302,8 +302,13 @@ impl Bootstrap {
         }
         let (spec, labels, authorized) = if request.dataplane_resource.is_empty() {
             let stored = view.get(&id.key()).ok_or(BootstrapRejection::NotReady)?;
-            let context = (&view, self.admission.allow_name_only_tokens);
-            let authorized = AuthenticatedProxy::authorize_stored(token, &id, stored, context);
+            let authorized = AuthenticatedProxy::authorize_stored(
+                token,
+                &id,
+                stored,
+                &view,
+                self.admission.allow_name_only_tokens,
+            );
             (stored.spec.clone(), stored.labels.clone(), authorized)
         } else {
             let resource = parse_resource(&request.dataplane_resource, &id)
@@ -317,13 +322,14 @@ impl Bootstrap {
             .map_err(|violations| {
                 BootstrapRejection::Invalid(format!("{}: {violations}", id.key()))
             })?;
-            let context = (
-                &*self.admission.api.mode,
+            let authorized = AuthenticatedProxy::authorize_submitted(
+                token,
+                &id,
+                &resource,
+                &self.admission.api.mode,
                 &view,
                 self.admission.allow_name_only_tokens,
             );
-            let authorized =
-                AuthenticatedProxy::authorize_submitted(token, &id, &resource, context);
             (admitted.spec, admitted.labels, authorized)
         };
         authorized.map_err(|reason| {
@@ -338,7 +344,7 @@ impl Bootstrap {
             }
         })?;
         if let Some(mesh) = mesh {
-            membership::check((&id.key(), &labels, &spec), &mesh.spec).map_err(|violations| {
+            membership::check(&id.key(), &labels, &spec, &mesh.spec).map_err(|violations| {
                 let reason = format!("{}: {violations}", id.key());
                 self.admission.record_rejection(&id, &reason);
                 BootstrapRejection::Invalid(reason)

@@ -24,7 +24,8 @@ use super::index::ServiceSources;
 /// nothing generates it. Sets `conflict` if its Dataplanes have different ports.
 pub(super) fn service(
     sources: &ServiceSources,
-    (key, stored): (&ResourceKey, Option<&Resource>),
+    key: &ResourceKey,
+    stored: Option<&Resource>,
     zone: &str,
     conflict: &mut Option<String>,
 ) -> Option<Resource> {
@@ -38,7 +39,7 @@ pub(super) fn service(
         spec = template.spec.clone();
         (name, env, manager) = (&template.name, ENV_KUBERNETES, MANAGED_BY_KUBERNETES);
     } else {
-        let ports = agreed_ports(sources, (&key.name, stored), conflict)?;
+        let ports = agreed_ports(sources, &key.name, stored, conflict)?;
         // Users may add labels, by which policies then select the service.
         labels = stored
             .map(|stored| stored.labels.clone())
@@ -67,7 +68,8 @@ pub(super) fn service(
 /// service. Otherwise returns those of the first Dataplane.
 fn agreed_ports(
     sources: &ServiceSources,
-    (service, stored): (&str, Option<&Resource>),
+    service: &str,
+    stored: Option<&Resource>,
     conflict: &mut Option<String>,
 ) -> Option<Vec<MeshServicePort>> {
     let instances = sources.instances(service).filter(|_| is_dns_label(service));

@@ -182,9 +182,14 @@ impl Translator {
         let previous = gateway.last_known_good_listener(&listener.spec);
         let previous = previous.map_or(&[][..], certificate::sources);
         for (n, source) in certificate::sources(&listener.spec).iter().enumerate() {
-            let group = (&*group.routes, &*group.hostname);
-            let source = (n, source, previous.get(n));
-            let (found, error) = self.certificates.resolve(view, group, source);
+            let (found, error) = self.certificates.resolve(
+                view,
+                &group.routes,
+                &group.hostname,
+                n,
+                source,
+                previous.get(n),
+            );
             errors.extend(error.map(|reason| (format!("{field}[{n}]"), reason)));
             if let Some(found) = found {
                 secrets

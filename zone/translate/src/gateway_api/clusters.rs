@@ -142,14 +142,14 @@ fn translate(input: ApiInput<'_>, name: &str, backend: &BackendTarget) -> Option
                     Protocol::Http
                 },
             };
-            let spec = spec(input, (name, destination), info, port.usage)?;
+            let spec = spec(input, name, destination, info, port.usage)?;
             Some(translate_service(input, spec, service))
         }
         BackendTarget::Mesh(service, usage) => {
             let key = (service.clone(), *usage);
             input.gateway.mesh_services.get(&key)?;
             let info = destination_info(&input.view.upstreams, destination);
-            let spec = spec(input, (name, destination), info, *usage)?;
+            let spec = spec(input, name, destination, info, *usage)?;
             Some(translate_mesh_service(input, spec, service))
         }
         BackendTarget::Invalid => None,
@@ -158,7 +158,8 @@ fn translate(input: ApiInput<'_>, name: &str, backend: &BackendTarget) -> Option
 
 fn spec<'a>(
     input: ApiInput<'a>,
-    (name, destination): (&'a str, &'a Tags),
+    name: &'a str,
+    destination: &'a Tags,
     info: DestinationInfo,
     usage: BackendUse,
 ) -> Option<ClusterSpec<'a>> {

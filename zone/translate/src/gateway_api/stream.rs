@@ -87,7 +87,7 @@ pub(super) fn tls<'a>(
         traffic.insert(served, forward(input, listener, winner, report));
         let routes = rivals.iter().map(|(.., route)| *route);
         let scope = format!(" for {served}");
-        report_shadowed(input, (listener, &scope), winner, routes, report);
+        report_shadowed(input, listener, &scope, winner, routes, report);
     }
     let unmatched = Traffic::Closed("no TLSRoute of the listener matches the server name");
     traffic.entry(&listener.hostname).or_insert(unmatched);
@@ -97,14 +97,15 @@ pub(super) fn tls<'a>(
 fn report_newer_routes(input: ApiInput<'_>, listener: &ResolvedListener, report: &mut Diagnostics) {
     if let Some(winner) = oldest_route(listener) {
         let routes = listener.routes.values().map(Arc::as_ref);
-        report_shadowed(input, (listener, ""), winner, routes, report);
+        report_shadowed(input, listener, "", winner, routes, report);
     }
 }
 
 /// Warns each of `routes` but `winner` that it gets none of the listener's traffic within `scope`.
 fn report_shadowed<'a>(
     input: ApiInput<'_>,
-    (listener, scope): (&ResolvedListener, &str),
+    listener: &ResolvedListener,
+    scope: &str,
     winner: &ResolvedRoute,
     routes: impl Iterator<Item = &'a ResolvedRoute>,
     report: &mut Diagnostics,

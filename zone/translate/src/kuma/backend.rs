@@ -200,7 +200,8 @@ impl UnusableBackend {
 /// destination without a service is invalid.
 pub(crate) fn resolve<'a>(
     upstreams: &UpstreamView,
-    (destination, listener_tags): (&'a Tags, &'a Arc<Tags>),
+    destination: &'a Tags,
+    listener_tags: &'a Arc<Tags>,
     position: BackendPosition,
     references: &mut Vec<ClusterRef<'a>>,
 ) -> Target {

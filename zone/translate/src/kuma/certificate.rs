@@ -84,8 +84,11 @@ impl CertificateCache {
     pub(crate) fn resolve(
         &mut self,
         view: &GatewayGroupView,
-        (group, hostname): (&str, &str),
-        (position, source, previous): (usize, &DataSource, Option<&DataSource>),
+        group: &str,
+        hostname: &str,
+        position: usize,
+        source: &DataSource,
+        previous: Option<&DataSource>,
     ) -> CheckedCertificate {
         let fail = |reason: String| (None, Some(reason));
         match &source.r#type {

@@ -107,9 +107,13 @@ pub(crate) fn translate<'a>(
                     *traffic = Arc::new(policy);
                 }
                 let mut resolve = |destination, position: BackendPosition| {
-                    let destination = (destination, &context.listener.tags);
-                    let target =
-                        backend::resolve(context.upstreams, destination, position, &mut references);
+                    let target = backend::resolve(
+                        context.upstreams,
+                        destination,
+                        &context.listener.tags,
+                        position,
+                        &mut references,
+                    );
                     (resource.field(position.field()), target)
                 };
                 let mirror = mirror.map(|mirror| {

@@ -28,8 +28,8 @@ pub(crate) fn translate<'a>(
         if let Some(configured) = policy_routes.tcp(listener.index) {
             report_zero_weights(configured, &group.routes, report);
             for (backend, weight) in weighted(configured) {
-                let at = (&*group.routes, *listener);
-                let (target, reference) = backend.gateway_target(at, upstreams, report);
+                let (target, reference) =
+                    backend.gateway_target(&group.routes, listener, upstreams, report);
                 backends.push((backend.source(), target, weight));
                 if let Some(reference) = reference {
                     destinations.push((reference.destination, &*listener.policies));
@@ -55,10 +55,10 @@ pub(crate) fn translate<'a>(
                         let reason = "mandatory tag \"kuma.io/service\" is missing: this backend receives no connections";
                         report.error(location, position.field(), reason);
                     } else if weight > 0 {
-                        let destination = (&spec.destination, &listener.tags);
                         let target = backend::resolve(
                             upstreams,
-                            destination,
+                            &spec.destination,
+                            &listener.tags,
                             position,
                             &mut route_references,
                         );

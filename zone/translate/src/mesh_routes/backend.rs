@@ -29,7 +29,8 @@ impl RouteBackend {
     /// Resolves the reference at `position` in `policy`.
     pub(crate) fn resolve(
         reference: &BackendRef,
-        (policy, position): (&Arc<TargetRefPolicy>, BackendPosition),
+        policy: &Arc<TargetRefPolicy>,
+        position: BackendPosition,
         upstreams: &UpstreamView,
     ) -> Self {
         Self {
@@ -59,7 +60,7 @@ impl RouteBackend {
         upstreams: &UpstreamView,
     ) -> Vec<Self> {
         let all = references.iter().enumerate();
-        all.map(|(n, reference)| Self::resolve(reference, (policy, position(n)), upstreams))
+        all.map(|(n, reference)| Self::resolve(reference, policy, position(n), upstreams))
             .collect()
     }
 
@@ -96,16 +97,20 @@ impl RouteBackend {
     /// a reference that was not resolved.
     pub(crate) fn gateway_target<'a>(
         &'a self,
-        (xds_name, listener): (&str, &'a ListenerView),
+        xds_name: &str,
+        listener: &'a ListenerView,
         upstreams: &UpstreamView,
         report: &mut Diagnostics,
     ) -> (Target, Option<ClusterRef<'a>>) {
         let mut references = Vec::new();
         let target = match &self.destination {
-            Ok(tags) => {
-                let destination = (tags, &listener.tags);
-                backend::resolve(upstreams, destination, self.position, &mut references)
-            }
+            Ok(tags) => backend::resolve(
+                upstreams,
+                tags,
+                &listener.tags,
+                self.position,
+                &mut references,
+            ),
             Err(cause) => {
                 let outcome = match self.position {
                     BackendPosition::RuleMirror(..) => "mirrored requests are dropped",

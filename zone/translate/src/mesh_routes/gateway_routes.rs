@@ -117,13 +117,14 @@ impl ListenerState {
             (Some(hostname), Some(_)) => {
                 let rules = self.http.get_or_insert_default();
                 for (policy, is_added) in &changes {
-                    rules.update((policy, *is_added), hostname, &view.upstreams);
+                    rules.update(policy, *is_added, hostname, &view.upstreams);
                 }
             }
             _ => self.http = None,
         }
-        self.tcp = winner.filter(|_| !is_http(listener)).map(|item| {
-            tcp_route::backends(item, &view.upstreams, "all listeners", report).unwrap_or_default()
+        self.tcp = winner.filter(|_| !is_http(listener)).map(|(policy, item)| {
+            tcp_route::backends(policy, item, &view.upstreams, "all listeners", report)
+                .unwrap_or_default()
         });
         changes
     }

@@ -63,7 +63,7 @@ pub(crate) fn report_route(
     }
     let (mut unmatched, mut any_matched) = (Vec::new(), !is_http_route);
     for (i, item) in gateway_items(route) {
-        http_rule::valid_rules((route, i), true, ALL_LISTENERS, report);
+        http_rule::valid_rules(route, i, true, ALL_LISTENERS, report);
         for (n, name) in hostnames(item).into_iter().enumerate() {
             let field = format!("spec.to[{i}].hostnames[{n}]");
             match name {

@@ -48,8 +48,8 @@ pub(crate) fn translate<'a>(
             *traffic = Arc::new(policy);
         }
         let mut resolve = |backend: &'a RouteBackend| {
-            let listener = (context.table, context.listener);
-            let (target, reference) = backend.gateway_target(listener, context.upstreams, report);
+            let (target, reference) =
+                backend.gateway_target(context.table, context.listener, context.upstreams, report);
             references.extend(reference.map(|reference| (backend, reference)));
             target
         };

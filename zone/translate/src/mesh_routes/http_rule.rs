@@ -38,7 +38,8 @@ pub(crate) fn items(policy: &TargetRefPolicy) -> &[HttpRouteItem] {
 /// Returns the rules of the item at index `item` that can be served, each with its merge key, and
 /// reports the others. Routes from a Kuma global control plane have not passed Torii's validation.
 pub(crate) fn valid_rules(
-    (policy, item): (&Arc<TargetRefPolicy>, usize),
+    policy: &Arc<TargetRefPolicy>,
+    item: usize,
     is_gateway: bool,
     xds_name: &str,
     report: &mut Diagnostics,
@@ -175,8 +176,12 @@ impl RuleFilters {
                 }
                 Some(HttpRouteAction::Mirror(mirror)) => {
                     let position = BackendPosition::RuleMirror(origin.item, origin.rule, index);
-                    let at = (&origin.policy, position);
-                    let backend = RouteBackend::resolve(&mirror.backend_ref, at, upstreams);
+                    let backend = RouteBackend::resolve(
+                        &mirror.backend_ref,
+                        &origin.policy,
+                        position,
+                        upstreams,
+                    );
                     let share = mirror.percent().and_then(Percentage::new);
                     merged.mirrors.extend(share.map(|share| (backend, share)));
                 }

@@ -38,7 +38,8 @@ impl ListenerRules {
     /// hostname.
     pub(crate) fn update(
         &mut self,
-        (policy, is_added): (&Arc<TargetRefPolicy>, bool),
+        policy: &Arc<TargetRefPolicy>,
+        is_added: bool,
         listener: &str,
         upstreams: &UpstreamView,
     ) {
@@ -51,9 +52,9 @@ impl ListenerRules {
             }
             // The gateway reports invalid rules once for all listeners.
             let report = &mut Diagnostics::default();
-            for (key, origin) in http_rule::valid_rules((policy, index), true, "", report) {
+            for (key, origin) in http_rule::valid_rules(policy, index, true, "", report) {
                 for hostname in &hostnames {
-                    self.edit((hostname, &key), upstreams, |origins| {
+                    self.edit(hostname, &key, upstreams, |origins| {
                         if is_added {
                             let at = origins.partition_point(|o| o.cmp_strength(&origin).is_lt());
                             origins.insert(at, origin.clone());
@@ -69,7 +70,8 @@ impl ListenerRules {
     /// Changes the rules that are merged for a hostname and key.
     fn edit(
         &mut self,
-        (hostname, key): (&str, &str),
+        hostname: &str,
+        key: &str,
         upstreams: &UpstreamView,
         change: impl FnOnce(&mut Vec<RuleOrigin>),
     ) {

@@ -13,7 +13,8 @@ use crate::mesh_routes::backend::RouteBackend;
 /// Returns the backends of the `to` item at index `item`. Returns none if it has no rule, and
 /// `None` after reporting a rule that cannot be served.
 pub(crate) fn backends(
-    (policy, item): (&Arc<TargetRefPolicy>, usize),
+    policy: &Arc<TargetRefPolicy>,
+    item: usize,
     upstreams: &UpstreamView,
     xds_name: &str,
     report: &mut Diagnostics,

@@ -107,8 +107,9 @@ impl<'a> OutboundRoutes<'a, '_> {
         // Both are ordered from strongest to weakest.
         let (mut keys, mut origins) = (Vec::new(), BTreeMap::<_, Vec<RuleOrigin>>::new());
         for layer in layers.iter().rev() {
-            let item = (layer.policy, layer.item.index);
-            for (key, origin) in http_rule::valid_rules(item, false, &listener, report) {
+            for (key, origin) in
+                http_rule::valid_rules(layer.policy, layer.item.index, false, &listener, report)
+            {
                 if !origins.contains_key(&key) {
                     keys.push(key.clone());
                 }
@@ -189,7 +190,7 @@ impl<'a> OutboundRoutes<'a, '_> {
     /// backend, unless all backends have weight 0.
     fn tcp_target(&self, layer: Layer<'a>, report: &mut Diagnostics) -> OutboundTarget<'a> {
         let (listener, item) = (self.outbound.listener_name(), layer.item.index);
-        let backends = tcp_route::backends((layer.policy, item), self.upstreams, &listener, report);
+        let backends = tcp_route::backends(layer.policy, item, self.upstreams, &listener, report);
         let backends = backends.unwrap_or_default();
         let mut destinations = Vec::new();
         for backend in backends.iter().filter(|backend| backend.weight > 0) {

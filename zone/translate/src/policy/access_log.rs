@@ -45,11 +45,15 @@ pub fn for_outbound(
         usable(proxy, backend, log, "all outbounds", report)
     });
     let client = policies.client;
-    let destination = (
-        client.upstreams.destination(outbound.tags),
+    let destination = client.upstreams.destination(outbound.tags);
+    let others = mesh::outbound(
+        proxy,
+        &client.matched,
+        destination,
         outbound.service,
+        http_rules,
+        report,
     );
-    let others = mesh::outbound(proxy, &client.matched, destination, http_rules, report);
     first.into_iter().chain(others).collect()
 }
 
@@ -74,8 +78,8 @@ pub(crate) fn for_gateway_chain(
     is_http: bool,
     report: &mut Diagnostics,
 ) -> Vec<ir::AccessLog> {
-    let any = (Destination::Any, "*");
-    let mut logs = mesh::outbound(proxy, matched, any, is_http.then_some(&[]), report);
+    let http_rules = is_http.then_some(&[][..]);
+    let mut logs = mesh::outbound(proxy, matched, Destination::Any, "*", http_rules, report);
     logs.extend(mesh::inbound(proxy, matched, is_http, report));
     logs
 }

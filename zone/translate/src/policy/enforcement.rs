@@ -109,7 +109,8 @@ pub(super) fn identified_clients(conditions: &InboundMatch) -> ClientCondition {
 /// Returns the SPIFFE ID that the conditions of a rate limit or fault require. Reports conditions
 /// with a server name, which apply only to Kuma's Dataplane-based zone proxies.
 pub(super) fn required_spiffe_id(
-    (policy, field): (&TargetRefPolicy, &str),
+    policy: &TargetRefPolicy,
+    field: &str,
     conditions: &InboundMatch,
     xds_name: &str,
     report: &mut Diagnostics,

@@ -107,7 +107,8 @@ impl<'a> Authorizer<'a> {
     pub fn inbound(
         &self,
         proxy: &SidecarProxy,
-        (tags, matched): (&Tags, &MatchedPolicies),
+        tags: &Tags,
+        matched: &MatchedPolicies,
         problems: &mut Vec<UnenforcedRule>,
     ) -> Authorization<'a> {
         if let Some(key) = self.access.identity_of(proxy) {
@@ -202,7 +203,7 @@ impl<'a> Authorizer<'a> {
             .policies
             .filter(|policy| inbounds.iter().any(|inbound| policy.selects(inbound)));
         let tags = inbounds.first()?.tags;
-        Some(self.inbound(&proxy, (tags, &matched), &mut Vec::new()))
+        Some(self.inbound(&proxy, tags, &matched, &mut Vec::new()))
     }
 
     /// Returns the TrafficPermission for an inbound with these tags.

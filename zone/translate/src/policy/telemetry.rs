@@ -125,7 +125,8 @@ impl<'a> TelemetryProxy<'a> {
     /// Only the collector's `host` depends on the proxy's node, so replicas can share the rest.
     pub(super) fn otlp_collector(
         &self,
-        (source, target): (&Source, &OtlpTarget),
+        source: &Source,
+        target: &OtlpTarget,
         signal: &str,
         cluster: impl FnOnce(&str) -> String,
     ) -> Result<OtlpCollector, String> {

@@ -52,7 +52,8 @@ pub fn translate(
             mesh_upstream(view, spec, report)?,
             Some(endpoints(
                 view,
-                (name, destination),
+                name,
+                destination,
                 info.kind,
                 spec.policy_source,
                 report,
@@ -66,13 +67,14 @@ pub fn translate(
 /// Translates the endpoints of a cluster in the mesh, given its name and destination.
 pub fn endpoints(
     view: &UpstreamView,
-    cluster: (&str, &Tags),
+    cluster: &str,
+    destination: &Tags,
     kind: UpstreamKind,
     source: PolicySource<'_>,
     report: &mut Diagnostics,
 ) -> ir::Endpoints {
-    let mut endpoints = resolve::endpoints(view, cluster, kind, report);
-    locality::apply_localities(&mut endpoints, view, cluster.1, source, report);
+    let mut endpoints = resolve::endpoints(view, cluster, destination, kind, report);
+    locality::apply_localities(&mut endpoints, view, destination, source, report);
     endpoints
 }
 

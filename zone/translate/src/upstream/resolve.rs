@@ -23,11 +23,12 @@ const MAX_WEIGHT: u32 = 1 << 20;
 /// Returns the endpoints of a cluster that is reached through the mesh, with the zone to prefer.
 pub(super) fn endpoints(
     upstream: &UpstreamView,
-    (cluster, destination): (&str, &Tags),
+    cluster: &str,
+    destination: &Tags,
     kind: UpstreamKind,
     report: &mut Diagnostics,
 ) -> Endpoints {
-    let endpoints = addresses(upstream, (cluster, destination), kind, report);
+    let endpoints = addresses(upstream, cluster, destination, kind, report);
     let info = ServiceInfo::lookup(upstream, destination);
     let prefers_zone = info.prefers_local_zone(upstream);
     let reason = || match info.backend {
@@ -45,7 +46,8 @@ pub(super) fn endpoints(
 /// Returns the sorted endpoints of the destination's cluster.
 pub fn addresses(
     upstream: &UpstreamView,
-    (cluster, destination): (&str, &Tags),
+    cluster: &str,
+    destination: &Tags,
     kind: UpstreamKind,
     report: &mut Diagnostics,
 ) -> Vec<Endpoint> {

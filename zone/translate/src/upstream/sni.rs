@@ -136,7 +136,7 @@ mod tests {
             let labels = namespace.map(|namespace| format!("k8s.kuma.io/namespace: {namespace}"));
             let labels = labels.unwrap_or_default();
             let text = format!("{{type: {kind}, name: {name}, labels: {{{labels}}}, spec: {{}}}}");
-            CatalogPort::new(&resource(&text), kind, (number, "http"), Protocol::Tcp)
+            CatalogPort::new(&resource(&text), kind, number, "http", Protocol::Tcp)
         };
         let port = |kind, namespace| named(kind, "backend", 8080, namespace);
         let external = named(

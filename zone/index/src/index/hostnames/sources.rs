@@ -86,7 +86,8 @@ fn add_external_services(sources: &mut HostnameSources, mesh: &str, tables: &Tab
             let host = external.has_host_dns_entry.then_some(host);
             sources.add_external_service(
                 mesh,
-                (&external.key.name, external.created),
+                &external.key.name,
+                external.created,
                 &external.service,
                 port,
                 host,
@@ -99,8 +100,10 @@ fn add_gateways(sources: &mut HostnameSources, mesh: &str, tables: &Tables) {
     for gateway in tables.gateways.iter() {
         sources.add_gateway(
             mesh,
-            (&gateway.key.name, &gateway.generated_names),
-            (&gateway.tags, gateway.selectors.first()),
+            &gateway.key.name,
+            &gateway.generated_names,
+            &gateway.tags,
+            gateway.selectors.first(),
             gateway.listeners.iter().map(|listener| &**listener),
         );
     }

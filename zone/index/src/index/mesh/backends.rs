@@ -32,7 +32,8 @@ impl MeshIndex {
     /// Returns why the service cannot be decoded. It is then treated as removed.
     pub(super) fn put_mesh_service(
         &mut self,
-        (key, kind): (&ResourceKey, TargetKind),
+        key: &ResourceKey,
+        kind: TargetKind,
         resource: Option<&Resource>,
         last_known_good: Option<&Resource>,
     ) -> Result<(), String> {
@@ -42,7 +43,7 @@ impl MeshIndex {
         let tables = &mut self.tables;
         tables
             .mesh_services
-            .put((key, kind), new, tables.catalog.ports_of(key), &tables.zone);
+            .put(key, kind, new, tables.catalog.ports_of(key), &tables.zone);
         if tables.catalog.put(key, ports.unwrap_or_default()) {
             self.target_refs.catalog_changed = true;
             self.backend_changes.services.insert(key.name.clone());
@@ -85,7 +86,7 @@ impl MeshIndex {
         let tables = &mut self.tables;
         for service in tables
             .mesh_services
-            .refresh((&tables.catalog, &tables.dataplanes), context)
+            .refresh(&tables.catalog, &tables.dataplanes, context)
         {
             self.invalidate_service_users(&service, affected);
         }

@@ -33,10 +33,10 @@ impl MeshIndex {
         if let Some(kind) = registry::by_name(key.kind.as_str())
             && kind.is_target_ref_policy()
         {
-            return Some(self.put_target_ref_policy(kind, key, (resource, last_known_good)));
+            return Some(self.put_target_ref_policy(kind, key, resource, last_known_good));
         }
         if let Some(kind) = IndexedMeshService::kind(key.kind.as_str()) {
-            return Some(self.put_mesh_service((key, kind), resource, last_known_good));
+            return Some(self.put_mesh_service(key, kind, resource, last_known_good));
         }
         let name = key.name.as_str();
         let result = match key.kind.as_str() {
@@ -47,7 +47,8 @@ impl MeshIndex {
             }
             kind if is_kind::<kinds::MeshGateway>(kind) => {
                 let (new, result) = decode_with_fallback(
-                    (resource, last_known_good),
+                    resource,
+                    last_known_good,
                     Gateway::decode,
                     Gateway::set_last_known_good,
                 );
@@ -56,7 +57,8 @@ impl MeshIndex {
             }
             kind if is_kind::<kinds::MeshGatewayRoute>(kind) => {
                 let (new, result) = decode_with_fallback(
-                    (resource, last_known_good),
+                    resource,
+                    last_known_good,
                     IndexedRoute::decode,
                     IndexedRoute::set_last_known_good,
                 );
@@ -65,7 +67,8 @@ impl MeshIndex {
             }
             kind if is_kind::<kinds::ExternalService>(kind) => {
                 let (new, result) = decode_with_fallback(
-                    (resource, last_known_good),
+                    resource,
+                    last_known_good,
                     IndexedExternalService::decode,
                     IndexedExternalService::set_last_known_good,
                 );
@@ -74,7 +77,8 @@ impl MeshIndex {
             }
             kind if is_kind::<kinds::Secret>(kind) => {
                 let (new, result) = decode_with_fallback(
-                    (resource, last_known_good),
+                    resource,
+                    last_known_good,
                     SecretData::decode,
                     SecretData::set_last_known_good,
                 );
@@ -370,7 +374,8 @@ impl MeshIndex {
 
 /// Decodes a resource and attaches its last known good version, if any.
 fn decode_with_fallback<T>(
-    (resource, last_known_good): (Option<&Resource>, Option<&Resource>),
+    resource: Option<&Resource>,
+    last_known_good: Option<&Resource>,
     decode: fn(&Resource) -> Result<T, prost::DecodeError>,
     set_last_known_good: fn(&mut T, &Resource),
 ) -> (Option<T>, DecodeResult) {

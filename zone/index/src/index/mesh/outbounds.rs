@@ -49,7 +49,7 @@ impl MeshIndex {
         let cross_mesh = destinations.filter_map(|(service, mesh)| Some((service, mesh?)));
         let cross_mesh: BTreeSet<_> = cross_mesh.collect();
         let addresses = self.addresses.reachable(&reachable);
-        let upstreams = self.upstreams((proxy, &reachable), (&hostnames, &addresses), context);
+        let upstreams = self.upstreams(proxy, &reachable, &hostnames, &addresses, context);
         Some(OutboundView {
             cross_mesh: cross_mesh_upstreams(&cross_mesh, &upstreams, context, cross_mesh_gateways),
             hostnames: hostnames.clone(),
@@ -70,16 +70,20 @@ impl MeshIndex {
     /// Returns the upstreams of all services in this mesh that the proxy may send to.
     fn upstreams(
         &self,
-        (proxy, reachable): (&SidecarProxy, &Reachability),
-        (hostnames, addresses): (&VipOutbounds, &AddressOutbounds),
+        proxy: &SidecarProxy,
+        reachable: &Reachability,
+        hostnames: &VipOutbounds,
+        addresses: &AddressOutbounds,
         context: &CrossMeshContext,
     ) -> UpstreamView {
         let tag_sets = proxy.tag_sets();
-        let local = (proxy.local_addresses(), proxy.is_ipv6());
+        let local = proxy.local_addresses();
         let uses_most_services =
             2 * proxy.outbounds().len() >= self.tables.services.snapshot().len();
         if uses_most_services || reachable.is_unrestricted() {
-            return self.tables.all_upstreams(&tag_sets, local, context);
+            return self
+                .tables
+                .all_upstreams(&tag_sets, local, proxy.is_ipv6(), context);
         }
         let hostname_targets = hostnames
             .values()
@@ -97,7 +101,8 @@ impl MeshIndex {
                 .flat_map(|service| self.tables.external_secrets(service).cloned())
                 .collect(),
         };
-        self.tables.upstreams(referenced, &tag_sets, local, context)
+        self.tables
+            .upstreams(referenced, &tag_sets, local, proxy.is_ipv6(), context)
     }
 
     /// Returns the destination tags of all TrafficRoutes.

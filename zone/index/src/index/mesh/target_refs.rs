@@ -44,14 +44,15 @@ impl MeshIndex {
         &mut self,
         kind: &KindEntry,
         key: &ResourceKey,
-        (resource, last_known_good): (Option<&Resource>, Option<&Resource>),
+        resource: Option<&Resource>,
+        last_known_good: Option<&Resource>,
     ) -> Result<(), String> {
         let new = resource.and_then(|resource| kind.decode_target_ref_policy(resource));
         let invalid = new.as_ref().and_then(|policy| policy.invalid.clone());
         if let Some(previous) = last_known_good
             && let Some(route) = new.as_ref().and_then(|new| new.spec::<MeshHTTPRoute>())
         {
-            self.put_target_ref_policy(kind, key, (Some(previous), None))?;
+            self.put_target_ref_policy(kind, key, Some(previous), None)?;
             let reason = route.check();
             return Err(format!(
                 "{reason}; the last known good version is still being served"

@@ -13,7 +13,8 @@ fn missing_gateway_keeps_objects_and_is_reported() {
     );
     for observed in [ObservedInstance::default(), observed] {
         let unmatched = desired_state(
-            (&default_instance(), None),
+            &default_instance(),
+            None,
             &[],
             &settings(),
             &observed,
@@ -33,7 +34,8 @@ fn missing_gateway_keeps_objects_and_is_reported() {
         assert_eq!(ready(&unmatched.status), expected);
     }
     let bare = desired_state(
-        (&default_instance(), None),
+        &default_instance(),
+        None,
         &[edge_gateway(&[])],
         &settings(),
         &ObservedInstance::default(),
@@ -110,7 +112,8 @@ fn malformed_status_is_replaced() {
 fn last_reconcile_error_is_reported() {
     let conflict = InstanceError::NameConflict("Service");
     let desired = desired_state(
-        (&default_instance(), None),
+        &default_instance(),
+        None,
         &[edge_gateway(&[80])],
         &settings(),
         &ObservedInstance::default(),

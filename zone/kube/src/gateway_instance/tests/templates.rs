@@ -74,7 +74,8 @@ fn gateway_uses_cluster_wide_pull_settings_and_resources() {
     };
     let spec = json!({ "podTemplate": { "spec": { "imagePullSecrets": [{ "name": "own" }] } } });
     let desired = desired_state(
-        (&instance(spec, json!({})), None),
+        &instance(spec, json!({})),
+        None,
         &[edge_gateway(&[8080])],
         &settings,
         &ObservedInstance::default(),

@@ -58,7 +58,8 @@ impl SyncState {
     pub(crate) async fn update_statuses(
         &mut self,
         objects: Vec<ObjectId>,
-        (client, events): (&Client, &EventRecorder),
+        client: &Client,
+        events: &EventRecorder,
         cp_status: &Status,
         now: Timestamp,
     ) -> (bool, Vec<(ObjectId, ApiError)>) {

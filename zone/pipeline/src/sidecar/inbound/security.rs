@@ -36,11 +36,11 @@ pub(crate) fn for_sidecar<'a>(
     let mtls_mode = MtlsMode::new(&view.mesh.spec, matched);
     let mut problems: Vec<_> = tls::problems(matched).collect();
     let authorizer = Authorizer::new(&view.mesh, &view.access, view.policies());
-    let authorization = authorizer.inbound(&view.proxy, (inbound.tags, matched), &mut problems);
+    let authorization = authorizer.inbound(&view.proxy, inbound.tags, matched, &mut problems);
     for problem in problems {
         problem.report(&inbound.listener, report);
     }
-    report_ineffective(view, inbound, (matched, &authorization), report);
+    report_ineffective(view, inbound, matched, &authorization, report);
     let (mesh, permissive) = (&*view.mesh.name, mtls_mode == MtlsMode::Permissive);
     if inbound.workload.protocol.is_http() {
         rules.authorizes_requests = matches!(authorization, Authorization::Rules(_));
@@ -66,7 +66,8 @@ pub(crate) fn for_sidecar<'a>(
 fn report_ineffective(
     view: &SidecarView,
     inbound: &ServedInbound<'_>,
-    (matched, authorization): (&MatchedPolicies, &Authorization<'_>),
+    matched: &MatchedPolicies,
+    authorization: &Authorization<'_>,
     report: &mut Diagnostics,
 ) {
     let mut note = |resource: &ResourceKey, field: &str, reason: &str| {

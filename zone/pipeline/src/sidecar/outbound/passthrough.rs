@@ -73,12 +73,7 @@ pub(crate) fn add_listeners(
     for bind_ip in [Some(v4), v6].into_iter().flatten() {
         let port = redirection.redirect_port_outbound;
         if port != 0 {
-            add_outbound(
-                (bind_ip, port),
-                allowed.as_deref(),
-                &view.vip_cidrs,
-                snapshot,
-            );
+            add_outbound(bind_ip, port, allowed.as_deref(), &view.vip_cidrs, snapshot);
         }
         let port = match redirection.redirect_port_inbound_v6 {
             port if port != 0 && bind_ip.is_ipv6() => port,
@@ -96,7 +91,8 @@ fn family(bind_ip: IpAddr) -> &'static str {
 
 /// `allowed` is `None` if every destination is.
 fn add_outbound(
-    (bind_ip, port): (IpAddr, u32),
+    bind_ip: IpAddr,
+    port: u32,
     allowed: Option<&[PassthroughRule]>,
     ranges: &ActiveVipCidrs,
     snapshot: &mut XdsSnapshot,
@@ -155,7 +151,7 @@ fn add_outbound(
     let listener = Listener {
         continue_on_listener_filters_timeout: !listener_filters.is_empty(),
         listener_filters,
-        ..build_listener(&name, (bind_ip, port), TrafficDirection::Outbound, chains)
+        ..build_listener(&name, bind_ip, port, TrafficDirection::Outbound, chains)
     };
     let resource = XdsResource::new(name.as_str(), &listener).with_clusters(clusters);
     snapshot.insert(TypeUrl::Listener, resource);
@@ -176,7 +172,7 @@ fn add_inbound(bind_ip: IpAddr, port: u32, closed: &ClosedPorts, snapshot: &mut 
             [tcp_proxy_chain(&name)].into_iter().chain(closed).collect()
         }
     };
-    let listener = build_listener(&name, (bind_ip, port), TrafficDirection::Inbound, chains);
+    let listener = build_listener(&name, bind_ip, port, TrafficDirection::Inbound, chains);
     let resource = XdsResource::new(name.as_str(), &listener).with_clusters(clusters);
     snapshot.insert(TypeUrl::Listener, resource);
 }
@@ -202,7 +198,8 @@ pub(super) fn cidr_range(network: IpNet) -> CidrRange {
 
 fn build_listener(
     name: &str,
-    (bind_ip, port): (IpAddr, u32),
+    bind_ip: IpAddr,
+    port: u32,
     direction: TrafficDirection,
     chains: Vec<FilterChain>,
 ) -> Listener {

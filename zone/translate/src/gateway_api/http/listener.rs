@@ -148,8 +148,14 @@ impl RouteSource<ResolvedRoute> for ListenerSource<'_> {
         report: &mut Diagnostics,
     ) -> TranslatedRoute<'a> {
         let rules = (0..route.rules.len()).map(|index| {
-            let rule = (&**route, index);
-            rule::translate(rule, self.routes.address, self.context, traffic, report)
+            rule::translate(
+                route,
+                index,
+                self.routes.address,
+                self.context,
+                traffic,
+                report,
+            )
         });
         let rules: Vec<_> = rules.map(Arc::new).collect();
         TranslatedRoute {

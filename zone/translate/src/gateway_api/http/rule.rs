@@ -23,7 +23,8 @@ pub(super) struct ListenerAddress {
 /// Translates the rule with this index. `shared` is the most recently translated traffic policy,
 /// which the rule shares if its own is equal.
 pub(super) fn translate(
-    (route, index): (&ResolvedRoute, usize),
+    route: &ResolvedRoute,
+    index: usize,
     listener: ListenerAddress,
     context: TableContext<'_>,
     shared: &mut Arc<ir::TrafficPolicy>,

@@ -27,7 +27,8 @@ use template::LogTemplates;
 pub fn outbound(
     proxy: &TelemetryProxy<'_>,
     matched: &MatchedPolicies,
-    (destination, name): (Destination<'_>, &str),
+    destination: Destination<'_>,
+    name: &str,
     http_rules: Option<&[TargetRule]>,
     report: &mut Diagnostics,
 ) -> Vec<ir::AccessLog> {
@@ -35,12 +36,7 @@ pub fn outbound(
         Destination::Resource { identity, .. } => &identity.name,
         Destination::Any | Destination::Tagged { .. } => name,
     };
-    let templates = templates(
-        proxy,
-        (proxy.service, name),
-        "OUTBOUND",
-        http_rules.is_some(),
-    );
+    let templates = templates(proxy, proxy.service, name, "OUTBOUND", http_rules.is_some());
     let mut logs_of = |routes: &[_]| {
         let merged = matched.to::<MeshAccessLog>(destination, routes);
         merged
@@ -73,7 +69,7 @@ pub fn inbound(
     is_http: bool,
     report: &mut Diagnostics,
 ) -> Vec<ir::AccessLog> {
-    let templates = templates(proxy, ("unknown", proxy.service), "INBOUND", is_http);
+    let templates = templates(proxy, "unknown", proxy.service, "INBOUND", is_http);
     let mut all = Vec::new();
     for layer in matched.inbound_layers(MeshAccessLog::DESCRIPTOR.name) {
         let logs = Merged::new(vec![layer]).map(|rule| logs(&rule, &templates, report));
@@ -122,7 +118,8 @@ pub fn collectors(proxy: &TelemetryProxy<'_>, matched: &MatchedPolicies) -> Vec<
 
 fn templates<'a>(
     proxy: &'a TelemetryProxy<'a>,
-    (service, destination): (&'a str, &'a str),
+    service: &'a str,
+    destination: &'a str,
     direction: &'a str,
     is_http: bool,
 ) -> LogTemplates<'a> {
@@ -240,5 +237,5 @@ fn collector(
     otlp: &AccessLogOtlp,
 ) -> Result<OtlpCollector, String> {
     let cluster = |name: &str| format!("{LOG_COLLECTOR_PREFIX}{name}");
-    proxy.otlp_collector((source, &otlp.target), "logs", cluster)
+    proxy.otlp_collector(source, &otlp.target, "logs", cluster)
 }

@@ -35,11 +35,9 @@ pub(super) fn inbound(
         for (layer, rule) in Layer::all(policy, &policy.rules).zip(&spec.rules) {
             let list = rule.default.http.as_deref().unwrap_or_default();
             let faults = translate(list, layer.origin("http").into(), xds_name, report);
-            let at = (&**policy, &*layer.item.field);
-            let ids = rule
-                .matches
-                .iter()
-                .filter_map(|entry| required_spiffe_id(at, entry, xds_name, report));
+            let ids = rule.matches.iter().filter_map(|entry| {
+                required_spiffe_id(policy, &layer.item.field, entry, xds_name, report)
+            });
             let for_all = rule.matches.is_empty().then_some(None);
             by_identity.extend(ids.map(Some).chain(for_all).map(|spiffe_id| ClientFaults {
                 client: ClientCondition {

@@ -39,12 +39,9 @@ pub(super) fn inbound(
         .partition(|layer| layer.item.matches.is_empty());
     let mut by_client: Vec<(SpiffeIdPattern, Layer<'_>)> = Vec::new();
     for layer in conditional {
-        let at = (&**layer.policy, &*layer.item.field);
-        let ids = layer
-            .item
-            .matches
-            .iter()
-            .filter_map(|entry| required_spiffe_id(at, entry, xds_name, report));
+        let ids = layer.item.matches.iter().filter_map(|entry| {
+            required_spiffe_id(layer.policy, &layer.item.field, entry, xds_name, report)
+        });
         by_client.extend(ids.map(|id| (id, layer)));
     }
     // Weakest first: short prefixes, long prefixes, exact IDs.

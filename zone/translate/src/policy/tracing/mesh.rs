@@ -123,7 +123,7 @@ fn provider(
         }
         (TraceBackendType::OpenTelemetry, .., Some(target)) => {
             let (collector, url) =
-                proxy.otlp_collector((source, target), "traces", |_| cluster("opentelemetry"))?;
+                proxy.otlp_collector(source, target, "traces", |_| cluster("opentelemetry"))?;
             Ok((collector, TracingProvider::OpenTelemetry { service, url }))
         }
         _ => Err("the settings of the backend's type are missing".to_owned()),
