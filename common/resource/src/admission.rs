@@ -3,39 +3,15 @@
 //! Every REST and CLI write goes through here. Resources received over KDS do not, because a peer
 //! applies its own rules.
 
-use std::fmt;
+pub(crate) mod admitted;
 
-use bytes::Bytes;
-
-use crate::CompactMap;
 use crate::format::ParsedResource;
 use crate::kind::{AdmissionContext, Mode};
 use crate::meta::Resource;
 use crate::violation::Violations;
-use crate::{gateway_api, labels, name, redact, service_state};
-
-/// Maximum size of an encoded spec, in bytes. Together with its metadata, a spec must fit in one
-/// store command and in one KDS message (10 MiB, kds §1.1).
-pub const MAX_SPEC_BYTES: usize = 7 << 20;
-
-/// A resource's labels and spec after admission, ready to be stored.
-#[derive(Clone, PartialEq, Eq)]
-pub struct Admitted {
-    /// User-supplied and computed labels.
-    pub labels: CompactMap,
-    /// The canonically encoded spec, with defaults applied.
-    pub spec: Bytes,
-}
-
-impl fmt::Debug for Admitted {
-    /// Omits the spec, which may be a secret.
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Admitted")
-            .field("labels", &self.labels)
-            .field("spec_bytes", &self.spec.len())
-            .finish()
-    }
-}
+use crate::{gateway_api, labels, name, service_state};
+pub use admitted::{Admitted, MAX_SPEC_BYTES};
+use admitted::{check_not_masked, check_size};
 
 /// Validates a resource and applies its defaults and computed labels. `existing` is the resource
 /// currently stored under the same key.
@@ -97,31 +73,6 @@ pub fn admit(
     } else {
         Err(violations)
     }
-}
-
-/// Rejects an encoded spec that is larger than [`MAX_SPEC_BYTES`].
-pub(crate) fn check_size(spec: &[u8]) -> Violations {
-    let mut violations = Violations::new();
-    if spec.len() > MAX_SPEC_BYTES {
-        let size = spec.len();
-        violations.add(
-            "",
-            format!("the spec is {size} bytes, and specs larger than {MAX_SPEC_BYTES} bytes cannot be sent to zones. Reduce its size"),
-        );
-    }
-    violations
-}
-
-/// Rejects masked private keys. Writing back a redacted document would overwrite the real keys.
-pub(crate) fn check_not_masked(parsed: &ParsedResource) -> Violations {
-    let mut violations = Violations::new();
-    for field in redact::scan_spec(parsed.kind, &parsed.spec).already_masked {
-        violations.add(
-            field,
-            "is masked because the document was read without permission to view private keys. Read it as an admin, or reference a Secret",
-        );
-    }
-    violations
 }
 
 #[cfg(test)]

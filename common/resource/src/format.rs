@@ -15,6 +15,8 @@ mod lines;
 mod metadata;
 mod node;
 mod non_resource;
+mod object_spec;
+mod parsed;
 pub(crate) mod path;
 pub mod proto_json;
 pub mod proto_struct;
@@ -22,9 +24,9 @@ pub mod spec;
 pub mod universal;
 pub mod yaml;
 
-pub use document::{
-    Document, DocumentFormat, ParseMode, ParsedDocument, ParsedResource, ReadOptions, from_json,
-    from_text, parse_documents, parse_values,
-};
+pub use document::{from_json, from_text, parse_documents, parse_values};
 pub use error::{DocumentLocation, FormatError, InvalidDocument};
+pub use parsed::{
+    Document, DocumentFormat, ParseMode, ParsedDocument, ParsedResource, ReadOptions,
+};
 pub use proto_json::Strictness;

@@ -13,6 +13,7 @@ use serde_json::Value;
 use crate::kind::{AdmissionContext, Descriptor, ValidatedSpec};
 use crate::violation::Violations;
 
+pub(crate) use fields::DURATION_PATTERN;
 pub use fields::{GoDuration, IntOrString};
 pub(crate) use walk::unknown_fields;
 

@@ -3,30 +3,21 @@
 //!
 //! Labels of resources received over KDS are accepted as they are.
 
+mod values;
+
 use std::collections::BTreeMap;
 
-use crate::CompactMap;
-use crate::kind::{ComputedLabels, Descriptor, KindEntry, Mode, Scope};
+use crate::kind::{ComputedLabels, Descriptor, Mode, Scope};
 use crate::kinds::{Dataplane, ExternalService};
 use crate::meta::{ResourceKey, label};
+use crate::registry::KindEntry;
 use crate::violation::Violations;
 use crate::{gateway_api, kind::Kind as _, name, tunnel, zone_scope};
+pub use values::{
+    ENV_KUBERNETES, ENV_UNIVERSAL, Labels, MANAGED_BY_GENERATOR, MANAGED_BY_KUBERNETES,
+    ORIGIN_GLOBAL, ORIGIN_ZONE,
+};
 
-/// All labels of a resource.
-pub type Labels = CompactMap;
-
-/// Value of [`label::ORIGIN`] for resources written on the global control plane.
-pub const ORIGIN_GLOBAL: &str = "global";
-/// Value of [`label::ORIGIN`] for resources written in a zone.
-pub const ORIGIN_ZONE: &str = "zone";
-/// Value of [`label::ENV`] outside of Kubernetes.
-pub const ENV_UNIVERSAL: &str = "universal";
-/// Value of [`label::ENV`] on Kubernetes.
-pub const ENV_KUBERNETES: &str = "kubernetes";
-/// Value of [`label::MANAGED_BY`] for a MeshService generated from Dataplanes.
-pub const MANAGED_BY_GENERATOR: &str = "meshservice-generator";
-/// Value of [`label::MANAGED_BY`] for a MeshService generated from a Kubernetes Service.
-pub const MANAGED_BY_KUBERNETES: &str = "k8s-controller";
 const WORKLOAD: &str = "kuma.io/workload";
 
 /// Maximum lengths of a label's prefix, and of its name and value, in bytes.

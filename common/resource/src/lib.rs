@@ -34,9 +34,10 @@ pub use admission::{Admitted, admit};
 pub use format::{Document, DocumentFormat, FormatError, ParsedResource};
 pub use json_kind::JsonKind;
 pub use kind::{
-    Access, AdmissionContext, ComputedLabels, Descriptor, Kind, KindEntry, Mode, Scope, SyncFlags,
+    Access, AdmissionContext, ComputedLabels, Descriptor, Kind, Mode, Scope, SyncFlags,
     ValidatedSpec,
 };
+pub use registry::KindEntry;
 pub use torii_core::{
     CompactMap, CompactMapIter, KindName, Outcome, Resource, ResourceKey, Revision, Stamp,
     Violation, Violations, audit, digest, duration, hostname, http_match, http_path, meta, tags,

@@ -2,13 +2,15 @@
 //!
 //! Names received over KDS are never validated (choices §1).
 
+mod subdomain;
+
 use crate::kind::{Descriptor, Kind as _, Mode, Scope};
 use crate::kinds::Mesh;
 use crate::meta::ResourceKey;
 use crate::violation::Violations;
+pub use subdomain::MAX_NAME_BYTES;
+pub(crate) use subdomain::is_subdomain;
 
-/// Maximum length of a name, in bytes (resources §1.8).
-pub const MAX_NAME_BYTES: usize = 253;
 /// Maximum length of a Mesh name, in bytes. Only checked on creation.
 pub const MAX_MESH_NAME_BYTES: usize = 63;
 
@@ -73,20 +75,6 @@ pub fn check(descriptor: &Descriptor, key: &ResourceKey, mode: &Mode, create: bo
 
 fn is_mesh_byte(byte: u8) -> bool {
     byte.is_ascii_lowercase() || byte.is_ascii_digit() || matches!(byte, b'-' | b'_' | b'.')
-}
-
-/// Returns whether `name` is a lowercase RFC 1123 subdomain. Does not check the length.
-pub(crate) fn is_subdomain(name: &str) -> bool {
-    name.split('.').all(|label| {
-        let bytes = label.as_bytes();
-        let alphanumeric =
-            |byte: Option<&u8>| byte.is_some_and(|b| b.is_ascii_lowercase() || b.is_ascii_digit());
-        alphanumeric(bytes.first())
-            && alphanumeric(bytes.last())
-            && bytes
-                .iter()
-                .all(|b| b.is_ascii_lowercase() || b.is_ascii_digit() || *b == b'-')
-    })
 }
 
 /// Returns Kuma's hashed name (kds §4.7): the first 236 bytes of the name, a dash, and a

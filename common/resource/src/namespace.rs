@@ -7,13 +7,14 @@ use std::collections::BTreeMap;
 use serde::Deserialize as _;
 
 use crate::json_kind::{self, JsonKind as _};
-use crate::kind::{KindEntry, Scope};
+use crate::kind::Scope;
 use crate::kinds::mesh_multi_zone_service::MeshMultiZoneServiceSpec;
 use crate::kinds::mesh_service::MeshServiceSpec;
 use crate::kinds::{MeshMultiZoneService, MeshService};
 use crate::labels::{ENV_KUBERNETES, ORIGIN_GLOBAL};
 use crate::meta::{Resource, label};
 use crate::registry;
+use crate::registry::KindEntry;
 use crate::targetref::{PolicyRole, TargetKind, TargetRef};
 use crate::violation::Violations;
 

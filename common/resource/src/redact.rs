@@ -19,7 +19,8 @@ use serde_json::Value;
 use torii_proto::descriptor;
 
 use crate::format::{envoy, spec, yaml};
-use crate::kind::{Access, KindEntry};
+use crate::kind::Access;
+use crate::registry::KindEntry;
 
 use key::{is_private_key, is_public, may_contain_key_or_mask};
 

@@ -11,11 +11,10 @@ use prost_reflect::{FieldDescriptor, Kind, MessageDescriptor};
 use serde_json::{Map, Value, json};
 
 use crate::format::proto_json::declared_fields;
-use crate::kind::{KindEntry, Scope};
+use crate::json_kind::DURATION_PATTERN;
+use crate::kind::Scope;
+use crate::registry::KindEntry;
 
-/// A duration in Go's syntax.
-pub(crate) const DURATION_PATTERN: &str =
-    r"^[-+]?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))+)$";
 /// A quoted integer.
 const INTEGER_PATTERN: &str = "^-?(0|[1-9][0-9]*)$";
 

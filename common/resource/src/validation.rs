@@ -3,6 +3,7 @@
 
 mod checker;
 mod host;
+mod limits;
 mod scalar;
 mod tags;
 
@@ -11,9 +12,12 @@ pub(crate) use host::{
     address_error, advertised_address_error, hostname_error, is_host, is_host_port, is_ip,
     is_lower_dns_name, is_url_path, overlaps_admin_address, split_host_port, url_with_port_error,
 };
+pub(crate) use limits::{
+    MAX_HEADER_NAME_BYTES, is_header_name, is_lower_header_name, port_in_range,
+};
 pub(crate) use scalar::{
-    MAX_HEADER_NAME_BYTES, is_header_name, is_lower_header_name, is_registered_status,
-    is_simple_duration, is_zero, is_zero_or_out_of_range, parse_simple_duration, port_in_range,
+    is_registered_status, is_simple_duration, is_zero, is_zero_or_out_of_range,
+    parse_simple_duration,
 };
 pub(crate) use tags::{PROTOCOLS, TagRules, is_tag_name};
 

@@ -13,9 +13,9 @@ use torii_proto::kuma::mesh::v1alpha1::{KumaResource, kuma_resource};
 use super::proto_json::{self, Strictness};
 use super::spec;
 use crate::CompactMap;
-use crate::kind::KindEntry;
 use crate::meta::{Resource, ResourceKey, Revision, Stamp};
 use crate::registry;
+use crate::registry::KindEntry;
 
 /// Type URL of the `Any` that wraps a [`KumaResource`] in a response.
 pub const WRAPPER_TYPE_URL: &str = "type.googleapis.com/kuma.mesh.v1alpha1.KumaResource";

@@ -8,16 +8,16 @@ use base64::engine::general_purpose::STANDARD as BASE64;
 use jiff::Timestamp;
 use serde_json::{Map, Value, json};
 
-use super::document::{ParseMode, ParsedResource, ReadOptions};
 use super::node::DocumentNode;
-use super::{kubernetes, metadata};
+use super::parsed::{ParseMode, ParsedResource, ReadOptions};
+use super::{metadata, object_spec};
 use crate::gateway_api::{
     CABundle, GROUP, KINDS, KubernetesNamespace, NamespacedName, TLSSecret, label,
 };
 use crate::json_kind::JsonKind as _;
-use crate::kind::KindEntry;
 use crate::meta::{ResourceKey, label as common};
 use crate::registry;
+use crate::registry::KindEntry;
 use crate::violation::Violations;
 
 const TLS_SECRET: &str = TLSSecret::DESCRIPTOR.name;
@@ -81,7 +81,7 @@ pub(super) fn read(
             json!({"certificates": pem}).to_string()
         }
         _ => {
-            let spec = kubernetes::read_spec(kind, node, options, &mut violations);
+            let spec = object_spec::read_spec(kind, node, options, &mut violations);
             String::from_utf8(spec).unwrap_or_default()
         }
     };

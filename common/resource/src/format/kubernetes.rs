@@ -11,18 +11,19 @@ use prost::Message as _;
 use serde_json::{Map, Value};
 use torii_proto::kuma::system::v1alpha1 as system;
 
-use super::document::{ParsedResource, ReadOptions};
 use super::node::DocumentNode;
-use super::{gateway_api, metadata, proto_json, spec, universal};
+use super::object_spec::read_spec;
+pub use super::parsed::SYSTEM_NAMESPACE;
+use super::parsed::{ParsedResource, ReadOptions};
+use super::{gateway_api, metadata, spec, universal};
 use crate::gateway_api::{GROUP, KINDS};
-use crate::kind::{Kind as _, KindEntry, Scope};
+use crate::kind::{Kind as _, Scope};
 use crate::kinds::{Config, GlobalSecret, KubernetesService, Secret};
 use crate::meta::{Resource, ResourceKey, Stamp, label};
 use crate::registry;
+use crate::registry::KindEntry;
 use crate::violation::Violations;
 
-/// Default namespace of the control plane.
-pub const SYSTEM_NAMESPACE: &str = "kuma-system";
 /// API group and version of all Kuma kinds.
 const API_VERSION: &str = "kuma.io/v1alpha1";
 /// Types of the core Secrets that represent resources.
@@ -334,33 +335,6 @@ fn read_mesh(
     match labels.get(label::MESH) {
         Some(label) if kind.descriptor.is_json() => label.clone(),
         _ => metadata::read_mesh(node, labels, options.default_mesh, violations),
-    }
-}
-
-pub(super) fn read_spec(
-    kind: &KindEntry,
-    node: &DocumentNode,
-    options: &ReadOptions<'_>,
-    violations: &mut Violations,
-) -> Vec<u8> {
-    const KEYS: [&str; 6] = ["apiVersion", "kind", "mesh", "metadata", "spec", "status"];
-    if let (DocumentNode::Map(entries), proto_json::Strictness::Strict) = (node, options.strictness)
-    {
-        for (key, _) in entries.iter().filter(|(key, _)| !KEYS.contains(&&**key)) {
-            violations.add(&**key, "unknown field: resource fields belong under spec");
-        }
-    }
-    match spec::read(
-        kind,
-        node.get("spec").unwrap_or(&DocumentNode::Null),
-        options.strictness,
-        &[],
-    ) {
-        Ok(spec) => spec.to_vec(),
-        Err(spec_violations) => {
-            violations.extend(metadata::prefix_paths("spec", spec_violations));
-            Vec::new()
-        }
     }
 }
 

@@ -7,9 +7,9 @@ use serde_json::{Map, Value};
 
 use super::node::DocumentNode;
 use super::proto_json::nearest;
-use crate::kind::KindEntry;
 use crate::meta::{Stamp, label};
 use crate::name::MAX_NAME_BYTES;
+use crate::registry::KindEntry;
 use crate::registry::{self, KINDS};
 use crate::validation::CANNOT_BE_EMPTY;
 use crate::violation::{Violations, truncate};

@@ -1,8 +1,8 @@
 //! Detects documents that are not resources, such as an application's Kubernetes objects and
 //! control plane insights, so that users do not have to remove them from their files.
 
-use super::document::{DocumentFormat, ParseMode};
 use super::node::DocumentNode;
+use super::parsed::{DocumentFormat, ParseMode};
 use super::{gateway_api, metadata};
 use crate::meta::label;
 

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use super::node::DocumentNode;
 use super::proto_json::{self, Strictness};
-use crate::kind::KindEntry;
+use crate::registry::KindEntry;
 use crate::violation::Violations;
 
 /// Returns the fields of a stored spec as they appear under `spec` (Kubernetes) or at the top level

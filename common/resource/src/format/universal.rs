@@ -1,16 +1,18 @@
 //! The Universal format (resources §1.2), used by REST, kumactl and files. Metadata and spec fields
 //! are both at the top level.
 
+mod input;
+
 use serde_json::{Map, Value};
 
-use super::document::{self, Document, ParsedResource, ReadOptions};
 use super::error::{DocumentLocation, FormatError, InvalidDocument};
 use super::node::DocumentNode;
+use super::parsed::{ParsedResource, ReadOptions};
 use super::{metadata, spec, yaml};
 use crate::kind::Scope;
 use crate::meta::{Resource, ResourceKey};
-use crate::registry;
 use crate::violation::Violations;
+pub use input::{from_request, parse};
 
 /// Top-level keys that are not part of the spec. `kri`, `snis` and `status` appear in responses and are
 /// accepted in input.
@@ -28,15 +30,6 @@ const METADATA_KEYS: [&str; 9] = [
 
 /// Field that holds the spec of JSON kinds. Other kinds have their spec fields at the top level.
 const SPEC_KEY: &str = "spec";
-
-/// Parses a file as the CLI does: strictly, with mesh `default` for documents that omit it.
-/// Kubernetes objects are recognized by their `apiVersion`.
-///
-/// # Errors
-/// Fails if the text is malformed. Otherwise, returns every document with invalid fields.
-pub fn parse(text: &str, file: &str) -> Result<Vec<Document>, FormatError> {
-    document::from_text(text, file, &ReadOptions::default())
-}
 
 /// Converts a resource to its REST representation: `type, mesh, name, creationTime,
 /// modificationTime, labels`, then the spec.
@@ -172,51 +165,5 @@ pub(crate) fn read(
             violations.extend(spec_violations);
             Err(violations)
         }
-    }
-}
-
-/// Parses a REST request body. Its type, mesh and name must match the URL (control-plane-api §5.7).
-///
-/// # Errors
-/// Same as [`crate::format::from_json`]. Also fails if `type`, `mesh` or `name` differs from the
-/// URL.
-pub fn from_request(body: &[u8], url: &ResourceKey) -> Result<Document, FormatError> {
-    let options = ReadOptions {
-        default_mesh: Some(&url.mesh),
-        ..ReadOptions::default()
-    };
-    let parsed = document::from_json(body, "request body", &options);
-    let mut violations = Violations::new();
-    let mut report_mismatch = |field: &str| {
-        violations.add(
-            field,
-            format!("{field} from the URL has to be the same as in body"),
-        );
-    };
-    match parsed {
-        Ok(document) => {
-            let key = &document.resource.key;
-            if key.kind != url.kind {
-                report_mismatch("type");
-            }
-            if key.mesh != url.mesh
-                && registry::by_name(url.kind.as_str())
-                    .is_some_and(|kind| kind.descriptor.scope == Scope::Mesh)
-            {
-                report_mismatch("mesh");
-            }
-            if key.name != url.name {
-                report_mismatch("name");
-            }
-            if violations.is_empty() {
-                return Ok(document);
-            }
-            Err(FormatError::Invalid(vec![InvalidDocument {
-                location: document.location,
-                violations,
-                lines: Vec::new(),
-            }]))
-        }
-        Err(error) => Err(error),
     }
 }

@@ -6,7 +6,7 @@
 
 use serde_json::Value;
 
-use crate::admission::{Admitted, check_not_masked, check_size};
+use crate::admission::admitted::{Admitted, check_not_masked, check_size};
 use crate::format::ParsedResource;
 use crate::json_kind::{self, JsonKind as _};
 use crate::kind::{AdmissionContext, Descriptor, Mode};

@@ -9,7 +9,10 @@ use serde::{Deserialize, Deserializer};
 use serde_json::Value;
 
 use crate::duration;
-use crate::schema::DURATION_PATTERN;
+
+/// A duration in Go's syntax.
+pub(crate) const DURATION_PATTERN: &str =
+    r"^[-+]?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))+)$";
 
 /// A duration in Go's syntax, such as `1h30m`. It may be negative, which validators reject.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]

@@ -2,6 +2,7 @@
 //! MeshGatewayRoute.
 
 mod http;
+mod target;
 #[cfg(test)]
 mod tests;
 mod validate;

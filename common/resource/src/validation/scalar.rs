@@ -4,17 +4,11 @@ use std::time;
 
 use prost_types::Duration;
 
+use super::limits::{is_header_name, port_in_range};
 use super::{CANNOT_BE_EMPTY, FieldChecker, MUST_BE_A_HEADER_NAME};
 use crate::re2;
 
-/// Maximum length of a header name in Kuma's schemas.
-pub(crate) const MAX_HEADER_NAME_BYTES: usize = 256;
 const PORT_RANGE: &str = "port must be in the range [1, 65535]";
-
-/// Returns whether the port is from 1 to 65535.
-pub(crate) fn port_in_range(port: u32) -> bool {
-    (1..=65_535).contains(&port)
-}
 
 /// Parses `0`, or a number with one of the units y, w, d, h, m, s, ms. A year has 365 days. Returns
 /// `None` if the text is malformed or overflows.
@@ -59,22 +53,6 @@ pub(crate) fn is_zero_or_out_of_range(duration: Duration) -> bool {
 /// Returns whether the duration is zero.
 pub(crate) fn is_zero(duration: &Duration) -> bool {
     duration.seconds == 0 && duration.nanos == 0
-}
-
-/// Returns whether `name` is an HTTP token (RFC 9110 §5.6.2).
-pub(crate) fn is_header_name(name: &str) -> bool {
-    !name.is_empty()
-        && name
-            .bytes()
-            .all(|b| b.is_ascii_alphanumeric() || b"!#$%&'*+-.^_`|~".contains(&b))
-}
-
-/// Returns whether `name` is a header name as Kuma's schemas require it: a lowercase HTTP token of
-/// at most [`MAX_HEADER_NAME_BYTES`].
-pub(crate) fn is_lower_header_name(name: &str) -> bool {
-    name.len() <= MAX_HEADER_NAME_BYTES
-        && is_header_name(name)
-        && !name.bytes().any(|b| b.is_ascii_uppercase())
 }
 
 /// Returns whether Go has a reason phrase for the HTTP status.

@@ -8,7 +8,7 @@ use torii_proto::kuma::mesh::v1alpha1::traffic_route::http::modify::{
 };
 use torii_proto::kuma::mesh::v1alpha1::traffic_route::http::{Match, Modify};
 
-use super::validate::check_target;
+use super::target::check_target;
 use crate::validation::FieldChecker;
 
 pub(super) fn check(http: &Http, checker: &mut FieldChecker<'_>) {
