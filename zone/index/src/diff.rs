@@ -10,9 +10,8 @@ use imbl::ordmap::DiffItem;
 
 use torii_resource::targetref::TargetRefPolicy;
 
-use crate::view::{
-    CrossMeshGateways, ExternalServiceView, OutboundView, SidecarView, UpstreamView,
-};
+use crate::model::ExternalServiceView;
+use crate::view::{CrossMeshGateways, OutboundView, SidecarView, UpstreamView};
 
 type Names = BTreeSet<Arc<str>>;
 

@@ -8,7 +8,9 @@ mod addresses;
 mod apply;
 mod available_services;
 mod contents;
+mod context;
 mod dataplane;
+mod decoded;
 mod disconnected;
 mod egress;
 mod external;
@@ -18,6 +20,7 @@ mod group;
 mod hostnames;
 mod ingress;
 mod instance;
+mod kubernetes_services;
 mod lookup;
 mod mesh;
 mod mesh_service;
@@ -26,6 +29,7 @@ mod protocol_cache;
 mod reachability;
 mod route;
 mod service;
+mod service_users;
 mod tables;
 mod tunnel;
 
@@ -45,18 +49,18 @@ use crate::host_addresses::HostAddresses;
 use crate::model::{IndexedEgress, ProxyId, ZoneProxy};
 use crate::view::{EgressView, GatewayView, IngressView, MissingSecretPolicy, SidecarView};
 
-use addresses::KubernetesServices;
-use apply::split_result;
 use available_services::AvailableServices;
 use contents::ResourceSet;
+use context::CrossMeshContext;
+use decoded::split_result;
 use hostnames::MeshHostnames;
 pub use hostnames::UnresolvedReason;
 use ingress::{IngressRoutes, Ingresses};
 pub use instance::Instance;
+use kubernetes_services::KubernetesServices;
 use mesh::MeshIndex;
 use port_conflicts::GatewaysByAddress;
 pub use port_conflicts::PortConflict;
-use tables::CrossMeshContext;
 
 /// The proxies affected by a batch of changes. A builtin gateway is never in both `proxies` and
 /// `removed`.

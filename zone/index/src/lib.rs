@@ -26,17 +26,16 @@ pub use index::{
     UnusedResource,
 };
 pub use model::{
-    AcceptorIngress, AddressTarget, Egress, Endpoint, ExportedMesh, ExportedService, Gateway,
-    GatewayProxy, IndexedExternalService, IndexedRoute, IngressTunnels, InitiatorIngress,
-    ListedEndpoint, ListenerPolicies, LocalAddresses, LoopReason, MeshSettings, PodPort, ProxyId,
-    RemoteEndpoint, RemoteService, SecretData, Service, ServiceBackend, SidecarProxy, ZoneProxy,
-    is_ready, parse_ip,
+    AcceptorIngress, AddressTarget, Egress, Endpoint, ExportedMesh, ExportedService,
+    ExternalServiceView, Gateway, GatewayProxy, IndexedExternalService, IndexedRoute,
+    IngressTunnels, InitiatorIngress, ListedEndpoint, ListenerPolicies, LocalAddresses, LoopReason,
+    MeshSettings, PodPort, ProxyId, RemoteEndpoint, RemoteService, SecretData, Service,
+    ServiceBackend, SidecarProxy, ZoneProxy, is_ready, parse_ip,
 };
 pub use model::{IndexedOtlpBackend, OtlpBackends};
 pub use protocol::Protocol;
 pub use view::{
     AddressOutbounds, ApiGatewayView, CrossMeshGateways, EgressMesh, EgressService, EgressView,
-    ExternalServiceView, GatewayGroupView, GatewayView, IngressView, ListenerView,
-    MissingSecretPolicy, OutboundView, SidecarView, UpstreamView, VipOutbound, VipOutbounds,
-    VipTarget,
+    GatewayGroupView, GatewayView, IngressView, ListenerView, MissingSecretPolicy, OutboundView,
+    SidecarView, UpstreamView, VipOutbound, VipOutbounds, VipTarget,
 };

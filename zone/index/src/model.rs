@@ -31,15 +31,14 @@ pub(crate) use dataplane::{
 pub use egress::Egress;
 pub(crate) use egress::IndexedEgress;
 pub use exported::{ExportedMesh, ExportedService};
-pub use external::IndexedExternalService;
 pub(crate) use external::secret_name;
+pub use external::{ExternalServiceView, IndexedExternalService, ListedEndpoint};
 pub use gateway::Gateway;
 pub(crate) use ingress::Ingress;
 pub use ingress::{RemoteEndpoint, RemoteService};
 pub use loop_guard::{LocalAddresses, LoopReason, parse_ip};
 pub use mesh::MeshSettings;
 pub(crate) use mesh::{CaSource, certificates};
-pub use mesh_external::ListedEndpoint;
 pub use mesh_service::ServiceBackend;
 pub(crate) use mesh_service::{IndexedMeshService, ServiceDefinition, outbound_backend};
 pub use otlp_backend::{IndexedOtlpBackend, OtlpBackends};

@@ -20,10 +20,10 @@ use crate::access::{BackendAccess, MeshAccess};
 use crate::catalog::ServiceCatalog;
 use crate::host_addresses::HostAddresses;
 use crate::model::{
-    AddressTarget, Egress, ExportedMesh, Gateway, GatewayProxy, IndexedExternalService,
-    IndexedRoute, IngressTunnels, ListenerPolicies, LocalAddresses, MeshSettings, OtlpBackends,
-    PolicySet, RemoteService, SecretData, Service, ServiceBackend, SidecarProxy, ZoneProxy,
-    assert_applies_to, service_and_mesh,
+    AddressTarget, Egress, ExportedMesh, ExternalServiceView, Gateway, GatewayProxy, IndexedRoute,
+    IngressTunnels, ListenerPolicies, LocalAddresses, MeshSettings, OtlpBackends, PolicySet,
+    RemoteService, SecretData, Service, ServiceBackend, SidecarProxy, ZoneProxy, assert_applies_to,
+    service_and_mesh,
 };
 use crate::protocol::Protocol;
 
@@ -185,16 +185,6 @@ pub struct ListenerView {
     pub target_ref_routes: MatchedPolicies,
     /// Policies whose sources match the listener's tags. Shared by listeners with the same tags.
     pub policies: Arc<ListenerPolicies>,
-}
-
-/// The ExternalServices of one service.
-#[derive(Clone, Debug, PartialEq)]
-pub struct ExternalServiceView {
-    /// All ExternalServices of the service, sorted by name.
-    pub services: Vec<Arc<IndexedExternalService>>,
-    /// Whether the proxies may reach any of them, because a TrafficPermission allows it or the mesh
-    /// has no TrafficPermissions (gateway-xds §4.3).
-    pub permitted: bool,
 }
 
 /// A sidecar and everything that its configuration depends on.

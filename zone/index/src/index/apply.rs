@@ -7,6 +7,7 @@ use torii_resource::{Kind, Resource, ResourceKey, kinds};
 
 use crate::model::{Egress, IndexedEgress, Ingress, SecretData};
 
+use super::decoded::split_result;
 use super::hostnames::HostnameChanges;
 use super::ingress::{self, IngressRoutes, Ingresses, has_cross_mesh_gateways, tag_sets_differ};
 use super::mesh::MeshIndex;
@@ -274,14 +275,5 @@ impl Index {
             self.invalidate_egresses(affected);
         }
         result
-    }
-}
-
-/// Splits an optional result into the value and the error.
-pub(super) fn split_result<T, E>(decoded: Option<Result<T, E>>) -> (Option<T>, Result<(), E>) {
-    match decoded {
-        None => (None, Ok(())),
-        Some(Ok(value)) => (Some(value), Ok(())),
-        Some(Err(error)) => (None, Err(error)),
     }
 }

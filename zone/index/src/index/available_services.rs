@@ -12,8 +12,8 @@ use torii_resource::kinds::VirtualOutbound;
 use torii_resource::tags::{ANY, MESH, SERVICE, Tags, ZONE, match_rank};
 use torii_vip::HostnameSources;
 
+use crate::index::context::CrossMeshContext;
 use crate::index::mesh::MeshIndex;
-use crate::index::tables::CrossMeshContext;
 use crate::model::{Endpoint, ExportedMesh, ExportedService};
 
 /// The tag subsets that clients may request, by service and without the service tag. The key `*`

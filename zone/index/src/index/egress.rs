@@ -11,12 +11,13 @@ use torii_resource::tags::{ZONE, match_rank};
 use torii_resource::targetref::ResourceIdentity;
 
 use crate::index::available_services::requested_subsets;
+use crate::index::context::CrossMeshContext;
 use crate::index::mesh::MeshIndex;
-use crate::index::tables::{CrossMeshContext, ReferencedNames};
-use crate::model::{MeshSettings, PolicySet, ProxyId, SidecarProxy, ZoneProxy};
-use crate::view::{
-    EgressMesh, EgressService, ExternalServiceView, OutboundView, SidecarView, UpstreamView,
+use crate::index::tables::ReferencedNames;
+use crate::model::{
+    ExternalServiceView, MeshSettings, PolicySet, ProxyId, SidecarProxy, ZoneProxy,
 };
+use crate::view::{EgressMesh, EgressService, OutboundView, SidecarView, UpstreamView};
 
 impl MeshIndex {
     /// Returns whether the mesh's proxies send traffic to an egress if the zone has one. Sidecars do

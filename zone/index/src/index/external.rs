@@ -7,8 +7,7 @@ use torii_resource::kinds::TrafficPermission;
 use torii_resource::tags::Tags;
 use torii_resource::{CompactMap, policy};
 
-use crate::model::{IndexedExternalService, PolicySet};
-use crate::view::ExternalServiceView;
+use crate::model::{ExternalServiceView, IndexedExternalService, PolicySet};
 
 /// ExternalServices of one mesh by name, and by service.
 #[derive(Debug, Default)]

@@ -10,8 +10,9 @@ use torii_resource::tags::SERVICE;
 use torii_resource::targetref::{BackendRef, ResourceIdentity, TargetRef};
 use torii_resource::{Resource, ResourceKey};
 
+use crate::index::context::CrossMeshContext;
 use crate::index::mesh::MeshIndex;
-use crate::index::tables::{CrossMeshContext, Tables};
+use crate::index::tables::Tables;
 use crate::index::{AffectedProxies, Index};
 use crate::model::ProxyId;
 

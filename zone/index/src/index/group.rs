@@ -17,7 +17,8 @@ use torii_resource::targetref::{
     Attachment, MatchedPolicies, ProxyAttributes, ProxyRole, ResourceIdentity,
 };
 
-use crate::index::tables::{CrossMeshContext, ReferencedNames, Tables};
+use crate::index::context::CrossMeshContext;
+use crate::index::tables::{ReferencedNames, Tables};
 use crate::model::{
     ChangedPolicy, Gateway, GatewayProxy, IndexedRoute, ListenerPolicies, LocalAddresses,
     PolicySet, admin_endpoint, certificates, parse_ip, secret_name,

@@ -21,8 +21,8 @@ use torii_resource::kinds::VirtualOutbound;
 use torii_resource::{Resource, ResourceKey};
 use torii_vip::{ActiveVipCidrs, HostnameTable, VipLeases, service_lease_name, validation};
 
+use crate::index::context::CrossMeshContext;
 use crate::index::mesh::MeshIndex;
-use crate::index::tables::CrossMeshContext;
 use crate::view::{VipOutbound, VipTarget};
 
 pub(super) use allocated::AllocatedHostnames;

@@ -21,19 +21,20 @@ use torii_resource::{Kind, ResourceKey, kinds};
 use crate::index::AffectedProxies;
 use crate::index::ShadowedGateway;
 use crate::index::addresses::AddressTable;
+use crate::index::context::CrossMeshContext;
 use crate::index::group::GatewayGroup;
 use crate::index::hostnames::{AllocatedHostnames, HostnameChanges};
 use crate::index::lookup::TagIndex;
 use crate::index::port_conflicts::GatewayAddressChange;
-use crate::index::tables::{CrossMeshContext, Tables};
+use crate::index::tables::Tables;
 use crate::model::{GatewayProxy, ProxyId, SecretData, SidecarProxy};
 use crate::protocol::Protocol;
 use crate::view::{GatewayView, SidecarView};
 
+pub(super) use crate::index::service_users::set_service_user;
 use backends::BackendChanges;
 use dependents::ServiceDependents;
 use members::invalidate_groups;
-pub(super) use members::set_service_user;
 pub(super) use outbounds::CrossMeshLookup;
 use target_refs::TargetRefState;
 

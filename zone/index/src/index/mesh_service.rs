@@ -15,8 +15,8 @@ use torii_resource::kinds::MeshService;
 use torii_resource::targetref::TargetKind;
 
 use crate::catalog::{CatalogPort, ServiceCatalog};
+use crate::index::context::CrossMeshContext;
 use crate::index::dataplane::Dataplanes;
-use crate::index::tables::CrossMeshContext;
 use crate::model::{IndexedDataplane, IndexedMeshService, ServiceBackend};
 
 use build::BackendInputs;

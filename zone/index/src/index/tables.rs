@@ -1,4 +1,4 @@
-//! The tables of one mesh, and the zone-wide state that all meshes depend on.
+//! The tables of one mesh.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -7,25 +7,22 @@ use torii_gateway_api::ResolvedGateway;
 use torii_resource::gateway_api::NamespacedName;
 use torii_resource::tags::{SERVICE, Tags};
 use torii_resource::targetref::{PolicyTable, TargetRefPolicy};
-use torii_vip::ActiveVipCidrs;
 
 use crate::access::BackendAccess;
 use crate::catalog::ServiceCatalog;
-use crate::host_addresses::HostAddresses;
-use crate::index::addresses::KubernetesServices;
+use crate::index::context::CrossMeshContext;
 use crate::index::dataplane::Dataplanes;
 use crate::index::external::ExternalServices;
 use crate::index::gateway::Gateways;
-use crate::index::ingress::IngressRoutes;
 use crate::index::mesh_service::MeshServices;
 use crate::index::protocol_cache::LastKnownProtocols;
 use crate::index::route::Routes;
 use crate::index::service::Services;
 use crate::model::{
-    CaSource, Egress, GatewayProxy, LocalAddresses, MeshSettings, OtlpBackends, PolicySet,
-    RemoteService, SecretData, admin_endpoint, parse_ip,
+    CaSource, GatewayProxy, LocalAddresses, MeshSettings, OtlpBackends, PolicySet, SecretData,
+    admin_endpoint, parse_ip,
 };
-use crate::view::{MissingSecretPolicy, UpstreamView};
+use crate::view::UpstreamView;
 
 /// The tables of one mesh.
 #[derive(Debug)]
@@ -231,40 +228,4 @@ impl Tables {
 pub(super) struct ReferencedNames<S> {
     pub(super) services: S,
     pub(super) secrets: BTreeSet<Arc<str>>,
-}
-
-/// State outside a mesh that its proxies depend on.
-#[derive(Debug)]
-pub(super) struct CrossMeshContext {
-    /// The zone name, or empty if there are no zones.
-    pub(super) zone: Arc<str>,
-    /// ZoneEgresses of the zone.
-    pub(super) egresses: Arc<[Egress]>,
-    /// Resolved IP addresses of DNS names.
-    pub(super) hosts: Arc<HostAddresses>,
-    /// Routes into other zones.
-    pub(super) ingress_routes: IngressRoutes,
-    /// CA certificates of the meshes with mTLS, by mesh.
-    pub(super) cas: BTreeMap<String, Arc<SecretData>>,
-    /// How to handle missing secrets.
-    pub(super) missing_secrets: MissingSecretPolicy,
-    /// The active VIP CIDRs.
-    pub(super) vip_cidrs: Arc<ActiveVipCidrs>,
-    /// The addresses of the cluster's Services.
-    pub(super) kubernetes_services: KubernetesServices,
-}
-
-impl CrossMeshContext {
-    /// Returns the endpoints of a service in other zones.
-    pub(super) fn remote_service(&self, mesh: &str, service: &str) -> Option<&Arc<RemoteService>> {
-        self.ingress_routes.remotes.get(mesh)?.get(service)
-    }
-
-    /// Returns the certificates of all CAs: those of other meshes sorted by name, then that of
-    /// `own_mesh` (mesh-traffic §1.6).
-    pub(super) fn all_cas(&self, own_mesh: &str) -> Vec<Arc<SecretData>> {
-        let others = self.cas.iter().filter(|(mesh, _)| *mesh != own_mesh);
-        let others = others.map(|(_, ca)| ca);
-        others.chain(self.cas.get(own_mesh)).cloned().collect()
-    }
 }

@@ -7,11 +7,11 @@ use std::sync::Arc;
 use torii_proto::kuma::mesh::v1alpha1::external_service::networking::Tls;
 use torii_proto::kuma::system::v1alpha1::DataSource;
 use torii_proto::kuma::system::v1alpha1::data_source::Type;
+use torii_resource::kinds::mesh_external_service::ExternalSan;
+use torii_resource::kinds::mesh_tls::MeshTlsVersions;
 use torii_resource::meta::label;
 use torii_resource::tags::SERVICE;
 use torii_resource::{CompactMap, Resource, ResourceKey, Stamp, kinds};
-
-use crate::model::ListedEndpoint;
 
 /// A decoded ExternalService, or one endpoint of a MeshExternalService.
 #[derive(Clone, Debug, PartialEq)]
@@ -104,6 +104,29 @@ pub(crate) fn secret_name(source: &DataSource) -> Option<Arc<str>> {
         Some(Type::Secret(name)) => Some(Arc::from(name.as_str())),
         _ => None,
     }
+}
+
+/// The settings of a MeshExternalService's endpoint that an ExternalService does not have.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ListedEndpoint {
+    /// Index in `spec.endpoints`.
+    pub index: usize,
+    /// Lower values are preferred.
+    pub priority: u32,
+    /// Further names that the server's certificate may have.
+    pub alt_names: Vec<ExternalSan>,
+    /// The allowed TLS versions.
+    pub tls_versions: MeshTlsVersions,
+}
+
+/// The ExternalServices of one service.
+#[derive(Clone, Debug, PartialEq)]
+pub struct ExternalServiceView {
+    /// All ExternalServices of the service, sorted by name.
+    pub services: Vec<Arc<IndexedExternalService>>,
+    /// Whether the proxies may reach any of them, because a TrafficPermission allows it or the mesh
+    /// has no TrafficPermissions (gateway-xds §4.3).
+    pub permitted: bool,
 }
 
 #[cfg(test)]

@@ -6,27 +6,14 @@ use std::sync::Arc;
 
 use torii_proto::kuma::mesh::v1alpha1::external_service::networking::Tls;
 use torii_resource::kinds::mesh_external_service::{
-    ExternalDataSource, ExternalSan, ExternalTls, ExternalVerificationMode, MeshExternalServiceSpec,
+    ExternalDataSource, ExternalProtocol, ExternalTls, ExternalVerificationMode,
+    MeshExternalServiceSpec,
 };
-use torii_resource::kinds::mesh_tls::MeshTlsVersions;
 use torii_resource::tags::{PROTOCOL, SERVICE};
 use torii_resource::{ResourceKey, Stamp};
 
-use crate::model::mesh_service::external_protocol;
-use crate::model::{IndexedExternalService, secret_name};
-
-/// The settings of a MeshExternalService's endpoint that an ExternalService does not have.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ListedEndpoint {
-    /// Index in `spec.endpoints`.
-    pub index: usize,
-    /// Lower values are preferred.
-    pub priority: u32,
-    /// Further names that the server's certificate may have.
-    pub alt_names: Vec<ExternalSan>,
-    /// The allowed TLS versions.
-    pub tls_versions: MeshTlsVersions,
-}
+use crate::model::{IndexedExternalService, ListedEndpoint, secret_name};
+use crate::protocol::Protocol;
 
 impl IndexedExternalService {
     /// Converts the endpoints of a MeshExternalService whose generated name is `service`.
@@ -103,5 +90,14 @@ fn convert_tls(tls: &ExternalTls, first_host: Option<&str>) -> Tls {
             .filter(|name| !skips_names && !name.is_empty())
             .or(first_name),
         skip_hostname_verification: skips_names,
+    }
+}
+
+pub(super) fn external_protocol(spec: &MeshExternalServiceSpec) -> Protocol {
+    match spec.r#match.protocol {
+        ExternalProtocol::Tcp => Protocol::Tcp,
+        ExternalProtocol::Grpc => Protocol::Grpc,
+        ExternalProtocol::Http => Protocol::Http,
+        ExternalProtocol::Http2 => Protocol::Http2,
     }
 }

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use torii_proto::kuma::mesh::v1alpha1::dataplane::networking::outbound::BackendRef as OutboundRef;
 use torii_resource::json_kind::JsonKind as _;
 use torii_resource::kinds::MeshExternalService;
-use torii_resource::kinds::mesh_external_service::{ExternalProtocol, MeshExternalServiceSpec};
+use torii_resource::kinds::mesh_external_service::MeshExternalServiceSpec;
 use torii_resource::kinds::mesh_multi_zone_service::MeshMultiZoneServiceSpec;
 use torii_resource::kinds::mesh_service::MeshServiceSpec;
 use torii_resource::meta::label;
@@ -16,9 +16,10 @@ use torii_resource::targetref::{BackendRef, TargetKind, TargetRef};
 use torii_resource::{CompactMap, Resource, Violations};
 
 use crate::catalog::CatalogPort;
+use crate::model::external::ExternalServiceView;
+use crate::model::mesh_external::external_protocol;
 use crate::model::{RemoteService, Service};
 use crate::protocol::Protocol;
-use crate::view::ExternalServiceView;
 
 /// One port of a MeshService, MeshExternalService or MeshMultiZoneService, with its endpoints.
 #[derive(Clone, Debug, PartialEq)]
@@ -161,15 +162,6 @@ impl IndexedMeshService {
         };
         let zone = self.labels.get(label::ZONE);
         zone.filter(|zone| may_be_remote && !zone.is_empty() && *zone != own_zone)
-    }
-}
-
-pub(super) fn external_protocol(spec: &MeshExternalServiceSpec) -> Protocol {
-    match spec.r#match.protocol {
-        ExternalProtocol::Tcp => Protocol::Tcp,
-        ExternalProtocol::Grpc => Protocol::Grpc,
-        ExternalProtocol::Http => Protocol::Http,
-        ExternalProtocol::Http2 => Protocol::Http2,
     }
 }
 

@@ -13,8 +13,9 @@ use torii_resource::kinds::VirtualOutbound;
 use torii_vip::{HostnameSources, VipAllocator, VipLeases};
 
 use super::invalidation::HostnameGroup;
+use crate::index::context::CrossMeshContext;
 use crate::index::mesh::MeshIndex;
-use crate::index::tables::{CrossMeshContext, Tables};
+use crate::index::tables::Tables;
 use crate::view::MissingSecretPolicy;
 
 /// Returns whether the index runs without a control plane, and so without a VIP allocator.

@@ -8,9 +8,9 @@ use torii_resource::tags::SERVICE;
 use torii_resource::targetref::TargetKind;
 use torii_resource::{Resource, ResourceKey};
 
+use crate::index::context::CrossMeshContext;
 use crate::index::mesh::MeshIndex;
 use crate::index::reachability::Reachability;
-use crate::index::tables::CrossMeshContext;
 use crate::index::{AffectedProxies, split_result};
 use crate::model::{IndexedMeshService, SidecarProxy, outbound_backend};
 

@@ -11,8 +11,9 @@ use torii_resource::tags::Tags;
 use torii_resource::{Resource, ResourceKey, kinds, registry};
 
 use crate::index::hostnames::HostnameChanges;
-use crate::index::mesh::members::{invalidate_group, invalidate_groups, set_service_user};
+use crate::index::mesh::members::{invalidate_group, invalidate_groups};
 use crate::index::mesh::{DecodeResult, MeshIndex, is_kind};
+use crate::index::service_users::set_service_user;
 use crate::index::{AffectedProxies, split_result};
 use crate::model::{
     Gateway, IndexedDataplane, IndexedExternalService, IndexedMeshService, IndexedRoute,

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use crate::index::mesh::members::set_service_user;
+use crate::index::service_users::set_service_user;
 use crate::model::SidecarProxy;
 
 /// Sidecar names, indexed by the services that they may send to.

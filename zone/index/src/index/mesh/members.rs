@@ -1,12 +1,13 @@
 //! Maintains the membership of gateway groups, and invalidates their members when a group changes.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crate::index::AffectedProxies;
 use crate::index::group::GatewayGroup;
 use crate::index::mesh::MeshIndex;
 use crate::index::port_conflicts::GatewayAddressChange;
+use crate::index::service_users::set_service_user;
 use crate::model::{GatewayProxy, parse_ip};
 
 impl MeshIndex {
@@ -126,26 +127,5 @@ pub(super) fn invalidate_groups(
 ) {
     for group in groups.values_mut().filter(|group| predicate(group)) {
         invalidate_group(group, affected);
-    }
-}
-
-/// Records in the reverse index `users` whether `user`, a gateway group or a sidecar, uses
-/// `service`.
-pub(in crate::index) fn set_service_user(
-    users: &mut BTreeMap<Arc<str>, BTreeSet<Arc<str>>>,
-    service: &Arc<str>,
-    user: &Arc<str>,
-    uses: bool,
-) {
-    if uses {
-        users
-            .entry(service.clone())
-            .or_default()
-            .insert(user.clone());
-    } else if let Some(service_users) = users.get_mut(service) {
-        service_users.remove(user);
-        if service_users.is_empty() {
-            users.remove(service);
-        }
     }
 }

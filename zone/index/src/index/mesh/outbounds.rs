@@ -10,10 +10,11 @@ use torii_resource::kinds::TrafficRoute;
 use torii_resource::tags::{self, ANY, SERVICE, Tags};
 
 use crate::index::AffectedProxies;
+use crate::index::context::CrossMeshContext;
 use crate::index::hostnames::AllocatedHostnames;
 use crate::index::mesh::MeshIndex;
 use crate::index::reachability::Reachability;
-use crate::index::tables::{CrossMeshContext, ReferencedNames};
+use crate::index::tables::ReferencedNames;
 use crate::model::{
     Endpoint, MeshSettings, PackedSidecar, ProxyId, RemoteService, Service, SidecarProxy,
 };

@@ -10,7 +10,8 @@ use torii_resource::{KindEntry, Resource, ResourceKey};
 
 use crate::index::AffectedProxies;
 use crate::index::mesh::MeshIndex;
-use crate::index::mesh::members::{invalidate_group, set_service_user};
+use crate::index::mesh::members::invalidate_group;
+use crate::index::service_users::set_service_user;
 
 /// The policies of each sidecar, and the changes of the current batch.
 #[derive(Debug, Default)]

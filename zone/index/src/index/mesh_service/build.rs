@@ -10,14 +10,13 @@ use torii_resource::tags::{SERVICE, ZONE, match_rank};
 use torii_resource::targetref::TargetKind;
 
 use crate::catalog::CatalogPort;
+use crate::index::context::CrossMeshContext;
 use crate::index::dataplane::Dataplanes;
 use crate::index::mesh_service::MeshServices;
-use crate::index::tables::CrossMeshContext;
 use crate::model::{
-    IndexedExternalService, IndexedInbound, IndexedMeshService, RemoteEndpoint, RemoteService,
-    Service, ServiceBackend, ServiceDefinition,
+    ExternalServiceView, IndexedExternalService, IndexedInbound, IndexedMeshService,
+    RemoteEndpoint, RemoteService, Service, ServiceBackend, ServiceDefinition,
 };
-use crate::view::ExternalServiceView;
 
 /// Everything that the ports of a mesh's services are computed from.
 #[derive(Clone, Copy)]
