@@ -5,6 +5,7 @@
 //! unknown fields. Validation is left to the webhook and the control plane, because tightening a
 //! schema makes existing objects that violate it impossible to delete (kubernetes §D).
 
+mod group;
 pub(crate) mod schema;
 #[cfg(test)]
 mod tests;
@@ -24,11 +25,7 @@ use torii_resource::{Kind as _, KindEntry, Scope};
 
 use crate::gateway_instance::GatewayInstance;
 use crate::gateway_provisioner::GatewayParameters;
-
-/// API group of the custom resources, except for GatewayParameters.
-pub const GROUP: &str = "kuma.io";
-/// The only version of the API group.
-pub const VERSION: &str = "v1alpha1";
+pub use group::{GROUP, VERSION};
 
 /// Returns all CRDs, sorted by name.
 pub fn definitions() -> Vec<CustomResourceDefinition> {

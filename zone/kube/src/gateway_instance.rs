@@ -7,15 +7,18 @@
 
 mod apply;
 mod connections;
+pub(crate) mod context;
 mod controller;
 mod deployment;
 mod desired;
 mod duplicates;
 mod gateway;
+pub(crate) mod objects;
 mod observed;
 mod pod_failures;
 mod reconcile;
 mod service;
+pub(crate) mod settings;
 mod spec;
 mod status;
 mod template;
@@ -25,16 +28,18 @@ mod token;
 mod workload;
 
 pub(crate) use apply::{ReconcileError, record_digest};
+pub(crate) use context::InstanceContext;
 pub(crate) use controller::{
-    CONTROLLER, InstanceContext, MAX_CONCURRENT_RECONCILES, RetryAfter, catch_panic,
-    failure_backoff, lock, object_ref, owned_by, start, watch_owned,
+    CONTROLLER, MAX_CONCURRENT_RECONCILES, RetryAfter, catch_panic, failure_backoff, lock,
+    object_ref, owned_by, start, watch_owned,
 };
 pub(crate) use deployment::gateway_origin;
-pub(crate) use desired::{GatewaySettings, InstanceError, ObservedInstance};
-pub(crate) use observed::{ObservedDeployment, ObservedGatewayService};
+pub(crate) use objects::WorkloadObjects;
+pub(crate) use observed::{ObservedDeployment, ObservedGatewayService, ObservedInstance};
 pub(crate) use reconcile::{RESYNC_INTERVAL, ReconcileState, apply_workload, inspect_pods};
 pub(crate) use service::service_port;
-pub(crate) use spec::{GatewayInstance, InstanceSpec, ServiceType, resolve_mesh};
-pub(crate) use status::{service_addresses, unavailable_message};
-pub(crate) use template::{PodTemplate, ServiceTemplate, TemplateMeta};
-pub(crate) use workload::{GatewayWorkload, WorkloadObjects};
+pub(crate) use settings::GatewaySettings;
+pub(crate) use spec::{GatewayInstance, InstanceSpec, resolve_mesh};
+pub(crate) use status::{InstanceError, service_addresses, unavailable_message};
+pub(crate) use template::{PodTemplate, ServiceTemplate, ServiceType, TemplateMeta};
+pub(crate) use workload::GatewayWorkload;

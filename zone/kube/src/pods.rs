@@ -5,6 +5,7 @@
 
 mod bypass;
 mod cache;
+pub(crate) mod context;
 mod controller;
 mod dataplane;
 mod endpoint_slices;
@@ -22,7 +23,8 @@ mod token;
 mod token_issuer;
 mod workload;
 
-pub(crate) use controller::{CONTROLLER, PodContext, start};
+pub(crate) use context::{CONTROLLER, PodContext};
+pub(crate) use controller::start;
 pub(crate) use gc::delete_orphans;
 pub(crate) use observed::{SIDECAR, StringMap, parse_bool};
 pub(crate) use ownership::PodOrigin;

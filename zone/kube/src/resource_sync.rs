@@ -7,13 +7,14 @@
 
 mod controller;
 mod convert;
+mod object_kind;
 mod secret_type;
 mod served_condition;
 mod state;
 mod status_poll;
 mod tls_secrets;
 
-use controller::api_resource;
 pub(crate) use controller::{CONTROLLER, ResourceSyncContext, kinds, start, target_mode};
 pub(crate) use convert::{CLUSTER_LABEL, ClusterOrigin, ConvertedObject};
+use object_kind::api_resource;
 pub(crate) use state::{ApplyResult, StoredResource, SyncState};

@@ -5,12 +5,13 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use torii_api_types::status::Status;
+use torii_auth::local_ca::CA_CERTIFICATE;
 use torii_auth::tls::write_private;
 use torii_client::context::{ContextError, ContextFile, ControlPlaneTarget, RedactedString};
 use torii_client::{ConnectVia, ProxyVariables};
 use torii_resource::Mode;
 
-use super::{ControlPlaneClient, ControlPlaneError, admin_socket, trust_bundle};
+use super::{ControlPlaneClient, ControlPlaneError, admin_socket};
 
 /// Lifetime of a reissued admin token: ten years, like the initial one.
 const ADMIN_TOKEN_TTL: &str = "87600h";
@@ -46,7 +47,7 @@ impl ConnectedControlPlane {
     /// Returns a message if the file is invalid or the control plane does not respond.
     pub(crate) async fn connect(file: &Path) -> Result<Self, String> {
         let mut target = read_context(file).map_err(|error| error.to_string())?;
-        let (ca_file, ca) = trust_bundle::node_trust_bundle(file).unzip();
+        let (ca_file, ca) = node_trust_bundle(file).unzip();
         target.ca = ca.unwrap_or(target.ca);
         let via = ConnectVia::Proxy(ProxyVariables::from_env());
         let mut client = ControlPlaneClient::new(&target, &via)?;
@@ -117,6 +118,14 @@ fn read_context(file: &Path) -> Result<ControlPlaneTarget, ContextError> {
     })?;
     let (_, context) = contexts.select(None, file)?;
     ControlPlaneTarget::from_context(context, file.parent().unwrap_or_else(|| Path::new("")))
+}
+
+/// Returns the path and PEM contents of the trust bundle of the global node next to a context file.
+/// `None` if there is no node, as in a zone.
+pub(super) fn node_trust_bundle(context: &Path) -> Option<(PathBuf, String)> {
+    let file = context.with_file_name("node").join(CA_CERTIFICATE);
+    let pem = fs::read_to_string(&file).ok()?;
+    Some((file, pem))
 }
 
 #[cfg(test)]

@@ -4,19 +4,8 @@
 //! bundle, including rotations that happened while this process was not running.
 
 use std::fs;
-use std::path::{Path, PathBuf};
-
-use torii_auth::local_ca::CA_CERTIFICATE;
 
 use super::{ConnectedControlPlane, ControlPlaneError};
-
-/// Returns the path and PEM contents of the trust bundle of the global node next to a context file.
-/// `None` if there is no node, as in a zone.
-pub(super) fn node_trust_bundle(context: &Path) -> Option<(PathBuf, String)> {
-    let file = context.with_file_name("node").join(CA_CERTIFICATE);
-    let pem = fs::read_to_string(&file).ok()?;
-    Some((file, pem))
-}
 
 impl ConnectedControlPlane {
     /// Returns `true` if the node's trust bundle has changed since the connection was made.

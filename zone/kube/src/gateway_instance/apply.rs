@@ -11,7 +11,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
-use super::desired::InstanceError;
+use super::status::InstanceError;
 use super::workload::{GatewayWorkload, is_controlled_by};
 use crate::cluster::{self, ApiError, FIELD_MANAGER, patch_params};
 

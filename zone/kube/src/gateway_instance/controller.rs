@@ -12,7 +12,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use kube::runtime::controller::{self, Action, Controller};
 use kube::runtime::reflector::{ObjectRef, Store};
 use kube::runtime::watcher;
-use kube::{Api, Client, Resource, ResourceExt};
+use kube::{Api, Resource, ResourceExt};
 use serde::de::DeserializeOwned;
 use tokio::sync::watch::{Receiver, Sender};
 use tokio::time::Instant;
@@ -20,22 +20,21 @@ use tokio_stream::wrappers::WatchStream;
 use torii_resource::Kind as _;
 use torii_resource::kinds::MeshGateway;
 use torii_resource::tags::SERVICE;
-use torii_runtime::{Backoff, Readiness};
+use torii_runtime::Backoff;
 
 use super::connections::{LostConnections, ReadyInstance};
-use super::desired::{GatewaySettings, ObservedInstance};
+use super::context::InstanceContext;
 use super::duplicates::InstancesByGateway;
 use super::gateway::GatewayPorts;
-use super::observed::{ObservedDeployment, ObservedGatewayService};
+use super::observed::{ObservedDeployment, ObservedGatewayService, ObservedInstance};
 use super::reconcile::{ReconcileInput, ReconcileState, reconcile};
 use super::spec::GatewayInstance;
 use super::workload::is_controlled_by;
 use crate::cluster::{
-    CachedObjectChange, FIELD_MANAGER, MANAGED_BY_LABEL, NamespaceCache, NamespacedName,
-    ObjectCache, namespaced_name, trim_metadata, watch, watch_config,
+    CachedObjectChange, FIELD_MANAGER, MANAGED_BY_LABEL, NamespacedName, ObjectCache,
+    namespaced_name, trim_metadata, watch, watch_config,
 };
 use crate::control_plane::{ControlPlaneClient, ProxyKeys};
-use crate::events::EventRecorder;
 use crate::telemetry::{self, QueueTicket};
 
 /// Name of this controller in logs and metrics.
@@ -45,25 +44,6 @@ pub(crate) const MAX_CONCURRENT_RECONCILES: u16 = 16;
 
 /// How often ready pods are compared with connected proxies. The zone has no watch for its status.
 const CONNECTION_CHECK_INTERVAL: Duration = Duration::from_secs(10);
-
-/// Clients and settings of the controllers that deploy gateways.
-#[derive(Clone)]
-pub(crate) struct InstanceContext {
-    /// Kubernetes API client.
-    pub(crate) client: Client,
-    /// Readiness of the process, which waits for the initial lists.
-    pub(crate) readiness: Readiness,
-    /// Namespaces of the cluster.
-    pub(crate) namespaces: NamespaceCache,
-    /// Zone control plane that the gateways connect to.
-    pub(crate) zone: ControlPlaneClient,
-    /// PEM-encoded CA certificate of the zone.
-    pub(crate) ca: String,
-    /// Settings shared by all instances.
-    pub(crate) settings: GatewaySettings,
-    /// Recorder of Kubernetes Events.
-    pub(crate) events: EventRecorder,
-}
 
 /// What the controller knows about the zone.
 #[derive(Clone, Default)]

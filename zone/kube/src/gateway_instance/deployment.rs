@@ -15,8 +15,8 @@ use kube::ResourceExt as _;
 use serde_json::json;
 use torii_resource::meta::label;
 
-use super::desired::GatewaySettings;
 use super::observed::ObservedDeployment;
+use super::settings::GatewaySettings;
 use super::template::TemplateMeta;
 use super::token::{self, TokenAnnotation};
 use super::workload::GatewayWorkload;

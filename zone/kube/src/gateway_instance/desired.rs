@@ -5,56 +5,13 @@ use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::api::core::v1::{Namespace, Service, ServicePort};
 
 use super::gateway::{GatewayPorts, select_gateway};
-use super::observed::{ObservedDeployment, ObservedGatewayService};
+use super::observed::ObservedInstance;
 use super::service::service_port;
-use super::spec::{GatewayInstance, InstanceStatus, ServiceType};
-use super::status::build_status;
+use super::settings::GatewaySettings;
+use super::spec::{GatewayInstance, InstanceStatus};
+use super::status::{InstanceError, build_status};
+use super::template::ServiceType;
 use super::token::TokenAnnotation;
-use crate::control_plane::ProxyKeys;
-use crate::proxy::ProxySettings;
-
-/// Settings shared by all instances in a cluster.
-#[derive(Clone, Debug, PartialEq)]
-pub(crate) struct GatewaySettings {
-    /// Image and default resources of the gateway container.
-    pub(crate) proxy: ProxySettings,
-    /// Unique cluster ID.
-    pub(crate) cluster: String,
-    /// Name of the zone.
-    pub(crate) zone: String,
-    /// URL of the zone's xDS port, e.g. `https://torii-zone.torii-system:5678`.
-    pub(crate) xds_address: String,
-    /// Digest of the zone's CA certificate.
-    pub(crate) ca_digest: String,
-}
-
-/// Observed state of an instance.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct ObservedInstance {
-    pub(crate) service: Option<ObservedGatewayService>,
-    pub(crate) deployment: Option<ObservedDeployment>,
-    /// Namespace and name of another instance that serves the same gateway.
-    pub(crate) duplicate: Option<(String, String)>,
-    /// Why the pods are not ready, if they have been inspected.
-    pub(crate) pod_failure: Option<String>,
-    /// Number of proxies that are connected to the zone, if that is less than the ready pods.
-    pub(crate) connected: Option<usize>,
-    /// The zone's signing keys for dataplane tokens.
-    pub(crate) keys: ProxyKeys,
-}
-
-/// Error that prevents an instance from reaching its desired state.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum InstanceError {
-    /// An object of this kind has the instance's name but another owner.
-    NameConflict(&'static str),
-    /// The instance or its MeshGateway is invalid.
-    Invalid(String),
-    /// The API server rejected an object of this kind with this message.
-    ApplyFailed(&'static str, String),
-    /// The zone failed to issue a dataplane token, with this message.
-    TokenIssueFailed(String),
-}
 
 /// Desired state of an instance. An object that is `None` is left unchanged.
 #[derive(Clone, Debug)]

@@ -7,7 +7,8 @@ use kube::core::ObjectMeta;
 use kube::{Resource, ResourceExt as _};
 use serde::{Deserialize, Deserializer};
 
-use super::spec::ServiceType;
+use super::template::ServiceType;
+use crate::control_plane::ProxyKeys;
 
 /// Observed Service of an instance.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize, Resource)]
@@ -81,6 +82,21 @@ fn observed_metadata<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Objec
     });
     entries.shrink_to_fit();
     Ok(meta)
+}
+
+/// Observed state of an instance.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct ObservedInstance {
+    pub(crate) service: Option<ObservedGatewayService>,
+    pub(crate) deployment: Option<ObservedDeployment>,
+    /// Namespace and name of another instance that serves the same gateway.
+    pub(crate) duplicate: Option<(String, String)>,
+    /// Why the pods are not ready, if they have been inspected.
+    pub(crate) pod_failure: Option<String>,
+    /// Number of proxies that are connected to the zone, if that is less than the ready pods.
+    pub(crate) connected: Option<usize>,
+    /// The zone's signing keys for dataplane tokens.
+    pub(crate) keys: ProxyKeys,
 }
 
 #[cfg(test)]

@@ -11,13 +11,16 @@ use serde_json::json;
 use torii_runtime::clock;
 
 use super::apply::{AppliedManifest, ReconcileError, apply_if_changed};
-use super::controller::InstanceContext;
-use super::desired::{DesiredInstance, InstanceError, ObservedInstance, desired_state};
+use super::context::InstanceContext;
+use super::desired::{DesiredInstance, desired_state};
 use super::gateway::GatewayPorts;
+use super::objects::WorkloadObjects;
+use super::observed::ObservedInstance;
 use super::pod_failures;
 use super::spec::GatewayInstance;
+use super::status::InstanceError;
 use super::token::{TOKEN_ANNOTATION, TOKEN_TTL, build_secret, secret_name};
-use super::workload::{GatewayWorkload, WorkloadObjects};
+use super::workload::GatewayWorkload;
 use crate::cluster::{self, ApiError, patch_params};
 
 /// Interval for reconciling an unchanged instance, which renews a token past half of its lifetime.

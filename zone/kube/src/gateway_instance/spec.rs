@@ -15,8 +15,7 @@ use torii_resource::gateway_api::GATEWAY_TAG;
 use torii_resource::meta::label;
 use torii_resource::tags::{SERVICE, Tags, ZONE};
 
-use super::template::{PodTemplate, ServiceTemplate, TemplateMeta};
-use super::workload::GatewayWorkload;
+use super::template::{PodTemplate, ServiceTemplate, ServiceType};
 use crate::crds::{GROUP, VERSION, schema};
 use crate::proxy::ProxyAnnotations;
 
@@ -102,30 +101,6 @@ impl<'de> Deserialize<'de> for InstanceSpec {
 impl Serialize for InstanceSpec {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         Self::serialize(self, serializer)
-    }
-}
-
-/// Service type, which determines how clients outside the cluster reach the gateway.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize, JsonSchema)]
-pub(crate) enum ServiceType {
-    /// Exposed through the cloud provider's load balancer.
-    #[default]
-    LoadBalancer,
-    /// Not exposed outside the cluster.
-    #[serde(rename = "ClusterIP")]
-    ClusterIp,
-    /// Exposed on a port of every node.
-    NodePort,
-}
-
-impl ServiceType {
-    /// Returns the Kubernetes name of the type.
-    pub(crate) fn as_str(self) -> &'static str {
-        match self {
-            Self::LoadBalancer => "LoadBalancer",
-            Self::ClusterIp => "ClusterIP",
-            Self::NodePort => "NodePort",
-        }
     }
 }
 
@@ -246,19 +221,6 @@ impl GatewayInstance {
             uid: self.metadata.uid.clone().unwrap_or_default(),
             controller: Some(true),
             block_owner_deletion: Some(true),
-        }
-    }
-
-    /// Returns the proxies that run for this instance.
-    pub(crate) fn workload(&self) -> GatewayWorkload {
-        GatewayWorkload {
-            name: self.name().to_owned(),
-            namespace: self.namespace().to_owned(),
-            owner: self.owner_reference(),
-            selector: BTreeMap::from([("app".to_owned(), self.name().to_owned())]),
-            tags: self.tags(""),
-            metadata: TemplateMeta::default(),
-            spec: self.spec.clone(),
         }
     }
 }

@@ -5,10 +5,10 @@ use jiff::Timestamp;
 use k8s_openapi::api::apps::v1::DeploymentCondition;
 use serde_json::json;
 
-use super::desired::{InstanceError, ObservedInstance};
 use super::gateway::GatewayPorts;
-use super::observed::{ObservedDeployment, ObservedGatewayService};
-use super::spec::{GatewayInstance, InstanceStatus, ServiceType};
+use super::observed::{ObservedDeployment, ObservedGatewayService, ObservedInstance};
+use super::spec::{GatewayInstance, InstanceStatus};
+use super::template::ServiceType;
 use crate::conditions::{ConditionStatus, StatusCondition, merge_conditions};
 
 const READY: &str = "Ready";
@@ -219,4 +219,17 @@ pub(crate) fn service_addresses(
         .filter(|address| !address.is_empty() && *address != "None")
         .cloned()
         .collect()
+}
+
+/// Error that prevents an instance from reaching its desired state.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum InstanceError {
+    /// An object of this kind has the instance's name but another owner.
+    NameConflict(&'static str),
+    /// The instance or its MeshGateway is invalid.
+    Invalid(String),
+    /// The API server rejected an object of this kind with this message.
+    ApplyFailed(&'static str, String),
+    /// The zone failed to issue a dataplane token, with this message.
+    TokenIssueFailed(String),
 }

@@ -8,7 +8,6 @@ use k8s_openapi::api::core::v1::{
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::spec::ServiceType;
 use crate::crds::schema;
 
 /// Additional annotations and labels.
@@ -144,4 +143,28 @@ pub(crate) struct PodTemplateContainer {
 #[serde(rename_all = "camelCase", default)]
 pub(crate) struct ContainerTemplateSecurity {
     pub(crate) read_only_root_filesystem: Option<bool>,
+}
+
+/// Service type, which determines how clients outside the cluster reach the gateway.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize, JsonSchema)]
+pub(crate) enum ServiceType {
+    /// Exposed through the cloud provider's load balancer.
+    #[default]
+    LoadBalancer,
+    /// Not exposed outside the cluster.
+    #[serde(rename = "ClusterIP")]
+    ClusterIp,
+    /// Exposed on a port of every node.
+    NodePort,
+}
+
+impl ServiceType {
+    /// Returns the Kubernetes name of the type.
+    pub(crate) fn as_str(self) -> &'static str {
+        match self {
+            Self::LoadBalancer => "LoadBalancer",
+            Self::ClusterIp => "ClusterIP",
+            Self::NodePort => "NodePort",
+        }
+    }
 }

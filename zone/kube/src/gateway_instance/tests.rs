@@ -7,9 +7,10 @@ use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Namespace;
 use serde_json::{Value, json};
 
-use super::desired::{DesiredInstance, GatewaySettings, ObservedInstance, desired_state};
+use super::desired::{DesiredInstance, desired_state};
 use super::gateway::{GatewayPorts, select_gateway};
-use super::observed::ObservedGatewayService;
+use super::observed::{ObservedGatewayService, ObservedInstance};
+use super::settings::GatewaySettings;
 use super::spec::{GatewayInstance, InstanceStatus};
 use super::workload::is_controlled_by;
 use crate::control_plane::ProxyKeys;

@@ -9,7 +9,7 @@ use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::Secret;
 use kube::ResourceExt as _;
 
-use super::desired::ObservedInstance;
+use super::observed::ObservedInstance;
 use super::template::TemplateMeta;
 use super::workload::GatewayWorkload;
 use crate::control_plane::ProxyKey;

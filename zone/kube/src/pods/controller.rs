@@ -12,49 +12,27 @@ use serde_json::Value;
 use tokio::time::Instant;
 use torii_resource::kinds::{Dataplane, KubernetesService, Mesh};
 use torii_resource::{Kind as _, ResourceKey};
-use torii_runtime::Readiness;
 
 use super::cache::{AffectedObjects, CacheEvent, PodCache};
+use super::context::{CONTROLLER, PodContext};
 use super::dataplane::PodRole;
 use super::endpoint_slices::CUSTOM_SLICES;
 use super::gc::resource_key;
 use super::observed::SlimPod;
-use super::ownership::{PodOrigin, SELF_REGISTERED_KINDS};
+use super::ownership::SELF_REGISTERED_KINDS;
 use super::token_issuer::PodTokenIssuer;
 use crate::cluster::{
-    ApiError, BatchQueue, MAX_CONCURRENT_WRITES, NamespaceCache, NamespacedName, patch_params,
-    watch, watch_config,
+    ApiError, BatchQueue, MAX_CONCURRENT_WRITES, NamespacedName, patch_params, watch, watch_config,
 };
+use crate::control_plane::ProxyKeys;
 use crate::control_plane::mirror::{self, MirrorEvent};
-use crate::control_plane::{ControlPlaneClient, ProxyKeys};
 use crate::events::EventRecorder;
 use crate::mesh_ca::{CA_UNAVAILABLE, CaErrorsByMesh, poll_ca_errors};
 use crate::resource_sync::{ApplyResult, ClusterOrigin, StoredResource, SyncState};
 use crate::telemetry;
 
-/// Name of this controller in logs and metrics.
-pub(crate) const CONTROLLER: &str = "pods";
 /// Interval for checking which tokens need renewal.
 const TOKEN_CHECK_INTERVAL: Duration = Duration::from_secs(3600);
-
-/// Clients and settings of the pod controller.
-#[derive(Clone)]
-pub(crate) struct PodContext {
-    /// Kubernetes API client.
-    pub(crate) client: Client,
-    /// Readiness of the process, which waits for the initial lists.
-    pub(crate) readiness: Readiness,
-    /// Namespaces of the cluster.
-    pub(crate) namespaces: NamespaceCache,
-    /// Zone control plane that the sidecars connect to.
-    pub(crate) zone: ControlPlaneClient,
-    /// PEM-encoded CA certificate of the zone.
-    pub(crate) ca: String,
-    /// Identifies the resources that belong to this cluster's pods.
-    pub(crate) origin: PodOrigin,
-    /// Recorder of Kubernetes Events.
-    pub(crate) events: EventRecorder,
-}
 
 enum ControllerEvent {
     Cluster(CacheEvent),

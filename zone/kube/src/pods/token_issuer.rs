@@ -11,7 +11,7 @@ use tokio::time::Instant;
 use torii_runtime::clock;
 
 use super::cache::PodCache;
-use super::controller::{CONTROLLER, PodContext};
+use super::context::{CONTROLLER, PodContext};
 use super::observed::SlimPod;
 use super::token::{IssuedPodToken, TOKEN_TTL};
 use crate::cluster::{

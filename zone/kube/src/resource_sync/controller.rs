@@ -1,8 +1,7 @@
 //! Controller loop that syncs Kubernetes objects to the control plane.
 
 use futures::StreamExt as _;
-use k8s_openapi::api::core::v1::Secret as CoreSecret;
-use kube::core::{ApiResource, DynamicObject, GroupVersionKind};
+use kube::core::DynamicObject;
 use kube::{Api, Client};
 use tokio::time::Instant;
 use torii_api_types::status::Status;
@@ -11,6 +10,7 @@ use torii_resource::{Descriptor, Kind as _, Mode};
 use torii_runtime::{Readiness, clock};
 
 use super::convert::ClusterOrigin;
+use super::object_kind::{api_resource, core_secret_selector};
 use super::state::{ObjectId, StoredResource, SyncState};
 use super::status_poll::PollSchedule;
 use crate::cluster::{BatchQueue, GuardedEvent, watch, watch_config};
@@ -149,25 +149,6 @@ pub(crate) fn target_mode<'a>(
     colocated
         .filter(|zone| !accepts(primary) && accepts(zone))
         .unwrap_or(primary)
-}
-
-/// Returns the field selector of the core Secrets that back a kind, or `None` for a custom
-/// resource.
-fn core_secret_selector(kind: &Descriptor) -> Option<&'static str> {
-    if kind.name == Secret::DESCRIPTOR.name {
-        // A selector cannot list both types. Helm's Secrets are excluded because they are large.
-        return Some("type!=helm.sh/release.v1");
-    }
-    (kind.name == GlobalSecret::DESCRIPTOR.name).then_some("type=system.kuma.io/global-secret")
-}
-
-/// Returns the Kubernetes resource whose objects are synced as `kind`.
-pub(super) fn api_resource(kind: &Descriptor) -> ApiResource {
-    if core_secret_selector(kind).is_some() {
-        return ApiResource::erase::<CoreSecret>(&());
-    }
-    let gvk = GroupVersionKind::gvk(crds::GROUP, crds::VERSION, kind.name);
-    ApiResource::from_gvk_with_plural(&gvk, &crds::plural(kind))
 }
 
 #[cfg(test)]

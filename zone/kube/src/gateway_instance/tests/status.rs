@@ -3,7 +3,9 @@
 use serde_json::{Value, json};
 
 use super::{applied, default_instance, desired_for, edge_gateway, now, ready, settings};
-use crate::gateway_instance::desired::{InstanceError, ObservedInstance, desired_state};
+use crate::gateway_instance::desired::desired_state;
+use crate::gateway_instance::observed::ObservedInstance;
+use crate::gateway_instance::status::InstanceError;
 
 #[test]
 fn missing_gateway_keeps_objects_and_is_reported() {

@@ -3,7 +3,9 @@
 use serde_json::json;
 
 use super::{desired_for, edge_gateway, instance, now, settings};
-use crate::gateway_instance::desired::{GatewaySettings, ObservedInstance, desired_state};
+use crate::gateway_instance::desired::desired_state;
+use crate::gateway_instance::observed::ObservedInstance;
+use crate::gateway_instance::settings::GatewaySettings;
 use crate::proxy::ProxySettings;
 
 #[test]

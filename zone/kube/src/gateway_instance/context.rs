@@ -1,0 +1,29 @@
+//! The clients and settings of the MeshGatewayInstance controller.
+
+use kube::Client;
+
+use torii_runtime::Readiness;
+
+use super::settings::GatewaySettings;
+use crate::cluster::NamespaceCache;
+use crate::control_plane::ControlPlaneClient;
+use crate::events::EventRecorder;
+
+/// Clients and settings of the controllers that deploy gateways.
+#[derive(Clone)]
+pub(crate) struct InstanceContext {
+    /// Kubernetes API client.
+    pub(crate) client: Client,
+    /// Readiness of the process, which waits for the initial lists.
+    pub(crate) readiness: Readiness,
+    /// Namespaces of the cluster.
+    pub(crate) namespaces: NamespaceCache,
+    /// Zone control plane that the gateways connect to.
+    pub(crate) zone: ControlPlaneClient,
+    /// PEM-encoded CA certificate of the zone.
+    pub(crate) ca: String,
+    /// Settings shared by all instances.
+    pub(crate) settings: GatewaySettings,
+    /// Recorder of Kubernetes Events.
+    pub(crate) events: EventRecorder,
+}
