@@ -7,7 +7,7 @@ use std::sync::Arc;
 use torii_index::{SidecarView, UpstreamView, ViewChanges};
 use torii_ir::{Diagnostic, Diagnostics};
 
-use crate::interner::XdsInterner;
+use crate::interner::resources::ResourceInterner;
 use crate::sidecar::outbound;
 use crate::sidecar::outbound_cache::{OutboundCache, OutboundKey, RenderedOutbound};
 use torii_render::DataplaneFeatures;
@@ -50,14 +50,14 @@ pub(super) struct IncrementalOutbounds {
     view: SidecarView,
     features: DataplaneFeatures,
     pub(super) rendered: RenderedOutbounds,
-    interner: XdsInterner,
+    interner: ResourceInterner,
 }
 
 impl IncrementalOutbounds {
     pub(super) fn new(
         view: SidecarView,
         features: DataplaneFeatures,
-        interner: XdsInterner,
+        interner: ResourceInterner,
     ) -> Self {
         let mut rendered = RenderedOutbounds::new(&view, &features);
         rendered.snapshot = interner.intern_snapshot(&split_sidecar_listeners(&rendered.snapshot));
@@ -365,7 +365,7 @@ fn owners_by_resource(
 /// resources are kept.
 fn replace_listener(
     snapshot: &mut XdsSnapshot,
-    interner: &XdsInterner,
+    interner: &ResourceInterner,
     before: Option<XdsResource>,
     after: Option<XdsResource>,
 ) {

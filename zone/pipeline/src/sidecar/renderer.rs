@@ -58,10 +58,13 @@ impl SidecarRenderer {
         identity: Option<Arc<ProxyIdentity>>,
         features: DataplaneFeatures,
     ) -> Rendered {
-        let interner = &self.interner;
-        let shared_outbounds = interner.sidecars().outbounds(&view, &features, interner);
-        let dns_table = dns_mode(&view, &features)
-            .map(|mode| interner.sidecars().dns_table(&view, &features, mode));
+        let XdsInterner {
+            resources: interner,
+            sidecars,
+        } = &self.interner;
+        let shared_outbounds = sidecars.outbounds(&view, &features, interner);
+        let dns_table =
+            dns_mode(&view, &features).map(|mode| sidecars.dns_table(&view, &features, mode));
         let outbounds = lock(&shared_outbounds);
         let cache = &outbounds.rendered.cache;
         let inputs = OwnInputs {

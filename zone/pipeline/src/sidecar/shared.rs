@@ -19,7 +19,7 @@ use torii_translate::policy::access_log;
 use torii_vip::ActiveVipCidrs;
 
 use super::outbounds::IncrementalOutbounds;
-use crate::interner::XdsInterner;
+use crate::interner::resources::ResourceInterner;
 use crate::sidecar::outbound::dns_table;
 use torii_render::ecds::split_listener;
 use torii_render::{DataplaneFeatures, DnsMode};
@@ -61,7 +61,7 @@ impl SharedSidecarState {
         &self,
         view: &SidecarView,
         features: &DataplaneFeatures,
-        interner: &XdsInterner,
+        interner: &ResourceInterner,
     ) -> Shared<IncrementalOutbounds> {
         let mut view = view.clone();
         let mut logs = view
