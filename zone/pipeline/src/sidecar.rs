@@ -18,7 +18,6 @@ use torii_ir::SecretName;
 use torii_ir::{DiagnosticLocation, Diagnostics};
 use torii_resource::ResourceKey;
 use torii_resource::kinds;
-use torii_translate::last_known_good;
 use torii_translate::outbound::AddressOutbound;
 use torii_translate::tls::CaBundle;
 
@@ -32,6 +31,7 @@ use torii_render::ProxyIdentity;
 use torii_render::tls::secret;
 use torii_render::{DataplaneFeatures, DnsMode};
 use torii_render::{Rendered, TypeUrl, XdsSnapshot};
+use torii_translate::versions;
 
 use outbounds::RenderedOutbounds;
 pub use renderer::SidecarRenderer;
@@ -231,7 +231,7 @@ fn parse_ca(
     placeholders: bool,
 ) -> (Option<CaBundle>, Option<String>) {
     match ca {
-        Some(ca) => last_known_good::parse_secret(ca, |pem| CaBundle::parse(pem)),
+        Some(ca) => versions::parse_secret(ca, |pem| CaBundle::parse(pem)),
         None if placeholders => (Some(CaBundle::placeholder()), None),
         None => {
             let reason = "the CA certificates are not available yet, so no peer is trusted until they arrive";

@@ -8,6 +8,7 @@ pub(crate) mod backends;
 mod clusters;
 mod http;
 mod listeners;
+mod port;
 mod service;
 mod stream;
 pub(crate) mod xds_names;

@@ -24,6 +24,7 @@ pub mod policy;
 mod routing;
 pub mod tls;
 pub mod upstream;
+pub mod versions;
 mod wildcard;
 
 pub use gateway::{ProxyTranslator, Translation, Translator};

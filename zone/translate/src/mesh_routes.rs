@@ -7,4 +7,5 @@ pub(crate) mod hosts;
 pub(crate) mod http_route;
 pub(crate) mod http_rule;
 pub(crate) mod listener_rules;
+pub(crate) mod selection;
 pub(crate) mod tcp_route;

@@ -3,6 +3,7 @@
 
 pub mod backend;
 pub mod cluster;
+mod destination;
 pub(crate) mod external;
 pub mod name;
 pub mod policies;

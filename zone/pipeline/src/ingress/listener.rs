@@ -14,7 +14,7 @@ use torii_proto::envoy::extensions::filters::network::tcp_proxy::v3::tcp_proxy::
 use torii_proto::envoy::google::protobuf::BoolValue;
 
 use crate::ingress::sni_route::SniRoute;
-use crate::sidecar::inbound::cluster::IDLE_TIMEOUT_MILLIS;
+use crate::sidecar::inbound::traffic::IDLE_TIMEOUT_MILLIS;
 use torii_render::XdsResource;
 use torii_render::cluster::BUFFER_LIMIT;
 use torii_render::stats;

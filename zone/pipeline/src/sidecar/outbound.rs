@@ -9,6 +9,8 @@ pub(super) mod dns_table;
 mod http;
 mod listener;
 pub(super) mod passthrough;
+mod passthrough_chain;
+mod settings;
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -30,7 +32,7 @@ use torii_translate::upstream::policies::{PolicySource, tags_header};
 
 use crate::patch::sidecar::patch_outbound;
 use crate::sidecar::SidecarTelemetry;
-use crate::sidecar::outbound::listener::OutboundSettings;
+use crate::sidecar::outbound::settings::OutboundSettings;
 use crate::sidecar::outbound_cache::{OutboundCache, OutboundKey, RenderedOutbound};
 use torii_render::DataplaneFeatures;
 use torii_render::{TypeUrl, XdsResource, XdsSnapshot};

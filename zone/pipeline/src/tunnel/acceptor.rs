@@ -19,7 +19,7 @@ use torii_proto::envoy::extensions::upstreams::http::v3::http_protocol_options::
 };
 
 use crate::ingress::listener::sni_match;
-use crate::sidecar::inbound::cluster::IDLE_TIMEOUT_MILLIS;
+use crate::sidecar::inbound::traffic::IDLE_TIMEOUT_MILLIS;
 use crate::tunnel::message::{ReverseConnectionClusterConfig, ReverseTunnel, Validation};
 use crate::tunnel::{PING_INTERVAL_MILLIS, base_cluster, http2_options, no_idle_timeout};
 use torii_render::cluster::BUFFER_LIMIT;

@@ -10,7 +10,6 @@ use torii_proto::envoy::config::route::v3::{RetryPolicy, RouteAction, WeightedCl
 use torii_proto::envoy::google::protobuf::BoolValue;
 use torii_proto::envoy::r#type::matcher::v3::RegexMatchAndSubstitute;
 
-use crate::gateway::route::HostContext;
 use crate::gateway::tags;
 use crate::policy::{load_balancer, retry};
 use crate::route_match;
@@ -137,4 +136,13 @@ pub(super) fn full_path_rewrite(path: &str) -> RegexMatchAndSubstitute {
         pattern: Some(route_match::regex(".*")),
         substitution: path.replace('\\', "\\\\"),
     }
+}
+
+/// The inputs for encoding a route, other than the route.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct HostContext<'a> {
+    /// Value of the tags header.
+    pub(super) tags: &'a str,
+    /// Retry policy of the virtual host. A route carries its own policy only if it differs.
+    pub(super) retry: Option<&'a RetryPolicy>,
 }

@@ -17,6 +17,7 @@ use torii_proto::envoy::config::route::v3::{
 use torii_proto::envoy::google::protobuf::{BoolValue, UInt64Value};
 
 use crate::filters::{self, rate_limit};
+use crate::gateway::action::HostContext;
 use crate::gateway::{action, redirect, tags};
 use crate::policy::retry;
 use crate::route_match;
@@ -104,15 +105,6 @@ pub(super) fn write_host_tail(host: &ir::VirtualHost, virtual_host: &mut Vec<u8>
 
 fn retries_safe_methods(action: &Action) -> bool {
     matches!(action, Action::Forward(forward) if forward.traffic.retry.as_ref().is_some_and(|retry| retry.safe_methods))
-}
-
-/// The inputs for encoding a route, other than the route.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct HostContext<'a> {
-    /// Value of the tags header.
-    pub(super) tags: &'a str,
-    /// Retry policy of the virtual host. A route carries its own policy only if it differs.
-    pub(super) retry: Option<&'a RetryPolicy>,
 }
 
 /// Encodes a route and appends it to an encoded virtual host. Some routes need several Envoy

@@ -12,7 +12,8 @@ use bytes::Bytes;
 
 use torii_ir::{self as ir, Action, Target};
 
-use crate::gateway::route::{self, HostContext};
+use crate::gateway::action::HostContext;
+use crate::gateway::route;
 use crate::policy::retry;
 use crate::resource::XdsResource;
 use crate::wire;

@@ -9,8 +9,8 @@ use torii_ir::{
 };
 use torii_resource::{ResourceKey, kinds};
 
-use crate::last_known_good;
 use crate::tls::CaBundle;
+use crate::versions;
 
 /// Returns the CA bundle of the gateway's mesh if `own_mesh` is set, and the combined bundle of all
 /// meshes if `all_meshes` is set. Invalid CAs are reported.
@@ -69,7 +69,7 @@ fn parse_bundles(
     }
     cas.iter()
         .filter_map(|data| {
-            let (bundle, error) = last_known_good::parse_secret(data, |pem| CaBundle::parse(pem));
+            let (bundle, error) = versions::parse_secret(data, |pem| CaBundle::parse(pem));
             if let Some(reason) = error {
                 report.error(location, "mtls.backends", reason);
             }

@@ -14,7 +14,7 @@ use torii_ir::{self as ir, DiagnosticLocation, Diagnostics};
 use torii_proto::torii::status::v1::{Category, Severity};
 use torii_resource::tags::Tags;
 
-use super::{ApiInput, backends, certificate_name, listeners, service, stream, trust_bundle};
+use super::{ApiInput, backends, certificate_name, port, service, stream, trust_bundle};
 use crate::routing::{ClusterCache, ClusterParts, changed_services};
 use crate::upstream::backend::{DestinationInfo, UpstreamKind, destination_info};
 use crate::upstream::cluster::ClusterSpec;
@@ -53,8 +53,8 @@ fn udp_listeners(gateway: &ResolvedGateway) -> impl Iterator<Item = (Arc<str>, &
     gateway
         .listeners
         .iter()
-        .filter(|listener| listeners::is_udp(listener))
-        .map(|listener| (listeners::port_name(gateway, listener).into(), listener))
+        .filter(|listener| port::is_udp(listener))
+        .map(|listener| (port::port_name(gateway, listener).into(), listener))
 }
 
 fn translate_udp(input: ApiInput<'_>, name: &str, listener: &ResolvedListener) -> ClusterParts {

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use torii_gateway_api::{ListenerProtocol, ResolvedGateway, ResolvedListener};
+use torii_gateway_api::{ListenerProtocol, ResolvedListener};
 use torii_ir::name::ANY_HOST;
 use torii_ir::{
     self as ir, Diagnostic, DiagnosticLocation, Diagnostics, DownstreamTls, SecretName, Traffic,
@@ -11,6 +11,7 @@ use torii_ir::{
 use torii_proto::torii::status::v1::Severity;
 use torii_resource::hostname::specificity;
 
+use super::port::{is_http, is_udp, port_name};
 use super::{ApiInput, Secrets, certificate, stream, trust_bundle};
 use crate::policy::{fault_injection, rate_limit, timeout};
 use crate::tls::listener_mismatch;
@@ -52,25 +53,6 @@ pub(super) fn have_changed(before: ApiInput<'_>, after: ApiInput<'_>) -> bool {
         || before.policies != after.policies
         || old_upstreams.mesh != upstreams.mesh
         || old_upstreams.externals != upstreams.externals
-}
-
-/// Returns the name of the Envoy listener. It does not include the protocol above TCP, so that Envoy
-/// keeps the socket when that changes.
-pub(super) fn port_name(gateway: &ResolvedGateway, listener: &ResolvedListener) -> String {
-    let transport = if is_udp(listener) { "UDP" } else { "TCP" };
-    let gateway = gateway.meta.name.resource_name();
-    format!("{gateway}:{transport}:{}", listener.port)
-}
-
-pub(super) fn is_udp(listener: &ResolvedListener) -> bool {
-    listener.protocol == ListenerProtocol::Udp
-}
-
-fn is_http(listener: &ResolvedListener) -> bool {
-    matches!(
-        listener.protocol,
-        ListenerProtocol::Http | ListenerProtocol::Https
-    )
 }
 
 impl TranslatedPorts {

@@ -7,7 +7,7 @@ use torii_gateway_api::{ResolvedBackend, ResolvedListener, ResolvedRoute};
 use torii_ir::{self as ir, DiagnosticLocation, Diagnostics, Target, Traffic};
 use torii_resource::hostname::specificity;
 
-use super::{ApiInput, backends, listeners};
+use super::{ApiInput, backends, port};
 use crate::kuma::{backend, policies};
 use crate::routing;
 use crate::wildcard::best_match;
@@ -47,7 +47,7 @@ pub(super) fn udp(
     Traffic::Udp(ir::Backend {
         edits: None,
         source: udp_source(listener),
-        target: Target::External(listeners::port_name(input.gateway, listener).into()),
+        target: Target::External(port::port_name(input.gateway, listener).into()),
         weight: 1,
     })
 }
@@ -112,7 +112,7 @@ fn report_shadowed<'a>(
 ) {
     for route in routes.filter(|route| route.resource != winner.resource) {
         let location = DiagnosticLocation {
-            xds_name: &listeners::port_name(input.gateway, listener),
+            xds_name: &port::port_name(input.gateway, listener),
             resource: &route.resource.key(),
         };
         let reason = format!(

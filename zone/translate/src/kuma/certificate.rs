@@ -14,10 +14,10 @@ use torii_proto::torii::status::v1::Severity;
 use torii_resource::{ResourceKey, hostname};
 
 use crate::kuma::listener::{ListenerGroup, ListenerPort};
-use crate::last_known_good;
-use crate::mesh_routes::gateway_routes;
 use crate::mesh_routes::listener_rules::gateway_items;
+use crate::mesh_routes::selection;
 use crate::tls::{CertificateSource, ServerCertificate, route_mismatch, secret_name};
+use crate::versions;
 
 /// A certificate that Envoy accepts.
 #[derive(Clone, Debug)]
@@ -104,7 +104,7 @@ impl CertificateCache {
             },
             Some(Type::Inline(_) | Type::InlineString(_)) => {
                 let versions = [Some(source), previous];
-                last_known_good::parse_first_valid(versions.into_iter().flatten(), |source| {
+                versions::parse_first_valid(versions.into_iter().flatten(), |source| {
                     let is_previous =
                         previous.is_some_and(|previous| std::ptr::eq(previous, source));
                     let key = CacheKey::Inline(group.to_owned(), position, is_previous);
@@ -136,7 +136,7 @@ impl CertificateCache {
     }
 
     fn read_secret(&mut self, name: &str, data: &SecretData) -> CheckedCertificate {
-        last_known_good::parse_secret(data, |text| {
+        versions::parse_secret(data, |text| {
             let key = CacheKey::Secret(name.to_owned(), text != data.bytes());
             self.parse_cached(key, text, CertificateSource::Secret(name))
         })
@@ -226,7 +226,7 @@ pub(crate) fn check_routes(
 /// Returns the hostnames of each route that a listener serves, with the route and, for a
 /// MeshHTTPRoute, the index of the item.
 fn route_hostnames(listener: &ListenerView) -> Vec<(&ResourceKey, Option<usize>, &[String])> {
-    if gateway_routes::strongest_item(listener).is_some() {
+    if selection::strongest_item(listener).is_some() {
         let items = listener.target_ref_routes.iter().flat_map(|route| {
             gateway_items(route).map(|(index, item)| (&route.key, Some(index), &*item.hostnames))
         });

@@ -10,9 +10,9 @@ use torii_resource::hostname;
 use torii_resource::kinds::MeshHTTPRoute;
 use torii_resource::targetref::{TargetKind, TargetRefPolicy};
 
-use crate::mesh_routes::gateway_routes::{is_http, selecting, strongest_item};
 use crate::mesh_routes::http_rule;
 use crate::mesh_routes::listener_rules::{gateway_items, hostnames, overlaps};
+use crate::mesh_routes::selection::{is_http, selecting, strongest_item};
 
 const ALL_LISTENERS: &str = "all listeners";
 /// A warning, because another gateway may serve the route.

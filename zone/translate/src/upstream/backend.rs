@@ -10,27 +10,8 @@ use torii_index::{
 use torii_resource::tags::{PROTOCOL, SERVICE, Tags, match_rank};
 use torii_resource::targetref::TargetKind;
 
+pub use crate::upstream::destination::{DestinationInfo, UpstreamKind};
 use crate::upstream::{name, service_backend};
-
-/// The properties of a destination that affect its routes.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct DestinationInfo {
-    /// How requests reach the destination.
-    pub kind: UpstreamKind,
-    /// The protocol that HTTP routes use for the destination.
-    pub protocol: Protocol,
-}
-
-/// How requests reach a destination.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum UpstreamKind {
-    /// Sent to mesh endpoints.
-    Mesh,
-    /// Sent to an external service through the ZoneEgress.
-    Egress,
-    /// Sent directly to an external service.
-    External,
-}
 
 /// Everything that the upstream view contains about one service.
 #[derive(Clone, Copy, Debug, Default)]

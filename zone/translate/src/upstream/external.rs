@@ -20,10 +20,10 @@ use torii_resource::kinds::mesh_external_service::ExternalSanType;
 use torii_resource::kinds::{ExternalService, MeshExternalService};
 use torii_resource::tags::{EXTERNAL_SERVICE, Tags};
 
-use crate::last_known_good;
 use crate::tls::{CaBundle, ServerCertificate};
 use crate::upstream::backend::ServiceInfo;
 use crate::upstream::sni::MAX_SNI_BYTES;
+use crate::versions;
 
 type FieldError = (String, String);
 
@@ -45,7 +45,7 @@ pub(super) fn upstream(
     for service in ServiceInfo::lookup(view, destination).matching_externals(destination) {
         let mut error_field = None;
         let (served, error) =
-            last_known_good::parse_first_valid(versions(service), |(service, secrets)| {
+            versions::parse_first_valid(versions(service), |(service, secrets)| {
                 endpoint(view, service, secrets).map_err(|(field, reason)| {
                     error_field.get_or_insert(field);
                     reason

@@ -5,7 +5,7 @@ use torii_index::{Protocol, ServiceBackend, UpstreamView};
 use torii_ir::{NoEndpointsReason, SanMatch};
 use torii_resource::targetref::TargetKind;
 
-use crate::upstream::backend::{DestinationInfo, UpstreamKind};
+use crate::upstream::destination::{DestinationInfo, UpstreamKind};
 
 /// Returns how a backend is reached, and the protocol that HTTP routes use for it.
 pub(super) fn destination_info(

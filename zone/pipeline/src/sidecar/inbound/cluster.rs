@@ -27,9 +27,6 @@ use torii_render::XdsResource;
 use torii_render::stats;
 use torii_render::{http, wire};
 
-/// Idle timeout of connections without a MeshTimeout (policies §7.2).
-pub(crate) const IDLE_TIMEOUT_MILLIS: u32 = 7_200_000;
-
 /// Source addresses of the sidecar's connections to its application under transparent proxying.
 /// Traffic from them is not redirected back to the sidecar (mesh-traffic §0.1).
 const PASSTHROUGH_SOURCE_V4: &str = "127.0.0.6";

@@ -11,10 +11,12 @@ use torii_resource::targetref::{MatchedPolicies, SpiffeIdMatch, SpiffeIdMatchTyp
 use torii_translate::policy::inbound::InboundTraffic;
 
 use crate::default_circuit_breaker;
-use crate::sidecar::inbound::cluster::IDLE_TIMEOUT_MILLIS;
 use crate::sidecar::inbound::model::ServedInbound;
 use torii_render::policy::{circuit_breaker, load_balancer, panic_threshold};
 use torii_render::wire;
+
+/// Idle timeout of connections without a MeshTimeout (policies §7.2).
+pub(crate) const IDLE_TIMEOUT_MILLIS: u32 = 7_200_000;
 
 /// Timeouts without a MeshTimeout (policies §7.2).
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(10_000);

@@ -31,7 +31,7 @@ use torii_proto::envoy::extensions::filters::network::http_connection_manager::v
 use torii_proto::envoy::google::protobuf::{Any, BoolValue};
 use torii_proto::envoy::r#type::v3::Int32Range;
 
-use crate::sidecar::outbound::passthrough::{cidr_range, tcp_proxy_chain};
+use crate::sidecar::outbound::passthrough_chain::{cidr_range, tcp_proxy_chain};
 use torii_render::tls::inspector::tls_inspector;
 use torii_render::{stats, wire};
 

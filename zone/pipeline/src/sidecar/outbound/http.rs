@@ -30,7 +30,7 @@ use torii_translate::outbound::ServedOutbound;
 use torii_translate::outbound::{OutboundTarget, TargetRule, WeightedDestination};
 
 use crate::sidecar::inbound::source;
-use crate::sidecar::outbound::listener::OutboundSettings;
+use crate::sidecar::outbound::settings::OutboundSettings;
 use torii_render::filters::rate_limit;
 use torii_render::gateway::redirect;
 use torii_render::http::{MAX_HEADER_COUNT, MAX_HEADERS_KIB, address_as_host, http1_options};

@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use prost::Message as _;
 
-use torii_index::Protocol;
 use torii_ir as ir;
 use torii_proto::envoy::config::core::v3::TrafficDirection;
 use torii_proto::envoy::config::listener::v3::filter::ConfigType;
@@ -16,9 +15,9 @@ use torii_proto::envoy::google::protobuf::value::Kind;
 use torii_resource::tags::MESH;
 use torii_translate::outbound::OutboundTarget;
 use torii_translate::outbound::ServedOutbound;
-use torii_translate::policy::outbound::OutboundTraffic;
 
 use crate::sidecar::outbound::http;
+use crate::sidecar::outbound::settings::OutboundSettings;
 use torii_render::XdsResource;
 use torii_render::gateway::filter_chain;
 use torii_render::policy::access_log;
@@ -29,22 +28,6 @@ use torii_render::wire;
 const METADATA_FIELD: u32 = 6;
 /// Field number of `Metadata.filter_metadata`.
 const FILTER_METADATA_FIELD: u32 = 1;
-
-/// The protocol and policy settings of an outbound.
-#[derive(Clone, Debug)]
-pub(crate) struct OutboundSettings<'a> {
-    /// Unknown protocols are treated as TCP.
-    pub(crate) protocol: Protocol,
-    pub(crate) traffic: OutboundTraffic,
-    pub(crate) limit: Option<ir::RateLimit>,
-    pub(crate) logs: Vec<ir::AccessLog>,
-    pub(crate) tracing: Option<ir::Tracing>,
-    /// Value of the `x-kuma-tags` header, which identifies this proxy.
-    pub(crate) tags_header: &'a str,
-    /// Whether a destination is an external service, which needs its own hostname in the Host
-    /// header.
-    pub(crate) external: bool,
-}
 
 /// Builds the Envoy listener for an outbound.
 pub(crate) fn build(

@@ -4,20 +4,15 @@
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::sync::Arc;
 
-use ipnet::IpNet;
-
 use torii_ir::{Diagnostics, PassthroughRule, PassthroughTarget};
 use torii_index::SidecarView;
 use torii_proto::envoy::config::cluster::v3::Cluster;
 use torii_proto::envoy::config::cluster::v3::cluster::{
     ClusterDiscoveryType, DiscoveryType, LbPolicy,
 };
-use torii_proto::envoy::config::core::v3::{CidrRange, Http2ProtocolOptions, TrafficDirection};
+use torii_proto::envoy::config::core::v3::{Http2ProtocolOptions, TrafficDirection};
 use torii_proto::envoy::config::endpoint::v3::ClusterLoadAssignment;
-use torii_proto::envoy::config::listener::v3::filter::ConfigType;
-use torii_proto::envoy::config::listener::v3::{Filter, FilterChain, FilterChainMatch, Listener};
-use torii_proto::envoy::extensions::filters::network::tcp_proxy::v3::TcpProxy;
-use torii_proto::envoy::extensions::filters::network::tcp_proxy::v3::tcp_proxy::ClusterSpecifier;
+use torii_proto::envoy::config::listener::v3::{FilterChain, FilterChainMatch, Listener};
 use torii_proto::envoy::extensions::upstreams::http::v3::HttpProtocolOptions;
 use torii_proto::envoy::extensions::upstreams::http::v3::http_protocol_options::explicit_http_config::ProtocolConfig;
 use torii_proto::envoy::extensions::upstreams::http::v3::http_protocol_options::{ExplicitHttpConfig, UpstreamProtocolOptions};
@@ -30,6 +25,7 @@ use torii_vip::ActiveVipCidrs;
 use crate::sidecar::inbound::cluster::passthrough_bind_config;
 use crate::sidecar::inbound::redirection::ClosedPorts;
 use crate::sidecar::outbound::allowed_destinations::{self, PassthroughClusters, uses_http2};
+use crate::sidecar::outbound::passthrough_chain::{cidr_range, tcp_proxy_chain};
 use torii_render::DataplaneFeatures;
 use torii_render::cluster::tcp_keepalive;
 use torii_render::stats;
@@ -41,8 +37,6 @@ use torii_render::{TypeUrl, XdsResource, XdsSnapshot};
 const BLACKHOLE_CLUSTER: &str = "outbound:nowhere";
 const HTTP_OPTIONS: &str = "envoy.extensions.upstreams.http.v3.HttpProtocolOptions";
 const CONNECT_TIMEOUT_MILLIS: u32 = 5_000;
-/// The same idle timeout as for other TCP connections without a policy.
-const IDLE_TIMEOUT_MILLIS: u32 = 7_200_000;
 
 /// Returns whether IPv6 connections are redirected too. Without an `ipFamilyMode`, they are if the
 /// host has IPv6, because that is the default of both installers.
@@ -189,13 +183,6 @@ fn closed_port_chain(port: u32) -> FilterChain {
     }
 }
 
-pub(super) fn cidr_range(network: IpNet) -> CidrRange {
-    CidrRange {
-        address_prefix: network.network().to_string(),
-        prefix_len: wire::uint32(network.prefix_len().into()),
-    }
-}
-
 fn build_listener(
     name: &str,
     bind_ip: IpAddr,
@@ -212,22 +199,6 @@ fn build_listener(
         enable_reuse_port: Some(BoolValue { value: false }),
         filter_chains: chains,
         ..Listener::default()
-    }
-}
-
-pub(super) fn tcp_proxy_chain(cluster: &str) -> FilterChain {
-    let proxy = TcpProxy {
-        stat_prefix: stats::name(cluster),
-        cluster_specifier: Some(ClusterSpecifier::Cluster(cluster.to_owned())),
-        idle_timeout: wire::millis(IDLE_TIMEOUT_MILLIS),
-        ..TcpProxy::default()
-    };
-    FilterChain {
-        filters: vec![Filter {
-            name: "envoy.filters.network.tcp_proxy".to_owned(),
-            config_type: Some(ConfigType::TypedConfig(wire::any(&proxy))),
-        }],
-        ..FilterChain::default()
     }
 }
 

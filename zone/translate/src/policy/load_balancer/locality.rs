@@ -7,13 +7,14 @@ use torii_index::{OutboundView, UpstreamView};
 use torii_ir::{self as ir, Balancer, DiagnosticLocation, Diagnostics, NoEndpointsReason};
 use torii_resource::kinds::MeshLoadBalancingStrategy;
 use torii_resource::kinds::mesh_load_balancing_strategy::{
-    CrossZoneFailover, FailoverZoneSelection, LocalZoneAffinity, LocalityAwareness,
+    CrossZoneFailover, FailoverZoneSelection, LocalZoneAffinity,
     MeshLoadBalancingStrategyConf as Conf,
 };
 use torii_resource::tags::Tags;
 use torii_resource::targetref::{Destination, TargetKind};
 
 use super::mesh::{self, MergedStrategy};
+use super::mesh::{groups, has_affinity};
 use crate::policy::mesh::{percentage, sources};
 use crate::upstream::policies::PolicySource;
 
@@ -22,12 +23,6 @@ const DEFAULT_OVERPROVISIONING: u32 = 200;
 /// The largest priority that Envoy accepts.
 const MAX_PRIORITY: u32 = 128;
 const NO_ZONE_ADMITTED: &str = "no ready endpoint in this zone, and the MeshLoadBalancingStrategy admits no zone that has one: add a rule to localityAwareness.crossZone.failover";
-
-/// Returns the settings if they have affinities or failover rules, possibly empty ones.
-fn groups(conf: &Conf) -> Option<&LocalityAwareness> {
-    let locality = conf.locality_awareness.as_ref();
-    locality.filter(|locality| locality.local_zone.is_some() || locality.cross_zone.is_some())
-}
 
 /// Returns whether other zones get traffic only when the local one is unhealthy.
 fn prefers_local_zone(conf: &Conf) -> bool {
@@ -52,12 +47,6 @@ pub(crate) fn needs_zone_failover(
         }
         (None, _) => by_mesh,
     }
-}
-
-/// Returns whether the local endpoints are grouped by tags.
-pub(super) fn has_affinity(conf: &Conf) -> bool {
-    let local = groups(conf).and_then(|locality| locality.local_zone.as_ref());
-    local.is_some_and(|local| !local.affinity_tags.is_empty())
 }
 
 /// Orders the endpoints of a gateway's or sidecar's cluster, and removes those in zones that the

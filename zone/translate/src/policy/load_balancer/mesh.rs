@@ -2,13 +2,12 @@
 
 use torii_ir::{self as ir, Balancer, HashInput};
 use torii_resource::kinds::mesh_load_balancing_strategy::{
-    HashPolicyInput, HashPolicySpec, LoadBalancerAlgorithm, LoadBalancerChoice,
-    MeshLoadBalancingStrategyConf, RingHashFunction,
+    HashPolicyInput, HashPolicySpec, LoadBalancerAlgorithm, LoadBalancerChoice, LocalityAwareness,
+    MeshLoadBalancingStrategyConf, MeshLoadBalancingStrategyConf as Conf, RingHashFunction,
 };
 use torii_resource::targetref::Merged;
 
 use super::legacy::{DEFAULT_MIN_RING_SIZE, MAX_RING_SIZE, MIN_CHOICE_COUNT};
-use super::locality;
 use crate::policy::mesh::{duration, source, sources};
 
 pub(crate) type MergedStrategy<'a> = Merged<'a, MeshLoadBalancingStrategyConf>;
@@ -20,8 +19,7 @@ pub(super) fn apply(merged: &MergedStrategy<'_>, cluster: &mut ir::Cluster) {
         cluster.balancer_sources = sources(merged, "loadBalancer");
     }
     // The inline endpoints of an external cluster have no localities.
-    if locality::has_affinity(&merged.conf) && matches!(cluster.upstream, ir::Upstream::Mesh { .. })
-    {
+    if has_affinity(&merged.conf) && matches!(cluster.upstream, ir::Upstream::Mesh { .. }) {
         cluster.weighs_localities = true;
         cluster
             .balancer_sources
@@ -106,4 +104,16 @@ fn hash_key(policy: &HashPolicySpec) -> Option<ir::HashKey> {
         input,
         terminal: policy.terminal,
     })
+}
+
+/// Returns the settings if they have affinities or failover rules, possibly empty ones.
+pub(super) fn groups(conf: &Conf) -> Option<&LocalityAwareness> {
+    let locality = conf.locality_awareness.as_ref();
+    locality.filter(|locality| locality.local_zone.is_some() || locality.cross_zone.is_some())
+}
+
+/// Returns whether the local endpoints are grouped by tags.
+pub(super) fn has_affinity(conf: &Conf) -> bool {
+    let local = groups(conf).and_then(|locality| locality.local_zone.as_ref());
+    local.is_some_and(|local| !local.affinity_tags.is_empty())
 }
