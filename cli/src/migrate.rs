@@ -7,6 +7,7 @@ mod differences;
 mod imported;
 pub(crate) mod losses;
 mod missing;
+pub(crate) mod options;
 mod ownership;
 pub(crate) mod plan;
 pub(crate) mod report;

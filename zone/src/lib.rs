@@ -18,6 +18,7 @@ mod kds_client;
 mod metrics;
 mod pki;
 mod ports;
+mod problem;
 mod proxies;
 mod reconcilers;
 mod start;

@@ -12,9 +12,11 @@ use rand::{Rng, SeedableRng};
 use torii_store::sim::simulated::{HostImage, RaftTrigger, SimHost};
 
 use crate::sim::cluster::SimCluster;
-use crate::sim::run::MAX_NODES;
 
 pub use crate::sim::nemesis::fault::{FAULTS, Fault};
+
+/// Maximum number of nodes in a simulated cluster.
+pub(super) const MAX_NODES: usize = 7;
 
 /// Maximum number of disk images to keep.
 const MAX_SAVED_IMAGES: usize = 6;

@@ -7,16 +7,13 @@ use std::time::Duration;
 use crate::invariants::{self, InvariantViolation};
 use crate::oracle::{linearizability, revisions};
 use crate::sim::cluster::SimCluster;
-use crate::sim::nemesis::{FAULTS, Fault, Nemesis};
+use crate::sim::nemesis::{FAULTS, Fault, MAX_NODES, Nemesis};
 use crate::sim::trace::Trace;
 
 /// Simulated milliseconds between invariant checks.
 const CHECK_INTERVAL_MS: u64 = 2;
 /// Simulated time within which every node must accept a new write after the faults end.
 const CONVERGENCE_TIMEOUT: Duration = Duration::from_secs(40);
-
-/// Maximum number of nodes in a simulated cluster.
-pub(super) const MAX_NODES: usize = 7;
 
 /// Parameters of a run.
 #[derive(Clone, Debug)]

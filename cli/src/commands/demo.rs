@@ -3,6 +3,7 @@
 use std::env;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
 
 use clap::Args;
 use torii_runtime::StopSignals;
@@ -12,6 +13,8 @@ use crate::output::error::print_stderr;
 use crate::output::progress::Progress;
 use crate::output::{Terminal, print, status};
 use torii_local::{LocalDeployment, LocalOptions, StartupObserver};
+
+const DEADLINE: Duration = Duration::from_secs(60);
 
 mod activity;
 mod check;

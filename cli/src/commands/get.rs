@@ -20,6 +20,7 @@ use super::edit::as_written;
 use super::kind_arg::{has_placement, plural, read_failure};
 use super::resource_arg::{ScopeArgs, read, split};
 
+mod column;
 mod columns;
 mod gateway_columns;
 mod hostnames;

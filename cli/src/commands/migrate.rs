@@ -14,7 +14,8 @@ use torii_resource::{Access, Descriptor, Mode, ResourceKey, registry};
 
 use super::{connect, manifests};
 use crate::error::{Exit, Failure};
-use crate::migrate::plan::{ImportOptions, ImportPlan, StoredResources};
+use crate::migrate::options::{ImportOptions, StoredResources};
+use crate::migrate::plan::ImportPlan;
 use crate::migrate::report::{MigrationReport, MigrationRow, MigrationStatus};
 use crate::migrate::source::{KumaDocument, parse_export};
 use crate::output::{OutputFormat, Terminal, error, print, print_document};

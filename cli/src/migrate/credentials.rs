@@ -10,7 +10,7 @@ use torii_auth::keys::{KeySecretRole, REPLACED_SUFFIX};
 use torii_resource::{Mode, ResourceKey};
 
 use super::imported::{ImportedResource, secret, secret_data};
-use super::plan::StoredResources;
+use super::options::StoredResources;
 
 /// Adds the stored IDs to a revocation list. For a signing key that replaces a different one, returns
 /// the secret that keeps the stored key.

@@ -16,7 +16,7 @@ use torii_resource::{Mode, ResourceKey};
 
 use self::zones::ZoneNames;
 use super::imported::ImportedResource;
-use super::plan::{ImportOptions, StoredResources, ZoneRename};
+use super::options::{ImportOptions, StoredResources, ZoneRename};
 use super::report::{MigrationReport, MigrationStatus};
 use super::source::KumaDocument;
 use super::{items, ownership, text};

@@ -9,8 +9,8 @@ use torii_resource::meta::label;
 use torii_resource::{Admitted, Mode, ResourceKey, admit, registry};
 
 use super::imported::ImportedResource;
+use super::options::{ACCESS_KINDS, ImportOptions, StoredResources};
 use super::ownership;
-use super::plan::{ACCESS_KINDS, ImportOptions, StoredResources};
 use super::source::KumaDocument;
 
 /// Returns Kuma's resources that Torii lacks or has in another version, and the security policies

@@ -9,7 +9,7 @@ use torii_resource::meta::label;
 use torii_resource::{Mode, ResourceKey, admit, secret_refs};
 
 use super::imported::ImportedResource;
-use super::plan::{ACCESS_KINDS, ImportOptions, StoredResources};
+use super::options::{ACCESS_KINDS, ImportOptions, StoredResources};
 use super::report::{MigrationReport, MigrationStatus};
 use super::source::KumaDocument;
 use super::{items, ownership, text};

@@ -6,7 +6,7 @@ use torii_resource::labels::{ORIGIN_GLOBAL, ORIGIN_ZONE};
 use torii_resource::meta::label;
 use torii_resource::{Access, Mode, gateway_api, registry};
 
-use super::plan::ImportOptions;
+use super::options::ImportOptions;
 use super::source::KumaDocument;
 
 /// Label of the resources that a control plane generates.

@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use serde_json::{Value, json};
+use serde_json::json;
 use similar::TextDiff;
 use torii_client::BatchResponse;
 use torii_resource::defaults::default_policies;
@@ -14,51 +14,10 @@ use torii_resource::meta::label;
 use torii_resource::{Mode, ResourceKey, registry};
 
 use super::imported::{self, ImportedResource};
+use super::options::{ACCESS_KINDS, ImportOptions, StoredResources};
 use super::report::{MigrationReport, MigrationStatus};
 use super::source::KumaDocument;
 use super::{credentials, differences, missing, ownership};
-
-/// Kinds whose absence can let requests through.
-pub(super) const ACCESS_KINDS: [&str; 4] = [
-    "MeshPassthrough",
-    "MeshTLS",
-    "MeshTrafficPermission",
-    "TrafficPermission",
-];
-
-/// What Torii has before the import, in Universal format.
-pub(crate) type StoredResources = BTreeMap<ResourceKey, Value>;
-
-/// What to import, and into which control plane.
-#[derive(Clone, Debug)]
-pub(crate) struct ImportOptions {
-    pub(crate) mode: Mode,
-    /// The Kuma zone whose resources a Torii zone gets, if its name is different.
-    pub(crate) kuma_zone: Option<String>,
-    /// The meshes to import. Empty means all.
-    pub(crate) meshes: Vec<String>,
-    pub(crate) system_namespace: String,
-    pub(crate) include_dataplanes: bool,
-    /// Whether the documents come from files, which may lack resources, instead of Kuma's API.
-    pub(crate) is_export: bool,
-}
-
-/// A Kuma zone, and the Torii zone that replaces it under another name.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct ZoneRename<'a> {
-    pub(crate) old: &'a str,
-    pub(crate) new: &'a str,
-}
-
-impl ImportOptions {
-    /// Returns the two names, if the import is into a zone whose name is not the Kuma zone's.
-    pub(crate) fn rename(&self) -> Option<ZoneRename<'_>> {
-        match (&self.kuma_zone, &self.mode) {
-            (Some(old), Mode::Zone(new)) if old != new => Some(ZoneRename { old, new }),
-            _ => None,
-        }
-    }
-}
 
 /// An import that has not been written.
 pub(crate) struct ImportPlan<'a> {

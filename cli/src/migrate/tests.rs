@@ -9,7 +9,8 @@ use torii_resource::{Mode, ResourceKey};
 
 use super::compare::{GatewayAnswer, compare};
 use super::imported::{secret, secret_data};
-use super::plan::{ImportOptions, ImportPlan, StoredResources};
+use super::options::{ImportOptions, StoredResources};
+use super::plan::ImportPlan;
 use super::source::parse_export;
 use super::{access_log, items, losses, requests, text};
 

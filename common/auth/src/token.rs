@@ -8,6 +8,7 @@ mod claims;
 mod error;
 mod file;
 mod role;
+mod zone_scope;
 
 use std::time::Duration;
 
@@ -22,10 +23,11 @@ use crate::keyring::{KeyRing, NoSigningKey};
 use crate::keys::{SigningKey, TokenFamily};
 use crate::principal::Credential;
 
-pub use self::claims::{Claims, DataplaneClaims, NodeClaims, UserClaims, ZoneClaims, ZoneScope};
+pub use self::claims::{Claims, DataplaneClaims, NodeClaims, UserClaims, ZoneClaims};
 pub use self::error::{TokenError, TokenKind};
 pub use self::file::{TokenFileError, from_file, from_text};
 pub use self::role::DataplaneRole;
+pub use self::zone_scope::ZoneScope;
 
 /// Tokens are backdated by this much to tolerate clock skew (kds §3.2).
 const CLOCK_SKEW_ALLOWANCE: Duration = Duration::from_secs(5);

@@ -5,6 +5,7 @@ use torii_api_types::traffic::{OutcomeCounts, TrafficPoint, TrafficReport, Traff
 
 use crate::links;
 use crate::page::{ConsoleError, PageRequest};
+use crate::view::chart::figure;
 use crate::view::chart::{self, ChartSeries};
 use crate::view::widgets::{Tone, callout, count, time};
 
@@ -19,17 +20,6 @@ pub(crate) async fn read(
         .rest
         .get(&links::with_query("/torii/traffic", query))
         .await
-}
-
-/// Formats a number with two or three significant digits.
-pub(crate) fn figure(value: f64) -> String {
-    match value {
-        _ if value >= 1e6 => format!("{:.1}M", value / 1e6),
-        _ if value >= 1e4 => format!("{:.0}k", value / 1e3),
-        _ if value >= 100.0 || value == 0.0 => format!("{value:.0}"),
-        _ if value >= 0.1 => format!("{value:.1}"),
-        _ => "<0.1".to_owned(),
-    }
 }
 
 fn percent(part: u64, whole: u64) -> f64 {

@@ -33,9 +33,9 @@ use crate::raft::snapshot::SnapshotReceiver;
 use crate::raft::types::{EncryptedCommand, Raft};
 use crate::state::View;
 use crate::state::command::{
-    AdminOperation, Committed, LogCommand, MAX_COMMAND_BYTES, Outcome, Proposal, Task,
+    AdminOperation, Committed, IdempotencyKey, LogCommand, MAX_COMMAND_BYTES, Outcome, Proposal,
+    Task,
 };
-use crate::state::idempotency::IdempotencyKey;
 use crate::watch::{ResourceChange, RevisionUnavailable, Watch, WatchHub};
 
 mod alarm;

@@ -68,9 +68,8 @@ pub use error::{Error, OpenError};
 pub use handle::{KeyRotationError, PeerService, Restore, Store, UnreachableVoter};
 pub use state::View;
 pub use state::command::{
-    AdminOperation, Change, Committed, KeyPrecondition, Op, Outcome, Proposal,
+    AdminOperation, Change, Committed, IdempotencyKey, KeyPrecondition, Op, Outcome, Proposal,
 };
 pub use state::digest::Digest;
-pub use state::idempotency::IdempotencyKey;
 pub use version::{ClusterVersion, NewerFormat};
 pub use watch::{Batch, ResourceChange, RevisionUnavailable, StoreEvent, Watch};

@@ -19,9 +19,9 @@ use torii_core::{KindName, Resource, ResourceKey, Revision};
 
 use crate::error::Error;
 use crate::state::audit::AuditLog;
-use crate::state::command::Committed;
+use crate::state::command::{Committed, IdempotencyKey};
 use crate::state::digest::Digest;
-use crate::state::idempotency::{IdempotencyCache, IdempotencyKey};
+use crate::state::idempotency::IdempotencyCache;
 use crate::state::resources::ResourceSet;
 use crate::version::ClusterVersion;
 

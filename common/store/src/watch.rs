@@ -3,6 +3,7 @@
 //! There are no unbounded queues and no silent gaps. A watcher that falls behind the ring receives
 //! a snapshot and continues from there.
 
+mod retention;
 mod ring;
 mod user_history;
 
@@ -20,7 +21,8 @@ use crate::state::View;
 use crate::state::digest::Digest;
 use crate::watch::ring::Ring;
 
-pub(crate) use crate::watch::ring::{RetainedBatches, RetentionLimits};
+pub(crate) use crate::watch::retention::RetentionLimits;
+pub(crate) use crate::watch::ring::RetainedBatches;
 
 /// A committed revision and its changes.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]

@@ -2,7 +2,7 @@
 
 use std::fmt::Write as _;
 
-use crate::metrics::{Description, Type};
+use crate::metrics::description::{Description, Type};
 
 /// The metrics that [`render`] writes, in order.
 pub(crate) const PROCESS_METRICS: [Description; 6] = [

@@ -14,6 +14,7 @@
 //! Time only enters through [`SessionEvent::Expired`].
 
 mod ack;
+mod error_detail;
 mod new_listeners;
 mod pending;
 mod plan;

@@ -8,7 +8,7 @@ use torii_resource::kinds::{Dataplane, Mesh};
 use torii_resource::{Kind as _, Resource, ResourceKey, Violations, membership};
 use torii_store::View;
 
-use crate::engine::problems::problem;
+use crate::problem::problem;
 
 /// Checks a stored resource against its Mesh in `view`.
 ///

@@ -13,24 +13,7 @@ use torii_resource::ResourceKey;
 use torii_resource::kinds::Mesh;
 
 use crate::health::endpoint_health::DegradedService;
-
-/// Creates a problem for a resource, not attributed to any proxy.
-pub(crate) fn problem(
-    resource: &ResourceKey,
-    severity: Severity,
-    field: &str,
-    reason: impl Into<String>,
-) -> Problem {
-    Problem {
-        kind: resource.kind.to_string(),
-        mesh: resource.mesh.clone(),
-        name: resource.name.clone(),
-        field: field.to_owned(),
-        reason: reason.into(),
-        severity: severity.into(),
-        ..Problem::default()
-    }
-}
+use crate::problem::problem;
 
 /// Sources of problems other than rendering errors.
 #[derive(Clone, Debug, Default, PartialEq)]

@@ -21,7 +21,7 @@ use torii_proto::torii::status::v1::{
     AdminPage, AdminQuery, AdminRequest, ConfigForm, ConfigQuery, Query,
 };
 
-use super::query_stream::{MAX_CONCURRENT_QUERIES, handle_query};
+use super::query::{MAX_CONCURRENT_QUERIES, handle_query};
 use super::{KdsClient, connect};
 
 /// Runs the three streams and returns why one of them ended.

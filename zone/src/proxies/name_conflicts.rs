@@ -10,7 +10,7 @@ use tokio::sync::watch;
 use torii_index::ProxyId;
 use torii_proto::torii::status::v1::{Problem, Severity};
 
-use crate::engine::problems::problem;
+use crate::problem::problem;
 
 /// How long a conflict is kept after the last attempt. Longer than Envoy's reconnect backoff.
 const CONFLICT_TTL: Duration = Duration::from_secs(60);

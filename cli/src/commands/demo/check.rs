@@ -1,16 +1,13 @@
 //! `torii demo --check`: verifies that the gateways keep serving during failures.
 
-use std::time::Duration;
-
 use torii_api_types::status::{ProxyState, Status};
 
 use torii_local::{LocalDeployment, LocalError, ProbeResponse, route_with_header, wait_until};
 
-use super::SharedProgress;
 use super::cross_zone::CrossZoneCheck;
+use super::{DEADLINE, SharedProgress};
 
 const HEADER: &str = "x-torii-demo";
-pub(super) const DEADLINE: Duration = Duration::from_secs(60);
 /// Number of request rounds that must succeed after each step.
 const ROUNDS: usize = 20;
 

@@ -5,7 +5,7 @@
 
 use torii_local::{HttpProbe, LocalDeployment, LocalError, Server, wait_until};
 
-use super::check::DEADLINE;
+use super::DEADLINE;
 
 const MESHES: &str = "\
 type: Mesh

@@ -11,6 +11,7 @@ use torii_resource::kind::Descriptor;
 use torii_resource::meta::label;
 use torii_resource::{Access, Scope};
 
+use super::column::{Column, abbreviate, column, items, text, wide_column};
 use super::gateway_columns;
 use crate::commands::kind_arg::has_namespace;
 use crate::output::age::{remaining, since};
@@ -21,30 +22,6 @@ pub(super) const ZONES: &str = "torii.io/in-zones";
 
 /// Synthetic field with the current state of a proxy or zone. Added only for table output.
 pub(super) const LIVE: &str = "torii.io/live";
-
-/// A kind-specific column.
-pub(super) struct Column {
-    header: &'static str,
-    /// Shown only with `-o wide`.
-    wide: bool,
-    value: fn(&Value) -> String,
-}
-
-pub(super) const fn column(header: &'static str, value: fn(&Value) -> String) -> Column {
-    Column {
-        header,
-        wide: false,
-        value,
-    }
-}
-
-pub(super) const fn wide_column(header: &'static str, value: fn(&Value) -> String) -> Column {
-    Column {
-        header,
-        wide: true,
-        value,
-    }
-}
 
 const ZONE: Column = column("ZONE", zone_of);
 const STATUS: Column = column("STATUS", |resource| text(&resource[LIVE]["state"]));
@@ -218,27 +195,6 @@ fn certificate_validity(secret: &Value, now: Timestamp) -> String {
         None => BASE64.decode(text(&secret["data"])).unwrap_or_default(),
     };
     Validity::from_pem(&data).map_or_else(String::new, |validity| remaining(validity.until, now))
-}
-
-pub(super) fn text(value: &Value) -> String {
-    value.as_str().unwrap_or_default().to_owned()
-}
-
-pub(super) fn items(value: &Value) -> impl Iterator<Item = &Value> {
-    value.as_array().into_iter().flatten()
-}
-
-/// Joins values as `a, b`, or abbreviates them as `a +1` if the result is too long.
-pub(super) fn abbreviate(mut texts: Vec<String>) -> String {
-    const MAX_WIDTH: usize = 36;
-    texts.dedup();
-    let joined = texts.join(", ");
-    match texts.first() {
-        Some(first) if joined.chars().count() > MAX_WIDTH && texts.len() > 1 => {
-            format!("{first} +{}", texts.len() - 1)
-        }
-        _ => joined,
-    }
 }
 
 /// Returns the zone that owns a proxy.

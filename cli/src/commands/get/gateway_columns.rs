@@ -3,7 +3,7 @@
 use serde_json::Value;
 use torii_resource::meta::label;
 
-use super::columns::{Column, abbreviate, column, items, text, wide_column};
+use super::column::{Column, abbreviate, column, items, text, wide_column};
 
 const LISTENERS: Column = column("LISTENERS", listeners);
 const PARENTS: Column = column("PARENTS", |route| names(&route["spec"]["parentRefs"]));

@@ -15,7 +15,7 @@ use torii_resource::{Resource, Stamp, registry};
 
 use super::{PlacedDocument, zones};
 use crate::migrate::items;
-use crate::migrate::plan::{ACCESS_KINDS, ZoneRename};
+use crate::migrate::options::{ACCESS_KINDS, ZoneRename};
 use crate::migrate::report::{MigrationReport, MigrationStatus};
 
 /// A decoded security policy that is in effect.

@@ -3,7 +3,7 @@
 use torii_resource::Mode;
 
 use super::{Imported, import, import_with_current};
-use crate::migrate::plan::StoredResources;
+use crate::migrate::options::StoredResources;
 
 const ZONES: &str = "{type: Zone, name: east}\n---\n{type: Zone, name: west}";
 const API: &str = "{kind: Dataplane, labels: {app: api}}";

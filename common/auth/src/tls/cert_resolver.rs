@@ -9,9 +9,10 @@ use rustls::client::ResolvesClientCert;
 use rustls::server::{ClientHello, ResolvesServerCert};
 use rustls::sign::CertifiedKey;
 
-use super::ca::TlsError;
 use super::certificate::CertificateInfo;
-use super::config::{TlsIdentity, config_error, provider};
+use super::crypto::provider;
+use super::error::{TlsError, config_error};
+use super::identity::TlsIdentity;
 
 /// A replaceable certificate and key. Clones share the same state.
 #[derive(Clone)]

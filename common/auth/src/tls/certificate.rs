@@ -9,7 +9,7 @@ use rustls::pki_types::CertificateDer;
 use sha2::{Digest as _, Sha256};
 use x509_parser::prelude::{FromDer as _, GeneralName, X509Certificate, X509Name};
 
-use super::ca::TlsError;
+use super::error::TlsError;
 
 /// The certificate fields that Torii uses.
 #[derive(Clone, Debug, PartialEq, Eq)]

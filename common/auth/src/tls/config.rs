@@ -1,74 +1,22 @@
 //! rustls server and client configurations, and PEM parsing.
 
-use std::fmt;
 use std::sync::Arc;
 
 use rustls::client::Resumption;
-use rustls::crypto::CryptoProvider;
-use rustls::pki_types::pem::PemObject as _;
-use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use rustls::pki_types::CertificateDer;
 use rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
-use rustls::{ClientConfig, RootCertStore, ServerConfig};
+use rustls::{ClientConfig, ServerConfig};
 
-use super::ca::{IssuedCertificate, TlsError};
 use super::cert_resolver::ReloadableCert;
+use super::crypto::{build_root_store, provider};
+use super::error::{TlsError, config_error};
+use super::identity::TlsIdentity;
 use super::trust_store::ReloadableTrustStore;
 
 /// ALPN protocols for HTTP/2 with a fallback to HTTP/1.1.
 pub const ALPN_ANY: &[&[u8]] = &[b"h2", b"http/1.1"];
 /// ALPN protocols for HTTP/2 only, used by gRPC clients.
 pub const ALPN_H2: &[&[u8]] = &[b"h2"];
-
-/// Installs *ring* as the process-wide crypto provider. Call this first in every `main` and in
-/// every test that uses TLS (dependencies, trap 3). Idempotent.
-pub fn install_provider() {
-    // An error means that a provider is already installed.
-    let _ = rustls::crypto::ring::default_provider().install_default();
-}
-
-/// A certificate chain, leaf first, and its private key.
-pub struct TlsIdentity {
-    /// The certificate chain, leaf first.
-    pub chain: Vec<CertificateDer<'static>>,
-    /// The leaf's private key.
-    pub key: PrivateKeyDer<'static>,
-}
-
-impl TlsIdentity {
-    /// Parses a certificate chain and a private key from PEM.
-    ///
-    /// # Errors
-    /// Fails if either is missing or malformed.
-    pub fn from_pem(chain: &[u8], key: &[u8]) -> Result<Self, TlsError> {
-        Ok(Self {
-            chain: certificates_from_pem(chain)?,
-            key: key_from_pem(key)?,
-        })
-    }
-}
-
-impl TryFrom<&IssuedCertificate> for TlsIdentity {
-    type Error = TlsError;
-
-    fn try_from(issued: &IssuedCertificate) -> Result<Self, TlsError> {
-        Self::from_pem(issued.certificate_pem.as_bytes(), issued.key_pem.as_bytes())
-    }
-}
-
-impl Clone for TlsIdentity {
-    fn clone(&self) -> Self {
-        Self {
-            chain: self.chain.clone(),
-            key: self.key.clone_key(),
-        }
-    }
-}
-
-impl fmt::Debug for TlsIdentity {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("TlsIdentity(…)")
-    }
-}
 
 /// A server's client certificate policy.
 #[derive(Clone, Copy, Debug)]
@@ -185,43 +133,5 @@ pub fn reloadable_client_config(
     Ok(client)
 }
 
-/// Parses all certificates in PEM data, in order. The result is never empty.
-///
-/// # Errors
-/// Fails if the PEM is malformed or contains no certificate.
-pub fn certificates_from_pem(pem: &[u8]) -> Result<Vec<CertificateDer<'static>>, TlsError> {
-    let certificates: Vec<_> = CertificateDer::pem_slice_iter(pem)
-        .collect::<Result<_, _>>()
-        .map_err(|_| TlsError::NoPem("certificate"))?;
-    if certificates.is_empty() {
-        return Err(TlsError::NoPem("certificate"));
-    }
-    Ok(certificates)
-}
-
-/// Parses the first PKCS#8, PKCS#1 or SEC1 private key in PEM data.
-///
-/// # Errors
-/// Fails if there is no private key.
-pub fn key_from_pem(pem: &[u8]) -> Result<PrivateKeyDer<'static>, TlsError> {
-    PrivateKeyDer::from_pem_slice(pem).map_err(|_| TlsError::NoPem("private key"))
-}
-
 pub(super) const TLS_VERSIONS: &[&rustls::SupportedProtocolVersion] =
     &[&rustls::version::TLS13, &rustls::version::TLS12];
-
-pub(super) fn provider() -> Arc<CryptoProvider> {
-    Arc::new(rustls::crypto::ring::default_provider())
-}
-
-pub(super) fn build_root_store(cas: &[CertificateDer<'static>]) -> Result<RootCertStore, TlsError> {
-    let mut roots = RootCertStore::empty();
-    for ca in cas {
-        roots.add(ca.clone()).map_err(config_error)?;
-    }
-    Ok(roots)
-}
-
-pub(super) fn config_error(error: rustls::Error) -> TlsError {
-    TlsError::Config(error.to_string())
-}

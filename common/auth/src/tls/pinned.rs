@@ -11,8 +11,9 @@ use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::{CertificateError, ClientConfig, DigitallySignedStruct, Error, SignatureScheme};
 use x509_parser::prelude::{FromDer as _, X509Certificate};
 
-use super::ca::TlsError;
-use super::config::{TLS_VERSIONS, build_root_store, config_error, provider};
+use super::config::TLS_VERSIONS;
+use super::crypto::{build_root_store, provider};
+use super::error::{TlsError, config_error};
 
 /// Builds a client configuration, without a client certificate, that accepts two kinds of server
 /// certificate:

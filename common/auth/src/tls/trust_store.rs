@@ -11,8 +11,8 @@ use rustls::server::WebPkiClientVerifier;
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::{DigitallySignedStruct, DistinguishedName, Error, SignatureScheme};
 
-use super::ca::TlsError;
-use super::config::{build_root_store, provider};
+use super::crypto::{build_root_store, provider};
+use super::error::TlsError;
 
 /// A replaceable set of trusted CAs. Clones share the same state.
 #[derive(Clone)]

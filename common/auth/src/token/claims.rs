@@ -8,12 +8,13 @@ use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value;
 
 use torii_proto::kuma::mesh::v1alpha1::Dataplane;
-use torii_resource::kinds::{self, ZoneEgress, ZoneIngress};
+use torii_resource::CompactMap;
+use torii_resource::kinds;
 use torii_resource::tags::{PROTOCOL, SERVICE, ZONE};
-use torii_resource::{CompactMap, ResourceKey};
 
 use super::error::{TokenError, TokenKind};
 use super::role::DataplaneRole;
+use super::zone_scope::ZoneScope;
 use crate::keys::TokenFamily;
 use crate::rbac::Identity;
 
@@ -171,44 +172,6 @@ impl UserClaims {
     /// Converts verified claims to an identity.
     pub fn identity(self) -> Identity {
         Identity::user(self.name, self.groups)
-    }
-}
-
-/// What a zone token can be used for (kds §3.2).
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum ZoneScope {
-    /// The zone control plane: KDS and status reports.
-    ControlPlane,
-    /// A zone ingress.
-    Ingress,
-    /// A zone egress.
-    Egress,
-}
-
-impl ZoneScope {
-    /// Returns the name used in the `Scope` claim.
-    pub const fn as_str(self) -> &'static str {
-        match self {
-            Self::ControlPlane => "cp",
-            Self::Ingress => "ingress",
-            Self::Egress => "egress",
-        }
-    }
-
-    /// Parses a scope name.
-    pub fn parse(name: &str) -> Option<Self> {
-        let all = [Self::ControlPlane, Self::Ingress, Self::Egress];
-        all.into_iter().find(|scope| scope.as_str() == name)
-    }
-
-    /// Returns the resource key of the zone proxy with this scope and name, or `None` for the
-    /// control plane scope.
-    pub fn proxy_key(self, name: &str) -> Option<ResourceKey> {
-        match self {
-            Self::ControlPlane => None,
-            Self::Ingress => Some(ResourceKey::of::<ZoneIngress>("", name)),
-            Self::Egress => Some(ResourceKey::of::<ZoneEgress>("", name)),
-        }
     }
 }
 

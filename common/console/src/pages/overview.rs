@@ -7,6 +7,7 @@ use torii_api_types::status::{ProxyState, Status};
 use torii_api_types::traffic::TrafficReport;
 
 use crate::page::{ConsolePage, PageRequest, PageResult};
+use crate::view::chart;
 use crate::view::widgets::{self, Tone, badge, card, count, empty, paged, time};
 use crate::{fleet, links, traffic};
 
@@ -101,7 +102,7 @@ fn grid(request: &PageRequest, status: &Status, report: &TrafficReport) -> Marku
                                                 // The rate of the last 30 s would suggest that a dead gateway still serves.
                                                 @if proxies.iter().any(|proxy| proxy.state != ProxyState::Disconnected) {
                                                     @if let Some(failure) = traffic::failure(row) { span.failure { (failure) } }
-                                                    @if let Some(row) = traffic::current(row) { span.rate { (traffic::figure(row.rate)) " req/s" } }
+                                                    @if let Some(row) = traffic::current(row) { span.rate { (chart::figure(row.rate)) " req/s" } }
                                                 }
                                             }
                                         }

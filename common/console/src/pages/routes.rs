@@ -7,6 +7,7 @@ use torii_api_types::explain::{BackendTrace, EndpointTrace};
 use torii_api_types::gateway_routes::{GatewayRouteList, ListedRoute};
 use torii_api_types::traffic::TrafficRow;
 
+use crate::view::chart;
 use crate::view::chart::{DiagramNode, edge};
 use crate::view::widgets::{Tone, badge, count};
 use crate::{links, traffic};
@@ -52,9 +53,7 @@ impl RouteTraffic {
 }
 
 fn rate(row: Option<&TrafficRow>) -> String {
-    traffic::current(row).map_or_else(String::new, |row| {
-        format!("{}/s", traffic::figure(row.rate))
-    })
+    traffic::current(row).map_or_else(String::new, |row| format!("{}/s", chart::figure(row.rate)))
 }
 
 fn distinct_backends(list: &GatewayRouteList) -> Vec<&BackendTrace> {

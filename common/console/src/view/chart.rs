@@ -2,8 +2,6 @@
 
 use maud::{Markup, html};
 
-use crate::traffic::figure;
-
 const WIDTH: f64 = 300.0;
 const HEIGHT: f64 = 60.0;
 
@@ -113,6 +111,17 @@ pub(crate) fn edge(class: &str, (x1, y1): (f64, f64), (x2, y2): (f64, f64)) -> M
     let middle = f64::midpoint(x1, x2);
     let path = format!("M{x1:.0} {y1:.0}C{middle:.0} {y1:.0} {middle:.0} {y2:.0} {x2:.0} {y2:.0}");
     html! { path class={ "edge " (class) } d=(path) {} }
+}
+
+/// Formats a number with two or three significant digits.
+pub(crate) fn figure(value: f64) -> String {
+    match value {
+        _ if value >= 1e6 => format!("{:.1}M", value / 1e6),
+        _ if value >= 1e4 => format!("{:.0}k", value / 1e3),
+        _ if value >= 100.0 || value == 0.0 => format!("{value:.0}"),
+        _ if value >= 0.1 => format!("{value:.1}"),
+        _ => "<0.1".to_owned(),
+    }
 }
 
 #[cfg(test)]

@@ -8,7 +8,8 @@ use serde::{Deserialize, Serialize};
 pub use torii_core::Outcome;
 use torii_core::{CompactMap, Resource, ResourceKey, Revision, Stamp};
 
-use crate::state::idempotency::IdempotencyKey;
+use crate::error::Error;
+use crate::state::digest::Digest;
 use crate::version::ClusterVersion;
 
 /// Precondition on the current state of a key. If it fails, the whole proposal is rejected.
@@ -180,4 +181,36 @@ pub(crate) enum RestoreStep {
         /// Remark recorded in the audit log.
         note: String,
     },
+}
+
+/// Maximum key length in bytes.
+pub(crate) const MAX_KEY_BYTES: usize = 128;
+
+/// Makes a write safe to retry. Consists of a client-chosen key and a hash of the request.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct IdempotencyKey {
+    pub(crate) key: String,
+    pub(crate) request: Digest,
+}
+
+impl IdempotencyKey {
+    /// Creates an idempotency key. `key` must be 1 to 128 bytes long and unique to this request.
+    /// `request` lists all parts that identify the request.
+    ///
+    /// # Errors
+    /// Returns [`Error::Rejected`] if the length of `key` is invalid.
+    pub fn new(key: &str, request: &[&[u8]]) -> Result<Self, Error> {
+        if key.is_empty() || key.len() > MAX_KEY_BYTES {
+            return Err(Error::Rejected(format!(
+                "invalid idempotency key: must be 1 to {MAX_KEY_BYTES} bytes long, got {}",
+                key.len()
+            )));
+        }
+        let parts = request.iter().map(|part| Digest::from_parts(&[part]));
+        let parts: Vec<u8> = parts.flat_map(|part| *part.as_bytes()).collect();
+        Ok(Self {
+            key: key.to_owned(),
+            request: Digest::from_parts(&[&parts]),
+        })
+    }
 }

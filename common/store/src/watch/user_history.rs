@@ -12,7 +12,7 @@ use torii_core::Revision;
 
 use crate::state::View;
 use crate::watch::Batch;
-use crate::watch::ring::{RetentionLimits, is_expired, undo};
+use crate::watch::retention::{RetentionLimits, is_expired, undo};
 
 /// Complete but non-contiguous batches, oldest first.
 #[derive(Debug, Default)]

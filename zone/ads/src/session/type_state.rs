@@ -13,7 +13,7 @@ use crate::message::SessionRequest;
 use crate::subscription::{Diff, SubscriptionState, WILDCARD};
 
 use super::XdsVariant;
-use super::ack::lacks_reason;
+use super::error_detail::lacks_reason;
 
 /// Maximum bytes of resource names kept per type and stream. Envoy subscribes only to names in its
 /// configuration, which is a fraction of this even with 100,000 hosts. The limit stops one

@@ -8,7 +8,7 @@ use torii_ir::{self as ir, Source};
 use torii_proto::torii::status::v1::{Problem, Severity};
 
 use super::service::{DegradedService, traffic_problem};
-use crate::engine::problems::problem;
+use crate::problem::problem;
 
 /// Returns an error for each backend whose endpoints all fail for one of these gateways.
 pub(crate) fn failing_backends<'a>(

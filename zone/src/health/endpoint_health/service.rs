@@ -13,7 +13,7 @@ use torii_resource::{Kind as _, ResourceKey, kinds};
 
 use super::endpoint::UnhealthyReason;
 use super::tracker::UnhealthyEndpoint;
-use crate::engine::problems::problem;
+use crate::problem::problem;
 
 /// An instance of a service: the resource that has its address, the address if that resource is a
 /// Kubernetes Service, which has many, and the port.

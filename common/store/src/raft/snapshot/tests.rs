@@ -44,7 +44,7 @@ fn contents(resources: usize) -> SnapshotContents {
         };
         state.resources.put(Arc::new(resource));
     }
-    let idempotency_key = crate::state::idempotency::IdempotencyKey::new("once", &[]).unwrap();
+    let idempotency_key = crate::state::command::IdempotencyKey::new("once", &[]).unwrap();
     let committed = crate::state::command::Committed {
         revision: Revision(7),
         outcomes: Vec::new(),

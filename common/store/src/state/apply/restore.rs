@@ -124,8 +124,8 @@ mod tests {
 
     use super::*;
     use crate::state::apply::tests::{ApplyResult, apply};
+    use crate::state::command::IdempotencyKey;
     use crate::state::command::{Committed, Task};
-    use crate::state::idempotency::IdempotencyKey;
 
     fn resource(name: &str) -> Resource {
         Resource {

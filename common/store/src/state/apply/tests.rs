@@ -7,7 +7,7 @@ use proptest::{collection, option, prop_assert, prop_assert_eq, proptest};
 use super::*;
 use crate::state::View;
 use crate::state::audit;
-use crate::state::idempotency::IdempotencyKey;
+use crate::state::command::IdempotencyKey;
 use crate::state::resources::ResourceSet;
 
 /// Result of a command and the resulting state.

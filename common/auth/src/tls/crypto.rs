@@ -1,0 +1,28 @@
+//! The cryptography provider and the root certificates of rustls.
+
+use std::sync::Arc;
+
+use rustls::RootCertStore;
+use rustls::crypto::CryptoProvider;
+use rustls::pki_types::CertificateDer;
+
+use super::error::{TlsError, config_error};
+
+/// Installs *ring* as the process-wide crypto provider. Call this first in every `main` and in
+/// every test that uses TLS (dependencies, trap 3). Idempotent.
+pub fn install_provider() {
+    // An error means that a provider is already installed.
+    let _ = rustls::crypto::ring::default_provider().install_default();
+}
+
+pub(super) fn provider() -> Arc<CryptoProvider> {
+    Arc::new(rustls::crypto::ring::default_provider())
+}
+
+pub(super) fn build_root_store(cas: &[CertificateDer<'static>]) -> Result<RootCertStore, TlsError> {
+    let mut roots = RootCertStore::empty();
+    for ca in cas {
+        roots.add(ca.clone()).map_err(config_error)?;
+    }
+    Ok(roots)
+}
