@@ -17,6 +17,7 @@ pub mod enforcement;
 pub mod fault_injection;
 pub mod health_check;
 pub mod inbound;
+mod invalid_field;
 pub mod load_balancer;
 mod mesh;
 pub mod metrics;
@@ -38,6 +39,8 @@ use torii_ir::{
 use torii_resource::Kind;
 use torii_resource::policy::Policy;
 
+pub use invalid_field::InvalidField;
+
 /// Returns the source for a field of a policy.
 fn source<K: Kind>(policy: &Policy<K>, field: &'static str) -> Source {
     ResourceRef::from_key::<K>(&policy.key).field(field)
@@ -46,13 +49,17 @@ fn source<K: Kind>(policy: &Policy<K>, field: &'static str) -> Source {
 /// Translates a source/destination policy, or reports why Envoy would reject it.
 fn translate_or_report<K: Kind, T>(
     policy: &Policy<K>,
-    translate: fn(&Policy<K>) -> Result<Option<T>, String>,
+    translate: fn(&Policy<K>) -> Result<Option<T>, InvalidField>,
     xds_name: &str,
     report: &mut Diagnostics,
 ) -> Option<T> {
-    translate(policy).unwrap_or_else(|reason| {
+    translate(policy).unwrap_or_else(|error| {
         let resource = &policy.key;
-        report.error(DiagnosticLocation { xds_name, resource }, "conf", reason);
+        report.error(
+            DiagnosticLocation { xds_name, resource },
+            "conf",
+            error.to_string(),
+        );
         None
     })
 }

@@ -14,7 +14,7 @@ use torii_resource::targetref::{
     Destination, MatchedPolicies, Merged, SpiffeIdMatch, SpiffeIdMatchType,
 };
 
-use crate::policy::{circuit_breaker, load_balancer, timeout};
+use crate::policy::{InvalidField, circuit_breaker, load_balancer, timeout};
 
 /// An inbound of a sidecar, or the filter chain of an external service at a zone egress.
 #[derive(Clone, Copy, Debug)]
@@ -47,11 +47,10 @@ impl<'a> InboundContext<'a> {
     }
 
     /// Translates source/destination policies. One that Envoy would reject is reported and omitted.
-    /// The errors of `translate` have the form `FIELD: MESSAGE`.
     pub(super) fn translate_all<K: ConnectionPolicy, T>(
         &self,
         policies: &[&'a Policy<K>],
-        translate: fn(&Policy<K>) -> Result<Option<T>, String>,
+        translate: fn(&Policy<K>) -> Result<Option<T>, InvalidField>,
         report: &mut Diagnostics,
     ) -> Vec<ForSources<'a, T>> {
         let mut translated = Vec::new();
@@ -62,8 +61,7 @@ impl<'a> InboundContext<'a> {
             }
             match translate(policy) {
                 Ok(value) => translated.extend(value.map(|value| ForSources { sources, value })),
-                Err(reason) => {
-                    let (field, reason) = reason.split_once(": ").unwrap_or(("conf", &reason));
+                Err(InvalidField { field, reason }) => {
                     let location = DiagnosticLocation {
                         xds_name: self.xds_name,
                         resource: &policy.key,

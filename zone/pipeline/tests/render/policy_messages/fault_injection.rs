@@ -10,7 +10,8 @@ use crate::policy_messages::{json as message, policy, with_spec};
 use torii_render::filters::fault_injection::{config, filter};
 
 fn rendered(conf: &str) -> Result<Option<Value>, String> {
-    let faults = translate(&policy::<kinds::FaultInjection>(conf))?;
+    let faults =
+        translate(&policy::<kinds::FaultInjection>(conf)).map_err(|error| error.to_string())?;
     Ok(faults.map(|faults| message(&config(&faults))))
 }
 

@@ -11,7 +11,7 @@ use crate::policy_messages::{json as message, policy, with_spec};
 use torii_render::filters::rate_limit::config;
 
 fn rendered(conf: &str) -> Result<Option<Value>, String> {
-    let limit = translate(&policy::<kinds::RateLimit>(conf))?;
+    let limit = translate(&policy::<kinds::RateLimit>(conf)).map_err(|error| error.to_string())?;
     Ok(limit.map(|limit| message(&config(&limit))))
 }
 

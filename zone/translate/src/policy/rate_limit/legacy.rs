@@ -4,7 +4,7 @@ use torii_ir::{self as ir, Duration};
 use torii_resource::kinds::{MeshRateLimit, RateLimit};
 use torii_resource::policy::Policy;
 
-use crate::policy::{header_edit, positive_duration, source};
+use crate::policy::{InvalidField, header_edit, positive_duration, source};
 
 /// Shortest fill interval that Envoy accepts (gateway-xds §11.2).
 pub(crate) const MIN_INTERVAL: Duration = Duration::from_millis(50);
@@ -15,7 +15,7 @@ pub(crate) const MIN_INTERVAL: Duration = Duration::from_millis(50);
 /// Returns the field and reason if Envoy would reject the bucket. The bucket is not adjusted,
 /// because that would allow a different request rate than the policy specifies. An invalid status
 /// or header affects only the response, so it is omitted instead.
-pub fn translate(policy: &Policy<RateLimit>) -> Result<Option<ir::RateLimit>, String> {
+pub fn translate(policy: &Policy<RateLimit>) -> Result<Option<ir::RateLimit>, InvalidField> {
     let Some(http) = policy
         .spec
         .conf
@@ -25,13 +25,17 @@ pub fn translate(policy: &Policy<RateLimit>) -> Result<Option<ir::RateLimit>, St
         return Ok(None);
     };
     if http.requests == 0 {
-        return Err("conf.http.requests: must be greater than 0".to_owned());
+        return Err(InvalidField {
+            field: "conf.http.requests",
+            reason: "must be greater than 0",
+        });
     }
     let interval = positive_duration(http.interval).filter(|interval| *interval >= MIN_INTERVAL);
     let Some(interval) = interval else {
-        return Err(
-            "conf.http.interval: must be between 50ms and 292 years: allow more requests over a longer interval".to_owned(),
-        );
+        return Err(InvalidField {
+            field: "conf.http.interval",
+            reason: "must be between 50ms and 292 years: allow more requests over a longer interval",
+        });
     };
     let response = http.on_rate_limit.as_ref();
     let headers = response.into_iter().flat_map(|response| &response.headers);
