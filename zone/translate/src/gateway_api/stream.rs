@@ -137,7 +137,7 @@ fn forward(
         .is_some_and(|rule| rule.has_only_zero_weights)
     {
         let first = route.resource.field("spec.rules[0].backendRefs[0]");
-        let xds_name = listeners::port_name(input.gateway, listener);
+        let xds_name = port::port_name(input.gateway, listener);
         routing::report_zero_weights(&first, "its connections fail", &xds_name, report);
     }
     let resolved = backends_of(route);
