@@ -117,9 +117,9 @@ fn condition(r#type: &str, zones: &[(&str, ApiCondition)], total: usize) -> Opti
     let notable = zones
         .iter()
         .filter(|(_, condition)| !condition.message.is_empty());
-    for (zone, it) in notable.take(MAX_NAMED_ZONES) {
-        let detail: String = it.message.chars().take(MAX_DETAIL_CHARS).collect();
-        message.push_str(&format!("; {zone}: {}: {detail}", it.reason));
+    for (zone, condition) in notable.take(MAX_NAMED_ZONES) {
+        let detail: String = condition.message.chars().take(MAX_DETAIL_CHARS).collect();
+        message.push_str(&format!("; {zone}: {}: {detail}", condition.reason));
     }
     Some(ApiCondition {
         message,

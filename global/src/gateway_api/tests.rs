@@ -102,11 +102,11 @@ impl Fixture {
 
     fn programmed(&self) -> String {
         let status = Arc::clone(&self.summed.refreshed().statuses()[&edge()]);
-        let it = find(&status.conditions, PROGRAMMED).unwrap();
+        let condition = find(&status.conditions, PROGRAMMED).unwrap();
         let addresses = Vec::from_iter(status.addresses.iter().map(|address| &*address.value));
         format!(
             "{:?} {} {addresses:?}: {}",
-            it.status, it.reason, it.message
+            condition.status, condition.reason, condition.message
         )
     }
 }

@@ -62,9 +62,10 @@ impl ListenerOwner {
             "invalid listeners: {}; see their conditions",
             invalid.join(", ")
         );
-        let mut conditions = vec![match is_accepted && invalid.is_empty() {
-            true => ApiCondition::ok(ACCEPTED),
-            false => ApiCondition::new(ACCEPTED, is_accepted, "ListenersNotValid", &message),
+        let mut conditions = vec![if is_accepted && invalid.is_empty() {
+            ApiCondition::ok(ACCEPTED)
+        } else {
+            ApiCondition::new(ACCEPTED, is_accepted, "ListenersNotValid", &message)
         }];
         if !is_accepted {
             let reason = match object.resource.kind {

@@ -126,18 +126,18 @@ impl Proxy {
 fn render_values(values: &[PolicyValue], terminal: Terminal) -> String {
     let headers = ["PART", "TRAFFIC", "KIND", "FIELD", "SET BY", "VALUE"];
     let mut table = TextTable::new(&headers, terminal.color_stdout);
-    for it in values {
-        let value = match &it.value {
+    for entry in values {
+        let value = match &entry.value {
             Value::Null => String::new(),
             Value::String(text) => text.clone(),
             other => other.to_string(),
         };
         let cells = [
-            &it.part,
-            &it.traffic,
-            &it.kind,
-            &it.field,
-            &it.policy,
+            &entry.part,
+            &entry.traffic,
+            &entry.kind,
+            &entry.field,
+            &entry.policy,
             &value,
         ];
         table.plain_row(cells.map(String::as_str));

@@ -61,16 +61,19 @@ fn dependencies(manifest: &str) -> Vec<String> {
 }
 
 /// Returns the workspace crates that the crate `name` depends on, directly or indirectly.
+#[expect(clippy::expect_used, reason = "only tests call it")]
 fn workspace_dependencies(name: &str) -> BTreeSet<String> {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
-    let workspace = std::fs::read_to_string(root.join("Cargo.toml")).unwrap();
+    let workspace =
+        std::fs::read_to_string(root.join("Cargo.toml")).expect("the manifest should be readable");
     let (mut found, mut pending) = (BTreeSet::new(), vec![name.to_owned()]);
     while let Some(name) = pending.pop() {
         let (dir, _) = workspace
             .split_once(&format!("\n{name} = {{ path = \""))
             .and_then(|(_, rest)| rest.split_once('"'))
-            .unwrap_or_else(|| panic!("{name} has no path in the workspace's manifest"));
-        let manifest = std::fs::read_to_string(root.join(dir).join("Cargo.toml")).unwrap();
+            .expect("every crate should have a path in the manifest of the workspace");
+        let manifest = std::fs::read_to_string(root.join(dir).join("Cargo.toml"))
+            .expect("the manifest should be readable");
         for dependency in dependencies(&manifest) {
             if dependency.starts_with("torii-") && found.insert(dependency.clone()) {
                 pending.push(dependency);

@@ -64,8 +64,8 @@ pub(super) fn addresses(copy: &DynamicObject) -> Vec<GatewayAddress> {
 pub(super) fn refusal(name: &str, namespace: Option<Arc<Namespace>>) -> Option<String> {
     let fix = format!("kubectl label namespace {name} {OPT_IN_LABEL}=enabled");
     match namespace {
-        Some(it)
-            if it
+        Some(namespace)
+            if namespace
                 .labels()
                 .get(OPT_IN_LABEL)
                 .is_some_and(|value| value == "enabled") =>
