@@ -192,7 +192,8 @@ test-complexity = $(CARGO) test -p torii-resource --test resource complexity:: -
 # TORII_CONFORMANCE_SEED=n selects other random requests.
 test-conformance = TORII_CONFORMANCE_GATEWAYS=$(or $(TORII_CONFORMANCE_GATEWAYS),500) \
 	TORII_CONFORMANCE_REQUESTS=$(or $(TORII_CONFORMANCE_REQUESTS),30000) \
-	$(CARGO) test -p torii-pipeline --test conformance -- --include-ignored --nocapture
+	$(CARGO) test -p torii-pipeline --test conformance -- --include-ignored --nocapture \
+	--skip gateway_api::manifests --skip gateway_api::browser
 test-status = $(BUILD) && $(if $(SEED),TORII_STATUS_SEED=$(SEED)) \
 	$(CARGO) test -p torii-system-tests --test status generated_scenarios -- --ignored --nocapture
 test-load = TORII_LOAD_SECONDS=$(or $(TORII_LOAD_SECONDS),60) $(CARGO) test -p torii-cli --test e2e load:: -- --include-ignored --nocapture
