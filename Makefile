@@ -212,9 +212,9 @@ test-telemetry = cli/tests/e2e/policies/telemetry/install.sh && \
 # This cluster has no node, so its pods do not run.
 test-kubernetes-api = $(BUILD) && TORII_CLUSTER_PROGRAMS="$$(chaos/kubernetes/install)" && export TORII_CLUSTER_PROGRAMS && \
 	$(TEST) -p torii-kube --profile ci -E 'binary(real)'
-# After a failure, the logs are in target/cluster.
+# CASE=TEXT runs only the tests whose name starts with the text. After a failure, the logs are in target/cluster.
 test-gateway-api-scale = $(BUILD) && TORII_CLUSTER_PROGRAMS="$$(chaos/kubernetes/install)" \
-	cargo test -p torii-kube --test real -- --ignored --test-threads=1 gateway_api::scale
+	cargo test -p torii-kube --test real -- --ignored --test-threads=1 gateway_api::scale::$(CASE)
 test-kubernetes = $(if $(BIN_DIR),,$(BUILD) -p torii-kube &&) chaos/kubernetes/run $(or $(BIN_DIR),$(OUT)/debug) $(SCENARIOS)
 test-gateway-api-manifests = TORII_GATEWAY_API_SOURCE=$$(chaos/kubernetes/install-gateway-api source) \
 	$(CARGO) test -p torii-pipeline --test conformance gateway_api::manifests -- --ignored
