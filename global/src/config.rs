@@ -11,6 +11,7 @@ use std::time::Duration;
 use clap::Args;
 use serde::Deserialize;
 
+use torii_audit::AuditConfig;
 use torii_auth::tls::{TlsError, check_name};
 use torii_resource::duration::DurationArg;
 use torii_runtime::settings::{self, SettingsError};
@@ -53,6 +54,21 @@ pub struct GlobalFlags {
     /// Data directory [default: `data` in the node directory, or ~/.local/share/torii/global]
     #[arg(long, env = "TORII_GLOBAL_DATA_DIR", value_name = "DIR")]
     pub data_dir: Option<PathBuf>,
+    /// File that receives audit events as JSON lines, or `-` for standard output [default:
+    /// `audit.log` in the data directory]
+    #[arg(long, env = "TORII_GLOBAL_AUDIT_LOG", value_name = "FILE")]
+    pub audit_log: Option<PathBuf>,
+    /// Size in MiB at which the audit file is rotated. 0 leaves rotation to another program
+    /// [default: 20]
+    #[arg(long, env = "TORII_GLOBAL_AUDIT_LOG_MAX_SIZE", value_name = "MIB")]
+    pub audit_log_max_size: Option<u32>,
+    /// Number of rotated audit files to keep [default: 4]
+    #[arg(
+        long,
+        env = "TORII_GLOBAL_AUDIT_LOG_MAX_BACKUPS",
+        value_name = "NUMBER"
+    )]
+    pub audit_log_max_backups: Option<u16>,
     /// IP address to advertise and listen on. Diagnostics use --diagnostics-address, and --http
     /// always uses loopback [default: the previous address, or 127.0.0.1]
     #[arg(long, env = "TORII_GLOBAL_ADDRESS", value_name = "IP")]
@@ -142,6 +158,8 @@ pub struct GlobalConfig {
     pub token_file: Option<PathBuf>,
     /// Data directory of the node.
     pub data_dir: PathBuf,
+    /// Destination of audit events.
+    pub audit: AuditConfig,
     /// Advertised address for all ports. Defaults to the address in the node directory's member
     /// list, or 127.0.0.1.
     pub address: Option<IpAddr>,
@@ -248,6 +266,12 @@ impl GlobalFlags {
             dir,
             join: self.join.or(file.join),
             token_file: self.token_file.or(file.token_file),
+            audit: AuditConfig::new(
+                &data_dir,
+                self.audit_log.or(file.audit_log),
+                self.audit_log_max_size.or(file.audit_log_max_size),
+                self.audit_log_max_backups.or(file.audit_log_max_backups),
+            ),
             data_dir,
             address: self.address.or(file.address),
             listen_address: self.listen_address.or(file.listen_address),

@@ -52,6 +52,7 @@ const DESCRIPTIONS: &[Description] = &[
 /// Registers the descriptions of a node's metrics with the recorder.
 pub fn describe() {
     torii_telemetry::metrics::describe(DESCRIPTIONS);
+    torii_audit::metrics::describe();
     torii_store::metrics::describe();
     torii_reconcile::metrics::describe();
 }

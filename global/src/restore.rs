@@ -17,6 +17,7 @@ use torii_api::tokens::token_records::{self, TokenRecord};
 use torii_api::{AuthenticatedRequest, Problem, Routes, UrlPath};
 use torii_api_types::maintenance::StagedPart;
 pub use torii_api_types::maintenance::{RestoreCommitRequest, RestoreResponse};
+use torii_audit::{EventKind, note};
 use torii_auth::keys::KeySecretRole;
 use torii_auth::rbac::Action;
 use torii_auth::token::{IssueError, TEN_YEARS, UserClaims, verify_user};
@@ -257,6 +258,7 @@ async fn commit(
     request: AuthenticatedRequest,
 ) -> Result<Response, Problem> {
     request.require(Action::ManageStore)?;
+    note::kind(EventKind::Restore);
     let RestoreCommitRequest {
         parts,
         revision,

@@ -56,6 +56,7 @@ pub(crate) struct GlobalRouteState {
     pub(crate) shared: SharedStatus,
     pub(crate) gateway_api: SummedStatus,
     pub(crate) warnings: Vec<String>,
+    pub(crate) audit_log: torii_audit::AuditLog,
     /// The CA certificate (PEM) that the node started with.
     pub(crate) initial_ca_pem: String,
     /// The certificates that meshes depend on, with their expiry times.
@@ -323,6 +324,7 @@ impl GlobalRouteState {
     ) -> Status {
         let view = self.store.view();
         let mut warnings = self.warnings.clone();
+        warnings.extend(self.audit_log.warning());
         warnings.extend(ca_state::rotation_warning(&view));
         let members = self.store.members().borrow().clone();
         let nodes = members

@@ -10,6 +10,7 @@ use torii_api::admin::expiry;
 use torii_api::inspect::InsightSource;
 use torii_api::inspect::proxy_query::ProxyQueries;
 use torii_api::{Api, ServerInfo, TokenKeys, admin::admin_socket, router_with};
+use torii_audit::{AuditLog, Via};
 use torii_auth::local_ca;
 use torii_auth::tls::TlsError;
 use torii_console::WebConsole;
@@ -128,6 +129,7 @@ pub async fn run(
     ca_state::record_ca_expiry(&node_dir.ca_pem);
     let dialer = Dialer::new(&trust.trust_store, &certificate)?;
     let store = store::open(&config, &node_dir, &dialer).await?;
+    let audit_log = AuditLog::open(config.audit.clone(), format!("node {node}"));
     let shared = SharedStatus::new(&node, shutdown.token());
     let keys = TokenKeys::new(&store);
     let reconcile_status = ReconcileStatus::default();
@@ -179,6 +181,7 @@ pub async fn run(
         },
         store.clone(),
         keys.clone(),
+        audit_log.clone(),
     );
     tasks.spawn("admin socket", TaskRule::OPTIONAL, admin_server);
     let members = Members::new(
@@ -237,6 +240,7 @@ pub async fn run(
         store: store.clone(),
         shared: shared.clone(),
         warnings: log_allowlist_warnings(&config.unauthenticated_zones),
+        audit_log: audit_log.clone(),
         initial_ca_pem: node_dir.ca_pem.clone(),
         certificates,
         reconcile_status,
@@ -247,6 +251,7 @@ pub async fn run(
         .with_admission_hooks(Arc::new(hooks))
         .with_key_users(Arc::new(queries.clone()))
         .with_traffic(shared.traffic.all.clone())
+        .with_audit_log(audit_log.clone())
         .with_stop(shutdown.token());
     let global_routes = || {
         let insights = InsightSource(Arc::<GlobalRouteState>::clone(&route_state));
@@ -261,11 +266,12 @@ pub async fn run(
         routes.with_extension(ProxyQueries::new(queries.clone()))
     };
     let console = WebConsole::new(Mode::Global)
+        .with_audit_log(audit_log.clone())
         .watching(shared.subscribe())
         .watching(store.members());
     let routers = GlobalRouters {
         peers: ports::peer_router(&store, &members, &queries),
-        kds: zones::router(&zones),
+        kds: audit_log.layer(zones::router(&zones), Via::Kds),
         http: console.serve_with(router_with(api.clone().without_tls(), global_routes())),
         api: console.serve_with(ca_rotation::with_digest_header(
             router_with(api, global_routes()),
@@ -283,6 +289,7 @@ pub async fn run(
     shutdown.stopping().await;
     // Stop streams and requests first, then the store, then the peer port.
     tasks.join(SHUTDOWN_TIMEOUT).await;
+    audit_log.close().await;
     store::close(&store, &config, &node_dir).await;
     peer_port.close(SHUTDOWN_TIMEOUT).await;
     Ok(())

@@ -66,6 +66,7 @@ impl ZoneQueryRouter {
     async fn query_zone(&self, zone: &ReportedZone, query: Query) -> Result<QueryResult, Problem> {
         let zone = &self.after_reconnect(zone).await;
         let name = &zone.name;
+        torii_audit::note::zone(name);
         if zone.connected != Some(true) {
             let reason = format!(
                 "zone {name} is not connected to the global control plane. Query the zone directly with --context ZONE"

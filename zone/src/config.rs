@@ -12,6 +12,7 @@ use std::time::Duration;
 use clap::Args;
 use serde::Deserialize;
 
+use torii_audit::AuditConfig;
 use torii_resource::duration::DurationArg;
 use torii_runtime::settings::{self, SettingsError};
 use torii_vip::{VipCidrError, VipCidrs};
@@ -64,6 +65,17 @@ pub struct ZoneFlags {
     /// ~/.local/share/torii/zone-ZONE]
     #[arg(long, env = "TORII_ZONE_DATA_DIR", value_name = "DIR")]
     pub data_dir: Option<PathBuf>,
+    /// File that receives audit events as JSON lines, or `-` for standard output [default:
+    /// `audit.log` in the data directory]
+    #[arg(long, env = "TORII_ZONE_AUDIT_LOG", value_name = "FILE")]
+    pub audit_log: Option<PathBuf>,
+    /// Size in MiB at which the audit file is rotated. 0 leaves rotation to another program
+    /// [default: 20]
+    #[arg(long, env = "TORII_ZONE_AUDIT_LOG_MAX_SIZE", value_name = "MIB")]
+    pub audit_log_max_size: Option<u32>,
+    /// Number of rotated audit files to keep [default: 4]
+    #[arg(long, env = "TORII_ZONE_AUDIT_LOG_MAX_BACKUPS", value_name = "NUMBER")]
+    pub audit_log_max_backups: Option<u16>,
     /// IP address to listen on. Does not apply to diagnostics (see --diagnostics-address) or --http
     /// [default: 127.0.0.1]
     #[arg(long, env = "TORII_ZONE_ADDRESS", value_name = "IP")]
@@ -156,6 +168,8 @@ pub struct ZoneConfig {
     pub token_file: Option<PathBuf>,
     /// Data directory.
     pub data_dir: PathBuf,
+    /// Destination of audit events.
+    pub audit: AuditConfig,
     /// IP address of the data plane and REST listeners.
     pub address: IpAddr,
     /// Additional SANs for the serving certificate.
@@ -295,6 +309,12 @@ impl ZoneFlags {
                 .or_else(local_global_ca),
             global_san: self.global_san.or(file.global_san),
             token_file: self.token_file.or(file.token_file),
+            audit: AuditConfig::new(
+                &data_dir,
+                self.audit_log.or(file.audit_log),
+                self.audit_log_max_size.or(file.audit_log_max_size),
+                self.audit_log_max_backups.or(file.audit_log_max_backups),
+            ),
             data_dir,
             address,
             san: settings::flags_or_file(self.san, file.san),

@@ -70,6 +70,7 @@ pub fn describe() {
     torii_telemetry::metrics::describe(certificates::metrics::DESCRIPTIONS);
     torii_telemetry::metrics::describe(crate::traffic::prometheus::DESCRIPTIONS);
     torii_ads::metrics::describe();
+    torii_audit::metrics::describe();
     torii_store::metrics::describe();
     torii_reconcile::metrics::describe();
 }

@@ -14,6 +14,7 @@ use torii_api::authn::authn_layer::require_authentication;
 use torii_api::inspect::InsightSource;
 use torii_api::inspect::proxy_query::ProxyQueries;
 use torii_api::{Api, ServerInfo, TokenKeys, admin::admin_socket, router_with};
+use torii_audit::{AuditLog, Via};
 use torii_auth::token::{self, TokenFileError};
 use torii_console::WebConsole;
 use torii_kds::kuma::ZoneInstanceId;
@@ -182,6 +183,7 @@ pub async fn run(
     let api = components.api(&shutdown);
     let plain = api.clone().without_tls();
     let console = WebConsole::new((*api.mode).clone())
+        .with_audit_log(components.audit_log.clone())
         .watching(route_state.inventory.changes())
         .watching(route_state.queries.engine.status())
         .watching(route_state.kds_status.subscribe());
@@ -204,6 +206,7 @@ pub async fn run(
     shutdown.stopping().await;
     // Stop streams and requests before the store that they use.
     tasks.join(SHUTDOWN_TIMEOUT).await;
+    components.audit_log.close().await;
     // Save what the last requests wrote.
     local_state::save(&store.view(), &config.data_dir);
     store.shutdown().await;
@@ -220,6 +223,7 @@ struct Components {
     advertised_services: AdvertisedServices,
     reconcile_status: ReconcileStatus,
     keys: TokenKeys,
+    audit_log: AuditLog,
 }
 
 impl Components {
@@ -329,6 +333,7 @@ impl Components {
             pending_fence: Arc::default(),
         };
         let keys = TokenKeys::new(&store);
+        let audit_log = AuditLog::open(config.audit.clone(), format!("zone {}", config.name));
         let admin_socket = admin_socket::serve(
             config.data_dir.clone(),
             format!("zone {}", config.name),
@@ -338,6 +343,7 @@ impl Components {
             },
             store,
             keys.clone(),
+            audit_log.clone(),
         );
         tasks.spawn("admin socket", TaskRule::OPTIONAL, admin_socket);
         let stop = tasks.shutdown().token();
@@ -356,6 +362,7 @@ impl Components {
             advertised_services,
             reconcile_status,
             keys,
+            audit_log,
         }
     }
 
@@ -375,6 +382,7 @@ impl Components {
             name_conflicts: kds_client.name_conflicts,
             reconnect: kds_client.reconnect,
             reconcile_status: self.reconcile_status.clone(),
+            audit_log: self.audit_log.clone(),
             ca_expiry: ca_expiry.into_iter().collect(),
             certificates,
             replication: kds_client.replication,
@@ -394,6 +402,7 @@ impl Components {
         )
         .with_admission_hooks(Arc::new(LastKnownGood))
         .with_key_users(Arc::new(kds_client.queries.clone()))
+        .with_audit_log(self.audit_log.clone())
         .with_stop(shutdown.token())
         .with_traffic(kds_client.traffic.reports.clone())
         .with_replication_barrier(Arc::new(kds_client.replication.clone()))
@@ -461,8 +470,9 @@ impl Components {
         let admin_streams = kds_client.queries.admin_streams;
         let admin = AdminStreamService::server(admission.clone(), admin_streams);
         let streams = streams.add_service(admin).prepare().into_axum_router();
-        bootstrap::router(Arc::new(bootstrap), rejections.clone())
-            .fallback_service(require_authentication(streams, admission, rejections))
+        let router = bootstrap::router(Arc::new(bootstrap), rejections.clone())
+            .fallback_service(require_authentication(streams, admission, rejections));
+        self.audit_log.layer(router, Via::Dataplane)
     }
 }
 

@@ -9,6 +9,7 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use tokio_util::sync::CancellationToken;
 
+use torii_audit::AuditLog;
 use torii_resource::{Mode, Resource, ResourceKey, Revision};
 use torii_store::{Change, Store, View};
 
@@ -141,6 +142,8 @@ pub struct Api {
     pub stop: CancellationToken,
     /// The latest traffic counters of each zone.
     pub traffic: ZoneTrafficReports,
+    /// Receives the audit events of requests.
+    pub audit_log: AuditLog,
     /// Recently encoded watch events, shared by all watchers.
     pub(crate) watch_cache: Arc<WatchEventCache>,
 }
@@ -163,6 +166,7 @@ impl Api {
             timeout: Duration::from_secs(30),
             stop: CancellationToken::new(),
             traffic: ZoneTrafficReports::default(),
+            audit_log: AuditLog::default(),
             watch_cache: Arc::default(),
         }
     }
@@ -202,6 +206,13 @@ impl Api {
     #[must_use]
     pub fn with_traffic(mut self, traffic: ZoneTrafficReports) -> Self {
         self.traffic = traffic;
+        self
+    }
+
+    /// Sets the log that receives the audit events of requests.
+    #[must_use]
+    pub fn with_audit_log(mut self, audit_log: AuditLog) -> Self {
+        self.audit_log = audit_log;
         self
     }
 

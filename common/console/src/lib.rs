@@ -32,6 +32,7 @@ use futures::StreamExt as _;
 use futures::stream::BoxStream;
 use tokio::sync::watch;
 use tokio_stream::wrappers::WatchStream;
+use torii_audit::{AuditLog, Via};
 use torii_resource::Mode;
 use tower_http::compression::CompressionLayer;
 
@@ -50,6 +51,7 @@ pub struct WebConsole {
     sessions: Arc<SessionStore>,
     streams: Arc<StreamLimit>,
     status_changes: Vec<Subscribe>,
+    audit_log: AuditLog,
 }
 
 /// The console and the REST router of one port.
@@ -67,7 +69,15 @@ impl WebConsole {
             sessions: Arc::default(),
             streams: Arc::default(),
             status_changes: Vec::new(),
+            audit_log: AuditLog::default(),
         }
+    }
+
+    /// Sets the log that receives logins and the requests that the console itself rejects.
+    #[must_use]
+    pub fn with_audit_log(mut self, audit_log: AuditLog) -> Self {
+        self.audit_log = audit_log;
+        self
     }
 
     /// Also updates open pages when `changes` does. Writes to the store always update them.
@@ -100,10 +110,12 @@ impl WebConsole {
                 "/gui/assets/{name}",
                 get(assets::serve).layer(CompressionLayer::new()),
             );
-        private
+        let console = private
             .merge(public)
             .route_layer(from_fn(guard::same_origin))
-            .with_state(port)
+            .with_state(port);
+        self.audit_log
+            .layer(console, Via::Console)
             .fallback_service(rest)
     }
 }

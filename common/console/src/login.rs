@@ -11,6 +11,7 @@ use maud::Markup;
 use serde::Deserialize;
 use torii_api_types::console::LoginLink;
 use torii_api_types::problem::ProblemDocument;
+use torii_audit::{EventKind, note};
 use torii_resource::Mode;
 use torii_resource::http_path::encode_segment;
 
@@ -80,6 +81,7 @@ pub(crate) async fn log_in(
     };
     let Some(token) = token else {
         let reason = "This link was already used, has expired, or is for another node. Run `torii console` for a new one.";
+        note::reason("invalid login link");
         return refuse(StatusCode::UNAUTHORIZED, reason);
     };
     match LocalRestClient::new(&port.rest, &token, &extensions)
@@ -87,6 +89,7 @@ pub(crate) async fn log_in(
         .await
     {
         Ok(user) => {
+            note::kind(EventKind::Login);
             // The browser forgets its previous session, so it could no longer log out of it.
             end_session(&port, &cookies);
             let session = port.console.sessions.start(&user.name, &token);
@@ -107,6 +110,7 @@ fn end_session(port: &Port, cookies: &CookieJar) {
 }
 
 pub(crate) async fn log_out(State(port): State<Port>, cookies: CookieJar) -> Response {
+    note::kind(EventKind::Logout);
     end_session(&port, &cookies);
     let mode = &port.console.mode;
     (
@@ -129,6 +133,7 @@ pub(crate) async fn issue_link(
     let token = header
         .and_then(torii_auth::token::bearer)
         .unwrap_or_default();
+    note::kind(EventKind::TokenIssued);
     match LocalRestClient::new(&port.rest, token, &extensions)
         .who_am_i()
         .await

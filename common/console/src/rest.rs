@@ -49,6 +49,7 @@ impl LocalRestClient {
         if let Some(peer) = &self.peer {
             request = request.extension(peer.clone());
         }
+        let request = request.extension(torii_audit::Via::Console);
         let request = request.body(Body::from(body));
         let request = request.map_err(|error| ConsoleError::bad_request(error.to_string()))?;
         let Ok(response) = self.router.clone().oneshot(request).await;

@@ -8,6 +8,7 @@ use serde::de::DeserializeOwned;
 
 use torii_api::{AuthenticatedRequest, Problem, Routes, UrlPath};
 use torii_api_types::members::FinalizeUpgradeResponse;
+use torii_audit::{EventKind, note};
 use torii_auth::bearer;
 use torii_auth::rbac::{Action, Identity};
 use torii_store::{AdminOperation, Outcome};
@@ -69,6 +70,9 @@ async fn issue_join_token(
     let by = request.identity.to_string();
     let operation = AdminOperation::new(by, "Invitation", &params.name, Outcome::Created);
     request.api.store.record_audit(operation).await?;
+    let invitation = torii_resource::ResourceKey::new("Invitation", "", &params.name);
+    note::change(&invitation, Outcome::Created);
+    note::issued_token(&response.token);
     Ok(Json(response).into_response())
 }
 
@@ -97,6 +101,7 @@ async fn join(
     let response = members
         .accept_join(name, *address, &parse_body(&request)?, token)
         .await?;
+    note::kind(EventKind::TokenIssued);
     Ok(Json(response).into_response())
 }
 

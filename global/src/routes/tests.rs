@@ -43,6 +43,7 @@ async fn global(shared: &SharedStatus, dir: &Path) -> GlobalRouteState {
     let store = Store::open(StoreConfig::single("n1", dir), None).await;
     let store = store.unwrap();
     GlobalRouteState {
+        audit_log: torii_audit::AuditLog::default(),
         node: "n1".to_owned(),
         gateway_api: crate::gateway_api::SummedStatus::new(store.clone(), shared.clone()),
         store,

@@ -45,5 +45,6 @@ async fn zone_connection(
     let token = request.principal.token_for_zone(&name, &keys);
     let token = token.ok().flatten();
     let token = token.ok_or_else(|| Problem::internal("Could not issue a token for the zone"))?;
+    torii_audit::note::issued_token(&token);
     Ok(Json(ZoneConnection { token, ..reported }).into_response())
 }

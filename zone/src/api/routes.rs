@@ -49,6 +49,7 @@ pub(crate) struct ZoneRouteState {
     pub(crate) name_conflicts: NameConflicts,
     /// Blocked work of the zone's reconcilers.
     pub(crate) reconcile_status: ReconcileStatus,
+    pub(crate) audit_log: torii_audit::AuditLog,
     /// Expiry of the zone's CA.
     pub(crate) ca_expiry: Vec<ExpiringCredential>,
     /// Expiry of the certificates that the meshes use.
@@ -327,7 +328,7 @@ impl ZoneRouteState {
             nodes: Vec::new(),
             raft: None,
             zones: vec![zone],
-            warnings: Vec::new(),
+            warnings: self.audit_log.warning().into_iter().collect(),
             problems,
             expirations,
         }

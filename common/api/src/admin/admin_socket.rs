@@ -17,12 +17,13 @@ use serde::{Deserialize, Serialize};
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::net::{UnixListener, UnixStream};
 use tokio::time::timeout;
+use torii_audit::{AuditEvent, AuditLog, AuditedResource, Caller, EventKind, Via};
 use torii_auth::keys::KeySecretRole;
 use torii_auth::token::TEN_YEARS;
 use torii_auth::{SigningKey, TokenFamily, UserClaims, duration};
 use torii_resource::kinds::GlobalSecret;
 use torii_resource::{Kind as _, Revision};
-use torii_store::{Proposal, Store};
+use torii_store::{Outcome, Proposal, Store};
 
 use crate::resources::system_change::create_secret;
 use crate::tokens::keys::TokenKeys;
@@ -115,6 +116,7 @@ pub async fn serve(
     endpoint: RestEndpoint,
     store: Store,
     keys: TokenKeys,
+    audit_log: AuditLog,
 ) -> io::Result<()> {
     let (path, _handle) = socket_path(&dir)?;
     // An existing socket is stale, because the store's lock allows only one process.
@@ -136,13 +138,15 @@ pub async fn serve(
             }
         };
         let caller = stream.peer_cred().map(|caller| caller.uid());
-        let Some(uid) = caller.ok().filter(|uid| *uid == 0 || *uid == owner) else {
-            continue;
-        };
+        let Ok(uid) = caller else { continue };
         let actor = format!("uid {uid} on the host of {name}");
+        if uid != 0 && uid != owner {
+            audit_log.submit_limited(audit_event(EventKind::Denied, &actor));
+            continue;
+        }
         if timeout(
             REQUEST_TIMEOUT,
-            handle_client(stream, &actor, &endpoint, &store, &keys),
+            handle_client(stream, &actor, &endpoint, &store, &keys, &audit_log),
         )
         .await
         .is_err()
@@ -152,12 +156,24 @@ pub async fn serve(
     }
 }
 
+fn audit_event(kind: EventKind, actor: &str) -> AuditEvent {
+    AuditEvent {
+        caller: Caller {
+            actor: Some(actor.to_owned()),
+            ..Caller::default()
+        },
+        via: Some(Via::AdminSocket),
+        ..AuditEvent::new(kind)
+    }
+}
+
 async fn handle_client(
     stream: UnixStream,
     actor: &str,
     endpoint: &RestEndpoint,
     store: &Store,
     keys: &TokenKeys,
+    audit_log: &AuditLog,
 ) {
     let mut stream = BufReader::new(stream);
     let mut request = String::new();
@@ -169,7 +185,7 @@ async fn handle_client(
     {
         return;
     }
-    let response = issue_token(request.trim(), actor, store, keys).await;
+    let response = issue_token(request.trim(), actor, store, keys, audit_log).await;
     let mut response = response.unwrap_or_else(|error| AdminTokenResponse {
         error,
         ..AdminTokenResponse::default()
@@ -191,6 +207,7 @@ async fn issue_token(
     actor: &str,
     store: &Store,
     keys: &TokenKeys,
+    audit_log: &AuditLog,
 ) -> Result<AdminTokenResponse, String> {
     let lifetime = duration::parse(valid_for).map_err(|error| error.to_string())?;
     if lifetime.is_zero() || lifetime > TEN_YEARS {
@@ -212,9 +229,22 @@ async fn issue_token(
         by: actor.to_owned(),
         ..Proposal::default()
     };
-    // Return the token even if the write fails: it is needed most when quorum is lost.
-    let recorded = store.propose(proposal).await;
-    let warning = recorded.err().map(|error| {
+    let resources = proposal.changes.iter();
+    let event = AuditEvent {
+        issued_token_id: record.map(|record| record.id),
+        resources: resources
+            .map(|change| AuditedResource::new(&change.key, Some(Outcome::Created)))
+            .collect(),
+        ..audit_event(EventKind::TokenIssued, actor)
+    };
+    // Return the token even if a write fails: it is needed most when quorum is lost or the disk is
+    // full, and the caller can read the signing key from the disk anyway.
+    let (stored, logged) = tokio::join!(store.propose(proposal), audit_log.record(event.clone()));
+    if logged.is_err() {
+        audit_log.submit(event);
+    }
+    let error = stored.err().map(|error| error.to_string());
+    let warning = error.or_else(|| audit_log.warning()).map(|error| {
         tracing::warn!(actor, %error, "failed to record admin token in the audit log");
         format!("the token is valid, but was not recorded in the audit log: {error}")
     });

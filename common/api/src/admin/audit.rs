@@ -1,9 +1,11 @@
-//! `GET /torii/audit`: returns a page of the audit log, with the hash needed to verify its chain.
+//! `GET /torii/audit`, which returns a page of the store's audit log with the hash needed to verify
+//! its chain, and the audit event that each route causes.
 
 use axum::response::Response;
-use http::StatusCode;
+use http::{Method, StatusCode};
 pub use torii_api_types::audit::AuditPage;
 use torii_api_types::parameters::{ConsistencyParameter, RevisionParameter};
+use torii_audit::{EventKind, note};
 use torii_auth::Action;
 use torii_resource::Revision;
 
@@ -11,9 +13,21 @@ use crate::authn::request::AuthenticatedRequest;
 use crate::resources::read::{requested_view, with_revision};
 use crate::server::json;
 use crate::server::problem::{Problem, title};
+use crate::server::routes::RestRoute;
 
 /// Default and maximum number of records per response.
 const MAX_PAGE_SIZE: usize = 1000;
+
+/// Has every request that can change something recorded, so that a new route needs no further code.
+/// Its handler may note a more specific kind.
+pub(crate) fn note_route(route: &RestRoute) {
+    match (&route.method, route.action) {
+        // Explaining a request is a POST that only reads.
+        (&Method::GET, _) | (_, Action::ReadProxyConfig) => {}
+        (_, Action::WriteResource(_)) => note::kind(EventKind::Write),
+        _ => note::kind(EventKind::Admin),
+    }
+}
 
 /// Returns a page of the audit log.
 #[utoipa::path(

@@ -11,6 +11,7 @@ use tokio::sync::mpsc;
 use torii_api_types::maintenance::RetainedRevisions;
 pub use torii_api_types::maintenance::StoreKeyList;
 use torii_api_types::parameters::{ConsistencyParameter, RevisionParameter};
+use torii_audit::{EventKind, note};
 use torii_auth::Action;
 use torii_resource::Revision;
 use torii_store::{Outcome, backup};
@@ -51,6 +52,7 @@ pub fn stream_backup(
     revision: Revision,
     write: impl FnOnce(&mut dyn io::Write) -> io::Result<()> + Send + 'static,
 ) -> Response {
+    note::kind(EventKind::Backup);
     let (output, chunks) = mpsc::channel(MAX_BUFFERED_CHUNKS);
     // The task ends when the client disconnects, because sending the next chunk fails.
     tokio::task::spawn_blocking(move || write_chunks(write, output));

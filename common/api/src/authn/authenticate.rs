@@ -8,6 +8,7 @@ use axum::response::IntoResponse as _;
 use http::request::Parts;
 use http::{HeaderMap, HeaderValue, header};
 use jiff::Timestamp;
+use torii_audit::note;
 use torii_auth::{Principal, TokenError, TokenFamily, TokenKind, token};
 use torii_resource::Mode;
 
@@ -31,6 +32,8 @@ impl Authenticator for Api {
                 Mode::Global => Principal::user(token, &keys, Timestamp::now()),
                 Mode::Zone(zone) => Principal::user_in_zone(token, zone, &keys, Timestamp::now()),
             })
+            .inspect(|principal| note::caller(principal))
+            .inspect_err(|error| note::rejected_token(bearer_token(&head.headers), error))
             .map_err(token_rejection)
     }
 }

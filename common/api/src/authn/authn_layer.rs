@@ -9,6 +9,7 @@ use axum::extract::{Request, State};
 use axum::middleware::{self, Next};
 use axum::response::Response;
 use http::request::Parts;
+use torii_audit::note;
 use torii_runtime::{PeerInfo, RejectionLog};
 
 /// A failed authentication attempt.
@@ -72,6 +73,7 @@ async fn authn_middleware<D: Authenticator>(
             next.run(Request::from_parts(head, body)).await
         }
         Err(rejection) => {
+            note::reason(&rejection.reason);
             let remote = peer.map(|peer| peer.remote);
             state
                 .rejections

@@ -95,6 +95,7 @@ impl AuthenticatedRequest {
     /// recording fails, returns a warning that the response must include, because the operation has
     /// already taken effect.
     pub async fn audit(&self, kind: &str, name: &str, outcome: Outcome) -> Option<String> {
+        torii_audit::note::change(&ResourceKey::new(kind, "", name), outcome);
         let operation = AdminOperation::new(self.identity.to_string(), kind, name, outcome);
         let error = self.api.store.record_audit(operation).await.err()?;
         tracing::warn!(kind, name, by = %self.identity, %error, "failed to write audit record");

@@ -14,6 +14,7 @@ use torii_api_types::explain::{ExplainRequest, Explanation, OutboundExplanation,
 use torii_api_types::gateway_routes::{GatewayRouteList, RouteListParameters};
 use torii_api_types::parameters::{ConfigDumpParameter, ZoneParameter};
 use torii_api_types::proxy_config::{EnvoyConfigDump, ProxyConfig, ProxyConfigByType};
+use torii_audit::{EventKind, note};
 use torii_auth::Action;
 use torii_proto::torii::status::v1::query::Subject;
 use torii_proto::torii::status::v1::{ConfigForm, ConfigQuery, RoutesQuery};
@@ -292,6 +293,9 @@ pub(super) async fn run_query(
     request: &AuthenticatedRequest,
 ) -> Result<Response, Problem> {
     request.require(Action::ReadProxyConfig)?;
+    if matches!(subject, Subject::Config(_)) {
+        note::kind(EventKind::ProxyConfigRead);
+    }
     queries.0(subject, request.parameter("zone").map(str::to_owned)).await
 }
 

@@ -58,7 +58,9 @@ impl WatchEventCache {
         let line = (!line.changes.is_empty())
             .then(|| encode(&line))
             .transpose()?;
-        lines.push_back((position, filter.clone(), line.clone()));
+        if !torii_audit::note::has_secrets() {
+            lines.push_back((position, filter.clone(), line.clone()));
+        }
         if lines.len() > CACHE_CAPACITY {
             lines.pop_front();
         }

@@ -196,8 +196,12 @@ pub(crate) async fn commit_all(
         };
         match proposed {
             Ok(committed) => {
+                let written = committed_writes(intents, &view, &committed);
+                for (intent, write) in intents.iter().zip(&written) {
+                    torii_audit::note::change(intent.key(), write.outcome);
+                }
                 delete_orphans(api, &principal.identity().to_string(), intents).await;
-                return Ok(committed_writes(intents, &view, &committed));
+                return Ok(written);
             }
             Err(StoreError::Conflict { key, found }) => {
                 let conflicting = intents.iter().find(|intent| *intent.key() == key);

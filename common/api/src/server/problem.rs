@@ -248,6 +248,7 @@ impl Problem {
 
 impl IntoResponse for Problem {
     fn into_response(self) -> Response {
+        torii_audit::note::reason(&self.detail);
         let mut response = json::response(self.status, &self.document());
         if let Some(seconds) = self.retry_after {
             response

@@ -8,6 +8,7 @@ use axum::middleware::{self, Next};
 use axum::response::{IntoResponse, Response};
 use http::uri::PathAndQuery;
 use http::{Method, Uri};
+use torii_audit::Via;
 use torii_auth::Action;
 use torii_resource::Access;
 use torii_runtime::RejectionLog;
@@ -44,7 +45,9 @@ pub fn router_with(api: Api, extra: Routes) -> Router {
         .with_state(api.clone());
     let router = require_authentication(router, api.clone(), RejectionLog::new(server))
         .layer(middleware::from_fn(index::anonymous_index));
+    let audit_log = api.audit_log.clone();
     let router = router.layer(middleware::from_fn_with_state(api, enforce_timeout));
+    let router = audit_log.layer(router, Via::Api);
     // Wraps the router, because a layer on the router itself would run after routing.
     Router::new().fallback_service(MapRequestLayer::new(without_trailing_slash).layer(router))
 }

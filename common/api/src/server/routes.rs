@@ -18,6 +18,7 @@ use utoipa::openapi::path::Operation;
 use utoipa::openapi::{Paths, RefOr, Schema};
 use utoipa_axum::router::UtoipaMethodRouter;
 
+use crate::admin::audit;
 use crate::api::Api;
 use crate::authn::authz;
 use crate::server::problem::Problem;
@@ -206,6 +207,7 @@ async fn authorize(State(routes): State<Vec<RestRoute>>, request: Request, next:
         let methods: Vec<_> = routes.iter().map(|route| route.method.as_str()).collect();
         return http_errors::method_not_allowed(&methods.join(", "));
     };
+    audit::note_route(route);
     let allowed = match request.extensions().get::<Principal>() {
         Some(principal) => authz::check(principal.identity(), route.action),
         None => Err(Problem::unauthenticated("Unauthenticated")),

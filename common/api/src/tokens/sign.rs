@@ -7,13 +7,14 @@ use std::time::Duration;
 use http::StatusCode;
 use jiff::Timestamp;
 use torii_api_types::tokens::{DataplaneTokenRequest, UserTokenRequest, ZoneTokenRequest};
+use torii_audit::note;
 use torii_auth::keys::FIRST_ZONE_SERIAL;
 use torii_auth::{
     Claims, DataplaneClaims, IssueError, SigningKey, TokenFamily, TokenKind, UserClaims,
     ZoneClaims, token,
 };
 use torii_resource::Mode;
-use torii_store::{Error as StoreError, Proposal};
+use torii_store::{Error as StoreError, Outcome, Proposal};
 
 use crate::authn::request::AuthenticatedRequest;
 use crate::resources::plan::require_mesh;
@@ -107,13 +108,17 @@ async fn issue<C: Claims>(
         revoked: false,
     };
     let mut changes = token_records::garbage_collect(&request.api.store.view(), now);
-    changes.push(token_records::to_change(&record));
+    let change = token_records::to_change(&record);
+    let key = change.key.clone();
+    changes.push(change);
     let proposal = Proposal {
         changes,
         by: record.by,
         ..Proposal::default()
     };
     request.api.store.propose(proposal).await?;
+    note::change(&key, Outcome::Created);
+    note::issued_token(&jwt);
     Ok(jwt)
 }
 

@@ -2,6 +2,7 @@
 
 use torii_api::resources::system_change::create_secret;
 use torii_api::{TokenKeys, admin::admin_socket};
+use torii_audit::AuditLog;
 use torii_auth::TokenFamily;
 use torii_auth::keys::SigningKey;
 use torii_store::{Proposal, Store, StoreConfig};
@@ -34,6 +35,7 @@ async fn socket_issues_admin_token_even_without_signing_keys() {
         endpoint(&data),
         store,
         keys,
+        AuditLog::default(),
     );
     let server = tokio::spawn(server);
     let request_token = async || {
@@ -82,6 +84,7 @@ async fn request_before_bootstrap_does_not_create_key() {
         endpoint(&data),
         store.clone(),
         keys.clone(),
+        AuditLog::default(),
     );
     let server = tokio::spawn(server);
     let requester = eventually("the admin socket responds", async || {

@@ -40,6 +40,7 @@ impl Fixture {
         zone.wait_for_engine().await;
         let admission = &zone.admission;
         let state = ZoneRouteState {
+            audit_log: torii_audit::AuditLog::default(),
             queries: ProxyQueryHandler {
                 zone: "east".into(),
                 status_table: admission.status_table.clone(),

@@ -16,6 +16,7 @@ use base64::engine::general_purpose::STANDARD;
 use prost::Message as _;
 use serde_json::json;
 
+use torii_audit::{EventKind, note};
 use torii_auth::tls::{CertificateInfo, certificates_from_pem};
 use torii_auth::{DataplaneToken, ProxyToken, TokenError};
 use torii_proto::kuma::mesh::v1alpha1::dataplane::networking::gateway::GatewayType;
@@ -94,6 +95,14 @@ impl From<BodyReadError> for BootstrapRejection {
 
 impl IntoResponse for BootstrapRejection {
     fn into_response(self) -> Response {
+        match &self {
+            Self::Unauthenticated(error) => {
+                note::kind(EventKind::AuthenticationFailed);
+                note::reason(&error.to_string());
+            }
+            Self::Forbidden(text) => note::reason(text),
+            _ => {}
+        }
         match self {
             // Only a missing token is a 422. An invalid token is a 403.
             Self::Unauthenticated(error @ TokenError::Missing { .. }) => {
