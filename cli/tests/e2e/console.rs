@@ -42,7 +42,7 @@ impl Browser {
 
     async fn log_in(&mut self, credential: (&str, &str)) {
         let response = self.post("/gui/login", &[credential]).send().await.unwrap();
-        assert_eq!(response.status(), StatusCode::SEE_OTHER);
+        assert_eq!(response.status(), StatusCode::OK);
         let cookie = response.headers()["set-cookie"].to_str().unwrap();
         for attribute in ["HttpOnly", "Secure", "SameSite=Strict"] {
             assert!(cookie.contains(attribute), "{attribute}");
@@ -52,12 +52,18 @@ impl Browser {
             .next()
             .unwrap()
             .clone_into(&mut self.cookie);
-        let page = self.page("/gui").await;
-        let (_, rest) = page.split_once("name=\"csrf\" value=\"").unwrap();
+        let page = response.text().await.unwrap();
+        let (_, rest) = page.split_once("data-csrf=\"").unwrap();
         rest.split('"').next().unwrap().clone_into(&mut self.csrf);
     }
 
+    /// Requests a page as the console's script does.
     fn get(&self, path: &str) -> RequestBuilder {
+        self.navigate(path).header("x-csrf-token", &self.csrf)
+    }
+
+    /// Requests a page with only the cookie.
+    fn navigate(&self, path: &str) -> RequestBuilder {
         self.client
             .get(format!("{}{path}", self.origin))
             .header("cookie", &self.cookie)
@@ -171,6 +177,18 @@ async fn pages_and_streams_need_session_and_link_works_once() {
             status(browser.post("/gui/login", &[code])).await,
             StatusCode::UNAUTHORIZED
         );
+        // Other ports of the host receive the cookie, so it must reveal nothing by itself.
+        let loader = browser.navigate("/gui").send().await.unwrap();
+        let loader = loader.text().await.unwrap();
+        assert!(!loader.contains(&browser.csrf) && !loader.contains("admin"));
+        for path in &paths {
+            let response = browser.navigate(path).send().await.unwrap();
+            assert_eq!(response.text().await.unwrap(), loader, "{path}");
+            let events = browser.navigate(path).header("accept", "text/event-stream");
+            assert_eq!(status(events).await, StatusCode::UNAUTHORIZED, "{path}");
+            let guess = browser.navigate(path).header("x-csrf-token", "guess");
+            assert_eq!(status(guess).await, StatusCode::SEE_OTHER, "{path}");
+        }
         // A session is valid neither for the REST API nor for new links.
         assert_eq!(
             status(browser.get("/meshes")).await,

@@ -1,4 +1,4 @@
-// Live updates, relative times, the theme, the login link and the editor. The server renders everything else.
+// Loading, live updates, relative times, the theme, the login link and the editor. The server renders everything else.
 "use strict";
 
 const $ = (selector) => document.querySelector(selector);
@@ -42,6 +42,43 @@ function morph(node, next) {
   while (node.childNodes.length > wanted.length) node.lastChild.remove();
 }
 
+/** Requests the current URL. The cookie alone is not enough, because other ports of this host receive it too. */
+function request(accept, signal) {
+  return fetch(location.href, { headers: { accept, "x-csrf-token": localStorage.csrf ?? "" }, redirect: "manual", signal });
+}
+
+const openLogin = () => location.replace(`/gui/login?next=${encodeURIComponent(location.pathname + location.search)}`);
+
+/** Replaces the empty document that a navigation gets with the page. */
+async function loadPage() {
+  try {
+    const response = await request("text/html");
+    if (response.type === "opaqueredirect") return openLogin();
+    const text = await response.text();
+    if (!response.headers.get("content-type")?.startsWith("text/html")) return (document.body.textContent = text);
+    const page = new DOMParser().parseFromString(text, "text/html");
+    document.title = page.title;
+    document.body = page.body;
+  } catch {
+    return (document.body.textContent = "Failed to load the page. Reload it to try again.");
+  }
+  document.getElementById(location.hash.slice(1))?.scrollIntoView();
+  start();
+}
+
+/** Calls `handlers[name](data)` for each server-sent event. An EventSource cannot send a header. */
+async function readEvents(response, handlers) {
+  const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
+  for (let rest = "", chunk; !(chunk = await reader.read()).done; ) {
+    const events = (rest + chunk.value).split("\n\n");
+    rest = events.pop();
+    for (const event of events) {
+      const [, name, data] = event.match(/^event: (\w+)\ndata: (.*)$/s);
+      handlers[name](data);
+    }
+  }
+}
+
 function followPage() {
   const [connection, offline] = [$("#connection"), $("#offline")];
   const isLive = "live" in connection.dataset;
@@ -56,7 +93,7 @@ function followPage() {
   };
   const close = () => {
     clearTimeout(retry);
-    source?.close();
+    source?.abort();
     source = null;
   };
   const lose = () => {
@@ -67,33 +104,32 @@ function followPage() {
   };
   const logIn = () => {
     close();
-    location.replace(`/gui/login?next=${encodeURIComponent(location.pathname + location.search)}`);
+    openLogin();
   };
   const confirm = () => {
     [currentAt, isLost] = [Date.now(), false];
     show();
   };
-  function open() {
+  const update = (data) => {
+    const next = new DOMParser().parseFromString(JSON.parse(data), "text/html").body;
+    showTimes(next);
+    morph($("#content"), next);
+    confirm();
+  };
+  async function open() {
     close();
     // Browsers allow few HTTP/1.1 connections per host, so hidden tabs hold none.
     if (document.hidden) return;
     openedAt = Date.now();
-    source = new EventSource(location.href);
-    source.addEventListener("alive", confirm);
-    source.addEventListener("page", (event) => {
-      const next = new DOMParser().parseFromString(JSON.parse(event.data), "text/html").body;
-      showTimes(next);
-      morph($("#content"), next);
-      confirm();
-    });
-    source.addEventListener("ended", logIn);
-    source.onerror = async () => {
-      const wasRefused = source.readyState === EventSource.CLOSED;
-      lose();
-      // An EventSource does not tell why it was refused. A page without a session redirects.
-      const page = wasRefused && (await fetch(location.href, { redirect: "manual" }).catch(() => null));
-      if (page?.type === "opaqueredirect") logIn();
-    };
+    const { signal } = (source = new AbortController());
+    try {
+      const response = await request("text/event-stream", signal);
+      if (response.status === 401) return logIn();
+      if (response.ok) await readEvents(response, { alive: confirm, page: update, ended: logIn });
+    } catch {
+      // A failure is handled like the end of the stream.
+    }
+    if (!signal.aborted) lose();
   }
   setInterval(() => {
     if (source && Date.now() - Math.max(currentAt, openedAt) > SILENCE_MS) lose();
@@ -150,7 +186,7 @@ function startEditor(form) {
   });
 }
 
-addEventListener("DOMContentLoaded", () => {
+function start() {
   showTimes(document);
   setInterval(() => showTimes(document), 1000);
   if ("stream" in document.body.dataset) followPage();
@@ -160,6 +196,15 @@ addEventListener("DOMContentLoaded", () => {
   $("#logout")?.addEventListener("submit", () => sessionStorage.removeItem("draft"));
   // A stored edit leads from the editor to its revision.
   if (location.pathname === "/gui/revision" && document.referrer.includes("/gui/edit")) sessionStorage.removeItem("draft");
+}
+
+addEventListener("DOMContentLoaded", () => {
+  const { dataset } = document.body;
+  if (dataset.csrf) {
+    localStorage.csrf = dataset.csrf;
+    location.replace(dataset.next);
+  } else if ("load" in dataset) loadPage();
+  else start();
 });
 
 addEventListener("change", ({ target }) => "submit" in target.dataset && target.form.submit());

@@ -31,21 +31,27 @@ async function firstLoad(demo) {
   return [page, (bytes + (await page.locator("main").innerHTML()).length) / 1024];
 }
 
-/** Returns the median milliseconds until the load event, and those of them that the server took. */
+/** Returns the median milliseconds until the content is painted, and those of them that the server took. */
 async function pageLoad(page, url) {
   const samples = [];
   for (let round = 0; round < ROUNDS; round++) {
     await page.goto("about:blank");
     await page.goto(url);
     await page.locator("table.grid, table.routes").waitFor();
-    samples.push(await page.evaluate(() => performance.getEntriesByType("navigation")[0].toJSON()));
+    const sample = await page.waitForFunction(() => {
+      // The script requests the content at the URL of the document.
+      const [[paint], [content]] = [performance.getEntriesByName("first-contentful-paint"), performance.getEntriesByName(location.href, "resource")];
+      return paint && { painted: paint.startTime, server: content.responseStart - content.requestStart };
+    });
+    samples.push(await sample.jsonValue());
   }
-  return [median(samples.map((at) => at.loadEventStart)), median(samples.map((at) => at.responseStart - at.requestStart))];
+  return [median(samples.map(({ painted }) => painted)), median(samples.map(({ server }) => server))];
 }
 
 /** Returns the median milliseconds from the start of `torii apply --wait` to the changed page, and to its exit. */
 async function liveUpdate(demo, page) {
   await page.goto(GATEWAY);
+  await page.locator("main").waitFor();
   const [shown, waited] = [[], []];
   for (let round = 0; round < ROUNDS; round++) {
     const prefix = `/live/${round}/changed`;

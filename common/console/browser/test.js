@@ -19,6 +19,7 @@ let demo, page;
 
 /** Checks accessibility and width in both themes, and saves a screenshot of each. */
 async function inspect(name, subject = page) {
+  await subject.locator("main").waitFor();
   await subject.evaluate(axe.source);
   for (const colorScheme of ["dark", "light"]) {
     await subject.emulateMedia({ colorScheme });
@@ -365,6 +366,29 @@ describe("console", () => {
     } finally {
       await other.close();
       server.close().closeAllConnections();
+    }
+    await stored();
+  });
+
+  it("gives nothing to an application on another port, although it receives the cookie", async () => {
+    const application = http.createServer((request, response) => response.end(JSON.stringify(request.headers)));
+    await new Promise((resolve) => application.listen(0, new URL(demo.origin).hostname, resolve));
+    const [victim, attacker] = [await page.context().newPage(), await demo.newPage()];
+    try {
+      const { cookie } = await (await victim.goto(`http://${application.address().address}:${application.address().port}/gui/x`)).json();
+      const [name, value] = cookie.split("=");
+      assert.equal(name, "torii-global");
+      assert.equal(await victim.evaluate(() => localStorage.length), 0);
+      await attacker.context().addCookies([{ name, value, url: `${demo.origin}/gui` }]);
+      const response = await attacker.request.get(`/gui/edit${ROUTE}`, { maxRedirects: 0 });
+      assert.equal(response.status(), 200);
+      assert.doesNotMatch(await response.text(), /checkout|csrf|admin/);
+      assert.equal((await attacker.request.post(`/gui/resource/delete${ROUTE}`, { form: { etag: "*" } })).status(), 403);
+      await attacker.goto(`/gui/edit${ROUTE}`, { waitUntil: "commit" });
+      await attacker.getByLabel("User token").waitFor();
+    } finally {
+      await Promise.all([victim.close(), attacker.close()]);
+      application.close().closeAllConnections();
     }
     await stored();
   });

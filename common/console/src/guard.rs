@@ -1,4 +1,8 @@
 //! The checks that precede every page: the origin of the request, the session and the CSRF token.
+//!
+//! A browser sends its cookies to every port of a host, so an application behind a gateway on the
+//! same host can learn the session's cookie. Reads therefore need the CSRF token too. The script
+//! keeps it in `localStorage`, which only the console's own origin can read.
 
 use axum::Form;
 use axum::body::{Body, to_bytes};
@@ -22,6 +26,8 @@ use crate::{Port, links, live, login};
 
 const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; \
     connect-src 'self'; form-action 'self'; base-uri 'none'; frame-ancestors 'none'";
+/// The header in which a read sends the CSRF token. A write sends it as a field of its form.
+const CSRF_HEADER: &str = "x-csrf-token";
 /// Maximum size of a form in bytes.
 const MAX_FORM_BYTES: usize = 2 << 20;
 
@@ -69,7 +75,7 @@ fn is_cross_origin(request: &Request) -> bool {
     }
 }
 
-/// Requires a session whose token is still valid and, for anything but GET, its CSRF token.
+/// Requires a session whose token is still valid, and its CSRF token.
 pub(crate) async fn require_session(
     State(port): State<Port>,
     cookies: CookieJar,
@@ -81,6 +87,17 @@ pub(crate) async fn require_session(
     let Some(session) = port.console.sessions.find(cookie) else {
         return without_session(&request);
     };
+    let is_read = matches!(*request.method(), Method::GET | Method::HEAD);
+    if is_read {
+        match request.headers().get(CSRF_HEADER) {
+            Some(value) if session.is_csrf_token(value.to_str().unwrap_or_default()) => {}
+            // A navigation cannot have the header, so its script requests the page again.
+            None if !live::wants_events(request.headers()) => {
+                return layout::loader().into_response();
+            }
+            _ => return without_session(&request),
+        }
+    }
     let rest = LocalRestClient::new(&port.rest, &session.token, request.extensions());
     let identity = match rest.who_am_i().await {
         Ok(user) => Identity::user(user.name, user.groups),
@@ -90,7 +107,7 @@ pub(crate) async fn require_session(
         }
         Err(error) => return (error.status, error.detail).into_response(),
     };
-    if !matches!(*request.method(), Method::GET | Method::HEAD) {
+    if !is_read {
         let (parts, body) = request.into_parts();
         let Ok(body) = to_bytes(body, MAX_FORM_BYTES).await else {
             let reason = "the form is larger than 2 MiB; use `torii apply`";

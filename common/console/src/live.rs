@@ -1,4 +1,4 @@
-//! Serves a page as a document or, to an `EventSource`, as a stream of its later versions.
+//! Serves a page as a document, or its later versions as server-sent events.
 //!
 //! The stream has the events `page` (the new content), `alive` (the content is still current) and
 //! `ended` (the session is over).

@@ -94,8 +94,8 @@ pub(crate) async fn log_in(
             end_session(&port, &cookies);
             let session = port.console.sessions.start(&user.name, &token);
             (
-                cookies.add(cookie(&port.console.mode, session)),
-                Redirect::to(next),
+                cookies.add(cookie(&port.console.mode, session.id)),
+                layout::logged_in(&session.csrf, next),
             )
                 .into_response()
         }

@@ -20,7 +20,7 @@ const MAX_PER_USER: usize = 32;
 pub(crate) struct ConsoleSession {
     pub(crate) user: String,
     pub(crate) token: String,
-    /// The value that each form must send back.
+    /// The second secret of the session, which every request must have in addition to the cookie.
     pub(crate) csrf: String,
     expires: Instant,
     ended: watch::Sender<bool>,
@@ -40,6 +40,13 @@ impl ConsoleSession {
     }
 }
 
+/// What a browser needs to use a session.
+pub(crate) struct SessionSecrets {
+    /// The value of the cookie.
+    pub(crate) id: String,
+    pub(crate) csrf: String,
+}
+
 #[derive(Default)]
 struct Table(Mutex<HashMap<blake3::Hash, Arc<ConsoleSession>>>);
 
@@ -48,8 +55,8 @@ impl Table {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn insert(&self, user: &str, token: &str, lifetime: Duration) -> String {
-        let (now, secret) = (Instant::now(), random_secret());
+    fn insert(&self, user: &str, token: &str, lifetime: Duration) -> SessionSecrets {
+        let (now, secret, csrf) = (Instant::now(), random_secret(), random_secret());
         let mut entries = self.lock();
         entries.retain(|_, entry| entry.expires > now);
         let own = entries.iter().filter(|(_, entry)| entry.user == user);
@@ -66,12 +73,12 @@ impl Table {
         let entry = ConsoleSession {
             user: user.to_owned(),
             token: token.to_owned(),
-            csrf: random_secret(),
+            csrf: csrf.clone(),
             expires: now + lifetime,
             ended: watch::Sender::new(false),
         };
         entries.insert(blake3::hash(secret.as_bytes()), Arc::new(entry));
-        secret
+        SessionSecrets { id: secret, csrf }
     }
 
     fn remove(&self, secret: &str) -> Option<Arc<ConsoleSession>> {
@@ -89,8 +96,8 @@ pub(crate) struct SessionStore {
 }
 
 impl SessionStore {
-    /// Starts a session for a verified token and returns the value of its cookie.
-    pub(crate) fn start(&self, user: &str, token: &str) -> String {
+    /// Starts a session for a verified token.
+    pub(crate) fn start(&self, user: &str, token: &str) -> SessionSecrets {
         self.sessions.insert(user, token, SESSION_LIFETIME)
     }
 
@@ -109,7 +116,7 @@ impl SessionStore {
 
     /// Returns a code that [`Self::redeem`] exchanges for a verified token.
     pub(crate) fn issue_code(&self, user: &str, token: &str) -> String {
-        self.links.insert(user, token, LINK_LIFETIME)
+        self.links.insert(user, token, LINK_LIFETIME).id
     }
 
     /// Returns the token of a code, once.
@@ -141,9 +148,11 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn new_sessions_replace_only_oldest_of_same_user() {
         let store = SessionStore::default();
-        let (other, oldest) = (store.start("kim", "t"), store.start("jo", "t"));
+        let (other, oldest) = (store.start("kim", "t").id, store.start("jo", "t").id);
         tokio::time::advance(Duration::from_secs(1)).await;
-        let newer: Vec<_> = (0..MAX_PER_USER).map(|_| store.start("jo", "t")).collect();
+        let newer: Vec<_> = (0..MAX_PER_USER)
+            .map(|_| store.start("jo", "t").id)
+            .collect();
         assert!(store.find(&oldest).is_none());
         assert!(newer.iter().all(|cookie| store.find(cookie).is_some()));
         assert!(store.find(&other).is_some());

@@ -143,6 +143,28 @@ pub(crate) fn content(page: &ConsolePage) -> Markup {
     }
 }
 
+/// Renders a document without content, whose script requests the same URL with the CSRF token.
+pub(crate) fn loader() -> Markup {
+    html! {
+        (DOCTYPE)
+        html lang="en" {
+            (head("Loading"))
+            body data-load { noscript { "The console needs JavaScript." } }
+        }
+    }
+}
+
+/// Renders a document whose script stores the CSRF token of a new session and then opens `next`.
+pub(crate) fn logged_in(csrf: &str, next: &str) -> Markup {
+    html! {
+        (DOCTYPE)
+        html lang="en" {
+            (head("Log in"))
+            body data-csrf=(csrf) data-next=(next) { noscript { "The console needs JavaScript." } }
+        }
+    }
+}
+
 /// Renders the login form. With `retry`, the script first tries to open `next`.
 pub(crate) fn login(next: &str, error: Option<&str>, retry: bool) -> Markup {
     html! {
