@@ -28,8 +28,7 @@ pub(crate) use admission::admit;
 pub use gateway::{
     AllowedListeners, AllowedRoutes, BackendTls, FrontendTls, FrontendTlsConfig,
     FrontendValidation, Gateway, GatewayAddress, GatewayClass, GatewayTls, Infrastructure,
-    LabelRequirement, LabelSelector, Listener, ListenerSet, ListenerTls, NamespaceSelection,
-    PortTls, RouteGroupKind,
+    Listener, ListenerSet, ListenerTls, NamespaceSelection, PortTls, RouteGroupKind,
 };
 pub use http_route::{
     CorsFilter, Filter, Fraction, GRPCRoute, GrpcMatch, GrpcMethodMatch, GrpcRule, HTTPRoute,

@@ -3,9 +3,11 @@
 //!
 //! Labels of resources received over KDS are accepted as they are.
 
+mod selector;
 mod values;
 
 use std::collections::BTreeMap;
+use std::str::FromStr;
 
 use crate::kind::{ComputedLabels, Descriptor, Mode, Scope};
 use crate::kinds::{Dataplane, ExternalService};
@@ -13,10 +15,14 @@ use crate::meta::{ResourceKey, label};
 use crate::registry::KindEntry;
 use crate::violation::Violations;
 use crate::{gateway_api, kind::Kind as _, name, tunnel, zone_scope};
+pub use selector::{InvalidSelector, LabelRequirement, LabelSelector};
 pub use values::{
     ENV_KUBERNETES, ENV_UNIVERSAL, Labels, MANAGED_BY_GENERATOR, MANAGED_BY_KUBERNETES,
     ORIGIN_GLOBAL, ORIGIN_ZONE,
 };
+
+/// Names the pipeline or directory that applied a resource, and that may prune it.
+pub const OWNER: &str = "torii.io/owner";
 
 const WORKLOAD: &str = "kuma.io/workload";
 
@@ -28,7 +34,8 @@ const MAX_LABEL_BYTES: usize = 63;
 const IMMUTABLE_LABELS: [&str; 3] = [label::ORIGIN, label::ZONE, label::DISPLAY_NAME];
 
 /// Torii labels that users set.
-const USER_LABELS: [&str; 4] = [
+const USER_LABELS: [&str; 5] = [
+    OWNER,
     label::ZONES,
     label::TUNNEL_TARGET_ZONE,
     label::TUNNEL_PORT,
@@ -45,6 +52,27 @@ const SYSTEM_LABELS: [&str; 8] = [
     "torii.io/zone-namespace",
     "torii.io/in-zones",
 ];
+
+/// A value of the [`OWNER`] label.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct OwnerName(String);
+
+impl OwnerName {
+    /// Returns the name as a string.
+    pub fn as_str(&self) -> &str {
+        &self.0
+    }
+}
+
+impl FromStr for OwnerName {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        is_qualified(text).then(|| Self(text.to_owned())).ok_or(
+            "must be 1 to 63 letters, digits, '-', '_' and '.', and must start and end with a letter or digit",
+        )
+    }
+}
 
 /// Warns about each unknown `torii.io/` label, because a misspelled label would silently have no
 /// effect.
@@ -234,6 +262,12 @@ fn check_syntax(label: &str, value: &str, violations: &mut Violations) {
             "a label value must be at most 63 letters, digits, '-', '_' and '.', and must start and end with a letter or digit",
         );
     }
+}
+
+fn is_valid(label: &str, value: &str) -> bool {
+    let mut violations = Violations::new();
+    check_syntax(label, value, &mut violations);
+    violations.is_empty()
 }
 
 fn is_qualified(text: &str) -> bool {

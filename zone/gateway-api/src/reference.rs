@@ -139,7 +139,8 @@ impl<'a> ObjectReader<'a> {
                     stored.map_or_else(BTreeMap::new, |found| found.spec.labels.clone());
                 labels.insert(NAMESPACE_NAME_LABEL.to_owned(), namespace.to_owned());
                 let selector = selection.and_then(|selection| selection.selector.as_ref());
-                selector.is_some_and(|selector| selector.matches(&labels))
+                let value_of = |key: &str| labels.get(key).map(String::as_str);
+                selector.is_some_and(|selector| selector.matches(value_of))
             }
             _ => false,
         }

@@ -3,6 +3,7 @@
 use torii_proto::kuma::mesh::v1alpha1::dataplane::networking::gateway::GatewayType;
 use torii_resource::http_path::encode_segment;
 use torii_resource::kinds::Dataplane;
+use torii_resource::labels::{LabelRequirement, LabelSelector};
 use torii_resource::{Descriptor, Kind as _, Resource};
 
 use crate::server::problem::{Problem, title};
@@ -18,7 +19,7 @@ pub(crate) struct ListQuery {
     size: usize,
     offset: usize,
     name: Option<String>,
-    labels: Vec<(String, String)>,
+    labels: LabelSelector,
     tags: Vec<(String, String)>,
     gateway: Option<GatewayFilter>,
 }
@@ -52,7 +53,7 @@ impl ListQuery {
             size: DEFAULT_SIZE,
             offset: 0,
             name: None,
-            labels: Vec::new(),
+            labels: LabelSelector::default(),
             tags: Vec::new(),
             gateway: None,
         };
@@ -62,6 +63,13 @@ impl ListQuery {
                 "size" => parsed.size = parse_size(value)?,
                 "offset" => parsed.offset = parse_offset(value)?,
                 "name" => parsed.name = Some(value.clone()).filter(|name| !name.is_empty()),
+                "labelSelector" if !value.is_empty() => {
+                    let selector = value.parse::<LabelSelector>().map_err(|error| {
+                        Problem::invalid_field(title::LIST, "labelSelector", error.to_string())
+                    })?;
+                    let requirements = selector.match_expressions;
+                    parsed.labels.match_expressions.extend(requirements);
+                }
                 "tag" if is_dataplane => {
                     let (key, substring) = value.split_once(':').unwrap_or((value, ""));
                     parsed.tags.push((key.to_owned(), substring.to_owned()));
@@ -80,12 +88,15 @@ impl ListQuery {
                                 "filters are only supported on labels",
                             )
                         })?;
-                        parsed.labels.push((label.to_owned(), value.clone()));
+                        let requirement = LabelRequirement::equals(label, value);
+                        parsed.labels.match_expressions.push(requirement);
                     }
                 }
             }
         }
-        let filters = parsed.labels.len() + parsed.tags.len();
+        let requirements = parsed.labels.match_expressions.iter();
+        let values = requirements.map(|requirement| requirement.values.len().max(1));
+        let filters = values.sum::<usize>() + parsed.tags.len();
         if filters > MAX_FILTERS {
             let reason =
                 format!("too many filters: {filters} given, at most {MAX_FILTERS} allowed");
@@ -120,10 +131,7 @@ impl ListQuery {
             .name
             .as_ref()
             .is_none_or(|substring| resource.key.name.contains(substring));
-        let labels_match = self
-            .labels
-            .iter()
-            .all(|(key, value)| resource.label(key) == Some(value));
+        let labels_match = self.labels.matches(|key| resource.label(key));
         name_matches && labels_match && self.matches_proxy(resource)
     }
 

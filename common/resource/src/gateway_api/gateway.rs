@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use super::{ObjectRef, ParentRef, descriptor};
 use crate::json_kind::JsonKind;
 use crate::kind::Descriptor;
+use crate::labels::LabelSelector;
 
 /// Names the controller that serves a class of Gateways.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -142,49 +143,6 @@ pub struct NamespaceSelection {
     /// Required for `Selector`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub selector: Option<LabelSelector>,
-}
-
-/// Kubernetes' label selector. All of its conditions must hold.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(default, rename_all = "camelCase")]
-pub struct LabelSelector {
-    /// Labels that must have these values.
-    pub match_labels: BTreeMap<String, String>,
-    /// Further conditions.
-    pub match_expressions: Vec<LabelRequirement>,
-}
-
-impl LabelSelector {
-    /// Returns whether the labels match. An unknown operator matches nothing.
-    pub fn matches(&self, labels: &BTreeMap<String, String>) -> bool {
-        let holds = |requirement: &LabelRequirement| {
-            let value = labels.get(&requirement.key);
-            let is_listed = value.is_some_and(|value| requirement.values.contains(value));
-            match requirement.operator.as_str() {
-                "In" => is_listed,
-                "NotIn" => !is_listed,
-                "Exists" => value.is_some(),
-                "DoesNotExist" => value.is_none(),
-                _ => false,
-            }
-        };
-        self.match_labels
-            .iter()
-            .all(|(key, value)| labels.get(key) == Some(value))
-            && self.match_expressions.iter().all(holds)
-    }
-}
-
-/// A condition on one label.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(default, rename_all = "camelCase")]
-pub struct LabelRequirement {
-    /// The label.
-    pub key: String,
-    /// `In`, `NotIn`, `Exists` or `DoesNotExist`.
-    pub operator: String,
-    /// The values for `In` and `NotIn`.
-    pub values: Vec<String>,
 }
 
 /// A kind of route.

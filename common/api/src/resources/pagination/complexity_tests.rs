@@ -10,6 +10,9 @@ const QUERIES: &[Shape<String>] = &[
     ("label filters", |length| {
         numbered(length, |number| format!("filter[labels.a{number}]=b&"))
     }),
+    ("label selector", |length| {
+        format!("labelSelector={}a", filled("a in (b,c),", length))
+    }),
     ("tag filters", |length| filled("tag=a:b&", length)),
     ("unsupported filters", |length| {
         filled("filter[a]=b&", length)
