@@ -10,7 +10,7 @@ use utoipa::ToSchema;
 pub struct AppliedBatch {
     /// Revision that contains all documents.
     pub revision: Revision,
-    /// Outcome of each document, in request order.
+    /// Outcome of each document, in request order, followed by that of each pruned resource.
     pub documents: Vec<AppliedDocument>,
     /// Warnings that did not prevent the write.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -20,7 +20,8 @@ pub struct AppliedBatch {
 /// Outcome of applying one document.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct AppliedDocument {
-    /// Zero-based index of the document in the batch.
+    /// Zero-based index of the document in the batch. Pruned resources are numbered after the
+    /// documents.
     pub document: usize,
     /// Resource kind.
     pub r#type: String,

@@ -67,6 +67,10 @@ pub struct ListParameters {
     /// Includes only resources with these labels, as in `filter[labels.KEY]=VALUE`.
     #[param(style = DeepObject, explode)]
     pub filter: Option<BTreeMap<String, String>>,
+    /// Includes only resources that match this Kubernetes label selector, such as
+    /// `team=shop,env notin (dev,test)`.
+    #[param(rename = "labelSelector")]
+    pub label_selector: Option<String>,
 }
 
 /// Additional filters of a Dataplane list.
@@ -101,6 +105,22 @@ pub struct DryRunParameter {
     /// Returns the outcome, with each resource before and after, and writes nothing.
     #[param(rename = "dryRun")]
     pub dry_run: Option<bool>,
+}
+
+/// Gives the resources of a batch an owner.
+#[derive(Clone, Debug, Default, IntoParams)]
+#[into_params(parameter_in = Query)]
+pub struct OwnerParameters {
+    /// Sets the label `torii.io/owner` of every document. The request fails if a resource belongs to
+    /// another owner.
+    #[param(pattern = "^[A-Za-z0-9]([A-Za-z0-9_.-]{0,61}[A-Za-z0-9])?$")]
+    pub owner: Option<String>,
+    /// Deletes the owner's other resources in the same revision, except Meshes, Zones and
+    /// credentials. Requires `owner`.
+    pub prune: Option<bool>,
+    /// Takes over resources that belong to another owner. Requires `owner`.
+    #[param(rename = "takeOver")]
+    pub take_over: Option<bool>,
 }
 
 /// Selects the zone of a proxy.

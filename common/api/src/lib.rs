@@ -24,6 +24,7 @@ pub use authn::reauth::{ReauthError, wait_until_invalid};
 pub use authn::request::AuthenticatedRequest;
 pub use resources::batch::{AppliedBatch, AppliedDocument};
 pub use resources::cascade::orphan_deletes;
+pub use resources::owner_label::bulk_delete_exemption;
 pub use resources::ownership::{READ_ONLY_ON_GLOBAL, READ_ONLY_ON_ZONE};
 pub use resources::precondition::Precondition;
 pub use resources::projected_state::ProjectedState;

@@ -8,6 +8,7 @@ pub(crate) mod gateway_warnings;
 pub(crate) mod history;
 pub(crate) mod item;
 pub(crate) mod kri;
+pub(crate) mod owner_label;
 pub(crate) mod ownership;
 pub(crate) mod pagination;
 pub(crate) mod plan;

@@ -1,20 +1,26 @@
 //! `PUT /torii/resources`: applies several YAML or JSON documents atomically, in one revision. With
-//! `?dryRun=true`, reports the outcome without writing.
+//! `?dryRun=true`, reports the outcome without writing. With `?owner=NAME&prune=true`, also deletes
+//! what that owner applied earlier and the batch lacks.
 
 use std::collections::BTreeSet;
 
 use axum::response::Response;
 use http::StatusCode;
 pub use torii_api_types::batch::{AppliedBatch, AppliedDocument};
-use torii_api_types::parameters::{DryRunParameter, WriteHeaders};
+use torii_api_types::parameters::{DryRunParameter, OwnerParameters, WriteHeaders};
 use torii_auth::Action;
 use torii_resource::format::ParsedDocument;
 use torii_resource::kinds::TrafficPermission;
+use torii_resource::labels::OWNER;
 use torii_resource::violation::MAX_LISTED;
-use torii_resource::{Access, Kind as _, ParsedResource, Resource, Revision, defaults};
+use torii_resource::{
+    Access, Kind as _, Outcome, ParsedResource, Resource, ResourceKey, Revision, defaults,
+};
+use torii_store::View;
 
 use crate::authn::request::AuthenticatedRequest;
 use crate::resources::gateway_warnings;
+use crate::resources::owner_label::{self, BatchOwner, PruneScope};
 use crate::resources::plan::{IntentError, WriteIntent, WriteOp};
 use crate::resources::precondition::{Precondition, idempotency_key};
 use crate::resources::read::with_revision;
@@ -35,7 +41,7 @@ const TITLE: &str = "Could not process the resources";
 /// document is rejected, nothing is written.
 #[utoipa::path(
     put, path = "/torii/resources", operation_id = "applyResources", tag = "Changes",
-    params(DryRunParameter, WriteHeaders),
+    params(DryRunParameter, OwnerParameters, WriteHeaders),
     request_body(content((String = "application/yaml"), (Object = "application/json"))),
     responses(
         (status = 200, description = "The outcome of each document.", body = AppliedBatch),
@@ -47,8 +53,9 @@ pub(crate) async fn apply(request: AuthenticatedRequest) -> Result<Response, Req
     // Reject read-only clients before parsing. Per-kind permissions are checked once the kinds are
     // known.
     authz::check(&request.identity, Action::WriteResource(Access::Open))?;
+    let owner = parse_owner(&request)?;
     let batch = decode::parse_on_blocking_pool(&request.body, |body| {
-        decode::decode_documents(body).map(ParsedBatch::from_documents)
+        decode::decode_documents(body).map(|entries| ParsedBatch::from_documents(entries, owner))
     })
     .await?;
     if batch.intents.is_empty() && batch.violations.is_empty() {
@@ -62,7 +69,8 @@ pub(crate) async fn execute(
     request: &AuthenticatedRequest,
     mut batch: ParsedBatch,
 ) -> Result<Response, Problem> {
-    let is_dry_run = parse_dry_run(request)?;
+    let is_dry_run = parse_flag(request, "dryRun")?;
+    let before = request.api.store.view();
     batch
         .warnings
         .extend(probe_warnings(request, &batch.intents));
@@ -80,8 +88,11 @@ pub(crate) async fn execute(
         batch.warnings.extend(warning);
     }
     let result = if is_dry_run || !batch.violations.is_empty() {
-        let results = write::dry_run(&request.api, &request.principal, &batch.intents).await;
-        if results.is_ok() {
+        let owner = batch.owner.as_ref();
+        let results = write::dry_run(&request.api, &request.principal, &batch.intents, owner).await;
+        if let Ok(results) = &results {
+            let outcomes = results.iter().map(|result| (&result.key, result.outcome));
+            batch.add_outcomes(request, &before, outcomes);
             batch.add_gateway_warnings(request).await;
         }
         results.map(|results| dry_run_response(request, &batch, results))
@@ -91,12 +102,15 @@ pub(crate) async fn execute(
             &request.api,
             &request.principal,
             &batch.intents,
+            batch.owner.as_ref(),
             idempotency_key.as_ref(),
             &MetadataUpdates::new(),
         )
         .await;
         match written {
             Ok(written) => {
+                let outcomes = written.iter().map(|write| (&write.key, write.outcome));
+                batch.add_outcomes(request, &before, outcomes);
                 let mut unassigned = hostnames::conflict_warnings(request, &batch.intents).await;
                 // Truncate only these. The other warnings are already truncated, and a second pass
                 // would miscount the omitted ones.
@@ -162,16 +176,30 @@ fn probe_warnings(request: &AuthenticatedRequest, intents: &[WriteIntent]) -> Ve
     warnings
 }
 
-/// Parses the `dryRun` parameter, which is enabled by `true` or, as in Kubernetes, `All`.
-fn parse_dry_run(request: &AuthenticatedRequest) -> Result<bool, Problem> {
-    match request.parameter("dryRun") {
+/// Parses a boolean query parameter. As in Kubernetes, `dryRun` also accepts `All`.
+fn parse_flag(request: &AuthenticatedRequest, name: &str) -> Result<bool, Problem> {
+    match request.parameter(name) {
         None | Some("false") => Ok(false),
-        Some("true" | "All") => Ok(true),
-        Some(_) => Err(Problem::invalid_field(
-            TITLE,
-            "dryRun",
-            "must be true or false",
-        )),
+        Some("true") => Ok(true),
+        Some("All") if name == "dryRun" => Ok(true),
+        Some(_) => Err(Problem::invalid_field(TITLE, name, "must be true or false")),
+    }
+}
+
+/// Parses the parameters `owner`, `prune` and `takeOver`.
+fn parse_owner(request: &AuthenticatedRequest) -> Result<Option<BatchOwner>, Problem> {
+    let prune = parse_flag(request, "prune")?;
+    let take_over = parse_flag(request, "takeOver")?;
+    let invalid = |reason: &str| Problem::invalid_field(TITLE, "owner", reason);
+    match request.parameter("owner") {
+        Some(name) => Ok(Some(BatchOwner {
+            name: name.parse().map_err(invalid)?,
+            prune,
+            take_over,
+            skipped: Vec::new(),
+        })),
+        None if prune || take_over => Err(invalid("is required with prune and takeOver")),
+        None => Ok(None),
     }
 }
 
@@ -182,9 +210,9 @@ fn commit_response(
 ) -> Response {
     let revision = written.iter().map(|write| write.revision).max();
     let revision = revision.unwrap_or_else(|| request.api.store.view().revision());
-    let documents = batch.indexed().zip(written);
-    let documents = documents
-        .map(|((index, intent), write)| AppliedDocument::new(index, intent.key(), write.outcome));
+    let documents = batch.result_indexes().zip(written);
+    let documents =
+        documents.map(|(index, write)| AppliedDocument::new(index, &write.key, write.outcome));
     respond(batch, revision, documents.collect())
 }
 
@@ -195,13 +223,13 @@ fn dry_run_response(
 ) -> Response {
     let redaction = authz::redaction_mode(&request.identity);
     let to_json = |resource: &Resource| redact::universal(resource, redaction);
-    let documents = batch.indexed().zip(results);
-    let documents = documents.map(|((index, intent), result)| {
+    let documents = batch.result_indexes().zip(results);
+    let documents = documents.map(|(index, result)| {
         let (before, after) = (
             result.before.as_deref().map(to_json),
             result.after.as_ref().map(to_json),
         );
-        AppliedDocument::new(index, intent.key(), result.outcome).with_contents(before, after)
+        AppliedDocument::new(index, &result.key, result.outcome).with_contents(before, after)
     });
     respond(
         batch,
@@ -225,6 +253,9 @@ pub(crate) struct ParsedBatch {
     /// Document index of each intent.
     indexes: Vec<usize>,
     violations: Vec<Parameter>,
+    owner: Option<BatchOwner>,
+    /// Number of documents, including invalid and skipped ones.
+    document_count: usize,
     /// Number of documents that failed to parse.
     invalid_count: usize,
     warnings: Vec<String>,
@@ -235,6 +266,8 @@ impl ParsedBatch {
     pub(crate) fn from_intents(intents: Vec<WriteIntent>) -> Self {
         Self {
             indexes: (0..intents.len()).collect(),
+            owner: None,
+            document_count: intents.len(),
             intents,
             violations: Vec::new(),
             invalid_count: 0,
@@ -242,14 +275,26 @@ impl ParsedBatch {
         }
     }
 
-    fn from_documents(entries: Vec<ParsedDocument>) -> Self {
+    fn from_documents(entries: Vec<ParsedDocument>, mut owner: Option<BatchOwner>) -> Self {
+        let document_count = entries.len();
         let (mut intents, mut indexes) = (Vec::new(), Vec::new());
         let (mut parameters, mut invalid_count) = (Vec::new(), 0);
         let mut warnings = Vec::new();
         for (index, entry) in entries.into_iter().enumerate() {
             match entry {
-                ParsedDocument::Resource(document) => {
+                ParsedDocument::Resource(mut document) => {
                     let key = &document.resource.key;
+                    let labels = &mut document.resource.labels;
+                    if let Some(Err(reason)) = owner.as_ref().map(|owner| owner.label(labels)) {
+                        invalid_count += 1;
+                        parameters.push(Parameter {
+                            field: format!("labels[{OWNER:?}]"),
+                            reason,
+                            document: Some(index),
+                            resource: Some(key.to_string()),
+                        });
+                        continue;
+                    }
                     let document_warnings = decode::collect_warnings(&document).into_iter();
                     warnings.extend(document_warnings.map(|warning| format!("{key}: {warning}")));
                     intents.push(put_intent(document.resource));
@@ -257,6 +302,9 @@ impl ParsedBatch {
                 }
                 ParsedDocument::Skipped(location, reason) => {
                     warnings.push(format!("{}: skipped: {reason}", location.resource));
+                    if let Some(owner) = &mut owner {
+                        owner.skipped.push(location);
+                    }
                 }
                 ParsedDocument::Invalid(invalid) => {
                     invalid_count += 1;
@@ -274,13 +322,48 @@ impl ParsedBatch {
             }
         }
         truncate_list(&mut warnings, |omitted| format!("and {omitted} more"));
+        if let Some(owner) = &mut owner {
+            // The resource of an invalid document would count as removed.
+            owner.prune &= invalid_count == 0;
+        }
         Self {
             intents,
             indexes,
+            owner,
+            document_count,
             violations: parameters,
             invalid_count,
             warnings,
         }
+    }
+
+    /// Adds the pruned resources to the intents, and the warnings about owners. `outcomes` are the
+    /// results of writing the batch to `before`.
+    fn add_outcomes<'a>(
+        &mut self,
+        request: &AuthenticatedRequest,
+        before: &View,
+        outcomes: impl Iterator<Item = (&'a ResourceKey, Outcome)>,
+    ) {
+        let owner = self.owner.as_ref();
+        let scope = PruneScope {
+            mode: &request.api.mode,
+            view: before,
+            caller: &request.identity,
+        };
+        let kept = owner.map(|owner| owner.kept_warnings(scope, &self.intents));
+        let mut warnings = kept.unwrap_or_default();
+        for (index, (key, outcome)) in outcomes.enumerate() {
+            let Some(intent) = self.intents.get(index) else {
+                self.intents.push(WriteIntent::delete(key.clone()));
+                continue;
+            };
+            let labels = intent.labels().map(|(_, labels)| labels);
+            let warning = owner_label::warning(owner, before.get(key), labels, outcome);
+            warnings.extend(warning.map(|warning| format!("{key}: {warning}")));
+        }
+        truncate_list(&mut warnings, |omitted| format!("and {omitted} more"));
+        self.warnings.extend(warnings);
     }
 
     async fn add_gateway_warnings(&mut self, request: &AuthenticatedRequest) {
@@ -290,9 +373,9 @@ impl ParsedBatch {
         self.warnings.extend(warnings);
     }
 
-    /// Returns each intent with its document index.
-    fn indexed(&self) -> impl Iterator<Item = (usize, &WriteIntent)> {
-        self.indexes.iter().copied().zip(&self.intents)
+    /// Returns the document index of each result. Pruned resources are numbered after the documents.
+    fn result_indexes(&self) -> impl Iterator<Item = usize> {
+        self.indexes.iter().copied().chain(self.document_count..)
     }
 
     /// Combines all errors into one problem that lists each invalid field with its document index
@@ -308,16 +391,16 @@ impl ParsedBatch {
             _ => StatusCode::BAD_REQUEST,
         };
         let rejected = errors.len() + self.invalid_count;
-        let documents = self.intents.len() + self.invalid_count;
+        let pruned = errors
+            .iter()
+            .filter(|error| error.index >= self.indexes.len());
+        let documents = self.indexes.len() + self.invalid_count + pruned.count();
         let detail =
             format!("{rejected} of {documents} documents were rejected; nothing was stored");
         let mut parameters = self.violations;
         for error in errors {
             let index = self.indexes.get(error.index).copied();
-            let resource = self
-                .intents
-                .get(error.index)
-                .map(|intent| intent.key().to_string());
+            let resource = Some(error.key.to_string());
             parameters.extend(into_parameters(error.problem).into_iter().map(|parameter| {
                 Parameter {
                     document: index,

@@ -10,6 +10,7 @@ use http::StatusCode;
 use torii_api_types::parameters::{DryRunParameter, WriteHeaders};
 use torii_auth::{Action, TokenFamily};
 use torii_resource::kinds::{Config, GlobalSecret, Mesh};
+use torii_resource::labels::OWNER;
 use torii_resource::meta::label;
 use torii_resource::violation::Violations;
 use torii_resource::{
@@ -19,6 +20,7 @@ use torii_store::{Outcome, ResourceChange, View};
 
 use crate::authn::request::AuthenticatedRequest;
 use crate::resources::batch::{self, AppliedBatch, AppliedDocument, ParsedBatch};
+use crate::resources::owner_label;
 use crate::resources::ownership::{self, Verb};
 use crate::resources::plan::{WriteIntent, WriteOp};
 use crate::resources::precondition::Precondition;
@@ -178,10 +180,17 @@ fn undo_intent(view: &View, change: &ResourceChange) -> Result<Option<WriteInten
         None => WriteOp::Delete(change.key.clone()),
         Some(before) => {
             let kind = registry::by_name(change.key.kind.as_str());
+            let mut labels = before.labels.clone();
+            // Without the label, the write would keep the current owner.
+            if !labels.contains_key(OWNER)
+                && current.is_some_and(|current| owner_label::owner_of(&current.labels).is_some())
+            {
+                labels.insert(OWNER, "");
+            }
             WriteOp::Put(Box::new(ParsedResource {
                 kind: kind.ok_or("has a kind that this version does not support")?,
                 key: before.key.clone(),
-                labels: before.labels.clone(),
+                labels,
                 spec: before.spec.clone(),
             }))
         }

@@ -11,7 +11,7 @@ use crate::authn::request::AuthenticatedRequest;
 use crate::resources::precondition::{Precondition, etag, idempotency_key};
 use crate::resources::read::with_revision;
 use crate::resources::write::{self, CommittedWrite, MetadataUpdates, WriteRequest};
-use crate::resources::{batch, gateway_warnings};
+use crate::resources::{batch, gateway_warnings, owner_label};
 use crate::server::http_errors::{self, RequestRejection};
 use crate::tokens::key_usage;
 use crate::{
@@ -41,6 +41,8 @@ pub(crate) async fn put(
     warnings.extend(key_usage::replacement_warning(&request.api, &document.resource, &[]).await);
     let key = document.resource.key.clone();
     let intents = [batch::put_intent(document.resource.clone())];
+    let labels = document.resource.labels.clone();
+    let before = request.api.store.view().get(&key).cloned();
     let write_request = WriteRequest {
         resource: document.resource,
         precondition,
@@ -48,6 +50,12 @@ pub(crate) async fn put(
         metadata: MetadataUpdates::new(),
     };
     let written = write::write(&request.api, &request.principal, write_request).await?;
+    warnings.extend(owner_label::warning(
+        None,
+        before.as_ref(),
+        Some(&labels),
+        written.outcome,
+    ));
     let related = gateway_warnings::for_intents(request.api.store.view(), &intents).await;
     warnings.extend(related.into_iter().take(MAX_LISTED));
     warnings.extend(
@@ -77,6 +85,7 @@ pub(crate) async fn delete(
     let key = ResourceKey::new(kind.name, mesh, name);
     authz::check_write(&request.identity, kind)?;
     let key_warning = key_usage::check_delete(&request.api, &key).await?;
+    let before = request.api.store.view().get(&key).cloned();
     let written = write::delete(
         &request.api,
         &request.principal,
@@ -88,10 +97,14 @@ pub(crate) async fn delete(
     let warning = request
         .wait_for_replica([(&key, &written)].into_iter())
         .await;
+    let owner_warning = owner_label::warning(None, before.as_ref(), None, written.outcome);
     Ok(write_response(
         StatusCode::OK,
         &written,
-        key_warning.into_iter().chain(warning).collect(),
+        [key_warning, owner_warning, warning]
+            .into_iter()
+            .flatten()
+            .collect(),
     ))
 }
 

@@ -20,6 +20,7 @@ use torii_resource::{
 use torii_store::{Change, KeyPrecondition, Op, Proposal, View};
 
 use crate::api::{AdmissionHooks, PlannedWrite};
+use crate::resources::owner_label::{self, BatchOwner};
 use crate::resources::ownership::{self, Verb};
 use crate::resources::precondition::Precondition;
 use crate::resources::projected_state::ProjectedState;
@@ -46,6 +47,15 @@ pub(crate) enum WriteOp {
 }
 
 impl WriteIntent {
+    /// Returns an unconditional delete.
+    pub(crate) fn delete(key: ResourceKey) -> Self {
+        Self {
+            op: WriteOp::Delete(key),
+            precondition: Precondition::None,
+            created: None,
+        }
+    }
+
     pub(crate) fn key(&self) -> &ResourceKey {
         match &self.op {
             WriteOp::Put(parsed) => &parsed.key,
@@ -54,7 +64,7 @@ impl WriteIntent {
     }
 
     /// Returns the key and labels of a put.
-    fn labels(&self) -> Option<(&ResourceKey, &Labels)> {
+    pub(crate) fn labels(&self) -> Option<(&ResourceKey, &Labels)> {
         match &self.op {
             WriteOp::Put(parsed) => Some((&parsed.key, &parsed.labels)),
             WriteOp::Delete(_) => None,
@@ -75,6 +85,8 @@ impl WriteIntent {
 pub(crate) struct IntentError {
     /// Index of the intent.
     pub(crate) index: usize,
+    /// Resource of the intent.
+    pub(crate) key: ResourceKey,
     /// The error.
     pub(crate) problem: Problem,
 }
@@ -88,6 +100,8 @@ pub(crate) struct PlanInput<'a> {
     /// The caller, who must not be locked out by the write.
     pub(crate) writer: &'a Principal,
     pub(crate) now: Timestamp,
+    /// The owner that applies the intents, if any.
+    pub(crate) owner: Option<&'a BatchOwner>,
 }
 
 /// Plans all intents as one proposal, which applies only if the affected resources are unchanged.
@@ -103,12 +117,18 @@ pub(crate) fn plan(
     let mut errors = Vec::new();
     for (index, intent) in intents.iter().enumerate() {
         if let Err(problem) = builder.add(input, &after, intent) {
-            errors.push(IntentError { index, problem });
+            let key = intent.key().clone();
+            errors.push(IntentError {
+                index,
+                key,
+                problem,
+            });
         }
     }
-    if let Some(index) = intents
+    if let Some((index, intent)) = intents
         .iter()
-        .position(|intent| lockout::affects_user_auth(intent.key()))
+        .enumerate()
+        .find(|(_, intent)| lockout::affects_user_auth(intent.key()))
     {
         match lockout::check(input.view, &after, input.writer, input.now) {
             Ok(guards) => guards
@@ -116,6 +136,7 @@ pub(crate) fn plan(
                 .for_each(|change| builder.add_dependent(change)),
             Err(reason) => errors.push(IntentError {
                 index,
+                key: intent.key().clone(),
                 problem: Problem::invalid_field(title::PROCESS, "name", reason),
             }),
         }
@@ -128,6 +149,9 @@ pub(crate) fn plan(
         .admission_hooks
         .metadata_updates(input.view, &proposal.changes);
     proposal.metadata.extend(metadata);
+    let records =
+        owner_label::record_changes(input.view, &proposal.changes, input.owner, input.now);
+    proposal.changes.extend(records);
     Ok(proposal)
 }
 
@@ -199,6 +223,9 @@ impl ProposalBuilder {
         match stored {
             Some(stored) => ownership::check_owner(input.mode, stored, Verb::Put)?,
             None => ownership::check_revocation_list(input.mode, &parsed.key)?,
+        }
+        if let (Some(owner), Some(stored)) = (input.owner, stored) {
+            owner.check_put(stored)?;
         }
         let resource = admit_resource(input.mode, parsed, stored)?;
         if let Some(mesh) = after.get(&ResourceKey::of::<Mesh>("", &resource.key.mesh)) {
@@ -310,7 +337,7 @@ fn admit_resource(
         .map_err(|violations| Problem::invalid(title::PROCESS, violations))?;
     Ok(Resource {
         key: parsed.key.clone(),
-        labels: admitted.labels,
+        labels: owner_label::keep_owner(admitted.labels, stored),
         spec: admitted.spec,
         created: stored.map(|stored| stored.created).unwrap_or_default(),
         modified: Stamp::default(),

@@ -106,10 +106,14 @@ pub(crate) fn idempotency_key(
             .map_or(&[][..], HeaderValue::as_bytes)
     };
     let identity = request.identity.to_string();
+    let target = request
+        .uri
+        .path_and_query()
+        .map_or("", |target| target.as_str());
     let parts = [
         identity.as_bytes(),
         request.method.as_str().as_bytes(),
-        request.uri.path().as_bytes(),
+        target.as_bytes(),
         condition(header::IF_MATCH),
         condition(header::IF_NONE_MATCH),
         &request.body,

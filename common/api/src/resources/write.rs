@@ -3,6 +3,7 @@
 //!
 //! `plan.rs` builds the proposal. This module commits it and plans again after a conflict.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -19,6 +20,7 @@ use torii_store::{
 };
 
 use crate::api::Api;
+use crate::resources::owner_label::{self, BatchOwner, PruneScope};
 use crate::resources::plan::{IntentError, PlanInput, WriteIntent, WriteOp, plan};
 use crate::resources::precondition::Precondition;
 use crate::server::problem::{Problem, title};
@@ -43,6 +45,8 @@ pub type MetadataUpdates = BTreeMap<String, Option<Bytes>>;
 /// Result of a committed write.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CommittedWrite {
+    /// The resource that was written.
+    pub key: ResourceKey,
     /// Revision of the batch, or the current revision if nothing changed.
     pub revision: Revision,
     /// Revision of the resource's last change, which is its ETag.
@@ -112,7 +116,7 @@ async fn commit_one(
     idempotency_key: Option<&IdempotencyKey>,
     metadata: &MetadataUpdates,
 ) -> Result<CommittedWrite, Problem> {
-    let written = commit_all(api, principal, &[intent], idempotency_key, metadata)
+    let written = commit_all(api, principal, &[intent], None, idempotency_key, metadata)
         .await
         .map_err(first_problem)?;
     // There is exactly one result per intent.
@@ -148,17 +152,20 @@ impl From<Problem> for BatchError {
     }
 }
 
-/// Commits all intents atomically in one revision.
+/// Commits all intents, and the deletes that `owner` prunes, atomically in one revision. Returns the
+/// results in that order.
 pub(crate) async fn commit_all(
     api: &Api,
     principal: &Principal,
     intents: &[WriteIntent],
+    owner: Option<&BatchOwner>,
     idempotency_key: Option<&IdempotencyKey>,
     metadata: &MetadataUpdates,
 ) -> Result<Vec<CommittedWrite>, BatchError> {
+    let pruning = owner.filter(|owner| owner.prune);
     authorize(principal.identity(), intents)?;
     for attempt in 0..MAX_ATTEMPTS {
-        let use_latest = attempt > 0 || needs_latest_state(intents);
+        let use_latest = attempt > 0 || pruning.is_some() || needs_latest_state(intents);
         let view = if use_latest {
             api.store.linearizable().await.map_err(read_error)?
         } else {
@@ -173,9 +180,14 @@ pub(crate) async fn commit_all(
             if !use_latest {
                 continue;
             }
-            return Ok(committed_writes(intents, &view, &committed));
+            let mut written = committed_writes(intents, &view, &committed);
+            if let Some(owner) = pruning {
+                written.extend(pruned_earlier(api, owner, &committed));
+            }
+            return Ok(written);
         }
-        let planned = match plan_proposal(api, principal, &view, intents) {
+        let intents = &*with_pruned(api, principal, &view, intents, owner)?;
+        let planned = match plan_proposal(api, principal, &view, intents, owner) {
             Ok(proposal) => proposal,
             // Local state may be stale, so reject only on the basis of the latest state.
             Err(_) if !use_latest => continue,
@@ -211,6 +223,10 @@ pub(crate) async fn commit_all(
                     );
                 }
             }
+            Err(StoreError::Rejected(reason)) if pruning.is_some() => {
+                let reason = format!("{reason}. Parts with the same owner would prune each other");
+                return Err(BatchError::Batch(StoreError::Rejected(reason).into()));
+            }
             Err(error) => return Err(BatchError::Batch(error.into())),
         }
     }
@@ -219,9 +235,58 @@ pub(crate) async fn commit_all(
     )))
 }
 
+/// Returns the intents, followed by the deletes that `owner` prunes from `view`.
+fn with_pruned<'a>(
+    api: &Api,
+    principal: &Principal,
+    view: &View,
+    intents: &'a [WriteIntent],
+    owner: Option<&BatchOwner>,
+) -> Result<Cow<'a, [WriteIntent]>, Problem> {
+    let scope = PruneScope {
+        mode: &api.mode,
+        view,
+        caller: principal.identity(),
+    };
+    let deletes = match owner {
+        Some(owner) => owner.deletes(scope, intents)?,
+        None => Vec::new(),
+    };
+    if deletes.is_empty() {
+        return Ok(Cow::Borrowed(intents));
+    }
+    authorize(principal.identity(), &deletes)?;
+    Ok(Cow::Owned([intents, &deletes].concat()))
+}
+
+/// Returns the deletes of a request that was already committed. Its cached result has no keys, so
+/// they come from the history, as long as that has the revision.
+fn pruned_earlier(api: &Api, owner: &BatchOwner, committed: &Committed) -> Vec<CommittedWrite> {
+    // Otherwise the revision may be that of another request.
+    if !committed.outcomes.contains(&Outcome::Deleted) {
+        return Vec::new();
+    }
+    let revision = committed.revision;
+    let previous = Revision(revision.0.saturating_sub(1));
+    let changes = api.store.changes(previous, revision).unwrap_or_default();
+    let pruned = changes.into_iter().filter(|change| {
+        let before = change.before.as_ref();
+        let before = before.and_then(|before| owner_label::owner_of(&before.labels));
+        change.after.is_none() && before == Some(owner.name.as_str())
+    });
+    let pruned = pruned.map(|change| CommittedWrite {
+        key: change.key,
+        revision,
+        modified: revision,
+        outcome: Outcome::Deleted,
+    });
+    pruned.collect()
+}
+
 /// What a write would do.
 #[derive(Debug)]
 pub(crate) struct DryRunResult {
+    pub(crate) key: ResourceKey,
     pub(crate) outcome: Outcome,
     pub(crate) before: Option<Arc<Resource>>,
     /// The resulting resource, without the stamps that a commit assigns.
@@ -233,10 +298,13 @@ pub(crate) async fn dry_run(
     api: &Api,
     principal: &Principal,
     intents: &[WriteIntent],
+    owner: Option<&BatchOwner>,
 ) -> Result<Vec<DryRunResult>, BatchError> {
     authorize(principal.identity(), intents)?;
     let view = api.store.linearizable().await.map_err(read_error)?;
-    let proposal = plan_proposal(api, principal, &view, intents).map_err(BatchError::Intents)?;
+    let intents = &*with_pruned(api, principal, &view, intents, owner)?;
+    let proposal =
+        plan_proposal(api, principal, &view, intents, owner).map_err(BatchError::Intents)?;
     // A proposal starts with the requested changes, in order.
     let requested = proposal.changes.into_iter().take(intents.len());
     Ok(requested
@@ -248,6 +316,7 @@ fn dry_run_result(view: &View, change: Change) -> DryRunResult {
     let before = view.get(&change.key).cloned();
     let Op::Put { labels, spec, .. } = change.op else {
         return DryRunResult {
+            key: change.key,
             outcome: Outcome::Deleted,
             before,
             after: None,
@@ -259,7 +328,7 @@ fn dry_run_result(view: &View, change: Change) -> DryRunResult {
         Some(_) => Outcome::Updated,
     };
     let after = Resource {
-        key: change.key,
+        key: change.key.clone(),
         labels,
         spec,
         created: before
@@ -269,6 +338,7 @@ fn dry_run_result(view: &View, change: Change) -> DryRunResult {
         modified: Stamp::default(),
     };
     DryRunResult {
+        key: change.key,
         outcome,
         before,
         after: Some(after),
@@ -319,6 +389,7 @@ fn plan_proposal(
     principal: &Principal,
     view: &View,
     intents: &[WriteIntent],
+    owner: Option<&BatchOwner>,
 ) -> Result<Proposal, Vec<IntentError>> {
     let input = PlanInput {
         mode: &api.mode,
@@ -326,6 +397,7 @@ fn plan_proposal(
         admission_hooks: &*api.admission_hooks,
         writer: principal,
         now: Timestamp::now(),
+        owner,
     };
     plan(input, intents)
 }
@@ -351,6 +423,7 @@ fn committed_writes(
         let outcome = outcome.unwrap_or(Outcome::Unchanged);
         let stored = before.get(intent.key());
         CommittedWrite {
+            key: intent.key().clone(),
             revision: committed.revision,
             modified: match (outcome, stored) {
                 (Outcome::Unchanged, Some(stored)) => stored.modified.revision,

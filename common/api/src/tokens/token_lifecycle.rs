@@ -89,6 +89,7 @@ async fn try_revoke(
         &request.principal,
         &intents,
         None,
+        None,
         &MetadataUpdates::new(),
     )
     .await

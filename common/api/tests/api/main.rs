@@ -19,6 +19,7 @@ mod lists;
 mod lockout;
 mod maintenance;
 mod openapi;
+mod prune;
 mod redaction;
 mod replay;
 mod resource_ownership;

@@ -15,6 +15,7 @@ use crate::gateway_api::{
     CABundle, GROUP, KINDS, KubernetesNamespace, NamespacedName, TLSSecret, label,
 };
 use crate::json_kind::JsonKind as _;
+use crate::labels::OWNER;
 use crate::meta::{ResourceKey, label as common};
 use crate::registry;
 use crate::registry::KindEntry;
@@ -55,6 +56,16 @@ pub(super) fn stored_kind(node: &DocumentNode) -> Option<&str> {
         ("v1", "ConfigMap") if has_ca().is_some() => Some(CA_BUNDLE),
         ("v1", "Namespace") => Some(NAMESPACE),
         (version, kind) => (version.split('/').next() == Some(GROUP)).then_some(kind),
+    }
+}
+
+/// Returns the `kind` of the Kubernetes objects that are stored as this kind.
+pub fn object_kind(stored_kind: &str) -> &str {
+    match stored_kind {
+        TLS_SECRET => "Secret",
+        CA_BUNDLE => "ConfigMap",
+        NAMESPACE => "Namespace",
+        kind => kind,
     }
 }
 
@@ -242,7 +253,11 @@ fn object_metadata(document: &Value, is_namespaced: bool) -> Map<String, Value> 
     }
     labels.retain(|key, _| !COMPUTED_LABELS.contains(key));
     // A label's value cannot have commas.
-    let annotations = labels.remove_entry(common::ZONES).into_iter().collect();
+    let mut annotations = BTreeMap::from_iter(labels.remove_entry(common::ZONES));
+    // The labels of a Namespace are its spec.
+    if document["type"] == NAMESPACE {
+        annotations.extend(labels.remove_entry(OWNER));
+    }
     insert_map(&mut meta, "labels", labels);
     insert_map(&mut meta, "annotations", annotations);
     meta

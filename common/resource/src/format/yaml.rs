@@ -33,7 +33,7 @@ const MAX_NODES: usize = 1_000_000;
 /// Maximum number of YAML events (values, and starts and ends of lists and maps) in one text.
 const MAX_EVENTS: usize = 2 * MAX_NODES;
 /// Maximum number of documents in one text.
-const MAX_DOCUMENTS: usize = 20_000;
+pub const MAX_DOCUMENTS: usize = 20_000;
 /// Maximum nesting depth of lists and maps. The parser uses about 35 KiB of stack per level in an
 /// unoptimized build, and threads have 2 MiB.
 const MAX_DEPTH: usize = 40;
