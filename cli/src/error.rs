@@ -24,6 +24,8 @@ pub enum Exit {
     /// 3: with `--wait`, Envoy rejected the change or the wait timed out; with `status --check`,
     /// there is a problem; with `explain`, the request fails; with `migrate verify`, answers differ.
     NotServed,
+    /// 3: with `diff -f`, applying the files would change something.
+    Differs,
     /// A specific code, such as that of a child process.
     Code(u8),
 }
@@ -35,7 +37,7 @@ impl Exit {
             Self::Success => 0,
             Self::Error => 1,
             Self::Usage => 2,
-            Self::NotServed => 3,
+            Self::NotServed | Self::Differs => 3,
             Self::Code(code) => code,
         }
     }

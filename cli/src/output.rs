@@ -16,6 +16,6 @@ pub(crate) mod traffic;
 pub(crate) use data::{
     OutputFormat, print, print_document, print_streaming, serialize_document, to_yaml,
 };
-pub(crate) use format::DataFormat;
+pub(crate) use format::{DataFormat, TextFormat};
 pub(crate) use terminal::Terminal;
 pub(crate) use torii_client::sanitize;

@@ -3,15 +3,14 @@
 use clap::Args;
 use serde::Serialize;
 use torii_api_types::status::{PropagationStatus, ResourceScope};
-use torii_resource::format::ParseMode;
 
 use crate::error::{Exit, Failure};
 use crate::output::{OutputFormat, Terminal, error, print, print_document};
-use torii_client::BatchResponse;
 use torii_client::context::ConnectionFlags;
+use torii_client::{BatchResponse, RestClient};
 use torii_resource::duration::DurationArg;
 
-use super::manifests::{ManifestArgs, Manifests};
+use super::batch_arg::BatchArgs;
 use super::wait::{Baseline, EXIT_CODES, WaitTarget};
 use super::{connect, diff, wait};
 
@@ -21,17 +20,18 @@ Examples:
   torii apply -f gateway.yaml --wait          also wait until they are in effect in every connected zone
   torii apply -f gateway.yaml --dry-run       preview the result; `torii diff` shows the changed lines
   torii apply -f gateways/ -f routes.yaml --wait=2m
+  torii apply -f shop/ --prune --owner shop   also delete what this owner applied earlier and shop/ no longer has
   kustomize build . | torii apply -f -
 
 All documents are applied atomically and stay stored even if --wait fails. --wait skips zones that were already
 disconnected and Kuma zones, which do not report propagation. They are listed as unknown.";
 
-/// Create or update resources from files
+/// Create, update or prune resources from files
 #[derive(Args, Debug)]
 #[command(after_help = format!("{EXAMPLES}\n\n{EXIT_CODES}"))]
 pub(crate) struct Apply {
     #[command(flatten)]
-    files: ManifestArgs,
+    batch: BatchArgs,
 
     /// Validate the resources and show the result without applying them
     #[arg(long, conflicts_with = "wait")]
@@ -59,22 +59,14 @@ struct ApplyOutput<'a> {
 
 impl Apply {
     pub(crate) async fn run(self, terminal: Terminal) -> Result<Exit, Failure> {
-        let manifests = Manifests::read(&self.files.paths(), ParseMode::Write)?;
+        let manifests = self.batch.read(terminal)?;
         let client = connect(&self.connection, terminal)?;
         let baseline = match self.wait {
             Some(_) => Baseline::fetch(&client).await?,
             None => Baseline::default(),
         };
-        let body = manifests.body.clone();
-        let locate = |number, field: &str| manifests.locate(number, field);
-        let applied = if self.dry_run {
-            redact_secrets(client.apply_dry_run(body, locate).await?)
-        } else {
-            client.apply(body, locate).await?
-        };
-        for warning in &applied.warnings {
-            error::warn(warning, terminal);
-        }
+        let sent = self.batch.send(&client, &manifests, self.dry_run, terminal);
+        let applied = diff::redact_secrets(sent.await?);
         let is_table = self.output == OutputFormat::Table;
         if is_table {
             print(&render(&applied, self.dry_run))?;
@@ -84,7 +76,8 @@ impl Apply {
                 let scopes = manifests
                     .documents()
                     .iter()
-                    .map(|document| ResourceScope::from_parsed(&document.resource));
+                    .map(|document| ResourceScope::from_parsed(&document.resource))
+                    .chain(pruned_scopes(&client, &applied, terminal).await?);
                 let target = WaitTarget::new(baseline, scopes, &applied.outcomes);
                 Some(wait::wait(&client, applied.revision, &target, timeout, terminal).await)
             }
@@ -104,14 +97,28 @@ impl Apply {
     }
 }
 
-/// Redacts secrets as `torii diff` does. Dry runs are common in CI, where more people can read the
-/// logs than the Secrets.
-fn redact_secrets(mut preview: BatchResponse) -> BatchResponse {
-    for outcome in &mut preview.outcomes {
-        outcome.before = outcome.before.take().map(diff::redacted);
-        outcome.after = outcome.after.take().map(diff::redacted);
+/// Returns the scopes of the resources that a batch deleted.
+async fn pruned_scopes(
+    client: &RestClient,
+    applied: &BatchResponse,
+    terminal: Terminal,
+) -> Result<Vec<ResourceScope>, Failure> {
+    if !applied
+        .outcomes
+        .iter()
+        .any(|item| item.outcome == "deleted")
+    {
+        return Ok(Vec::new());
     }
-    preview
+    let revision = applied.revision.to_string();
+    let changes = client.changes(&revision).await.map_err(|error| {
+        let message = format!("revision {revision} was stored, but its status is unknown: {error}");
+        error::warn(&message, terminal);
+        Failure::NotServed
+    })?;
+    let deleted = changes.outcomes.iter().filter(|item| item.after.is_none());
+    let deleted = deleted.filter_map(|item| item.before.as_ref());
+    Ok(deleted.filter_map(wait::scope_of).collect())
 }
 
 pub(super) fn render(applied: &BatchResponse, dry_run: bool) -> String {
@@ -125,34 +132,4 @@ pub(super) fn render(applied: &BatchResponse, dry_run: bool) -> String {
         format!("revision {}\n", applied.revision)
     });
     text
-}
-
-#[cfg(test)]
-mod tests {
-    use serde_json::json;
-
-    use torii_client::DocumentOutcome;
-
-    use super::*;
-
-    #[test]
-    fn dry_run_redacts_secrets_in_json_output() {
-        let secret = |data: &str| Some(json!({"type": "Secret", "name": "a", "data": data}));
-        let outcome = DocumentOutcome {
-            outcome: "updated".to_owned(),
-            before: secret("b25l"),
-            after: secret("dHdv"),
-            ..DocumentOutcome::default()
-        };
-        let preview = redact_secrets(BatchResponse {
-            outcomes: vec![outcome],
-            ..BatchResponse::default()
-        });
-        let output = json!(preview).to_string();
-        assert!(
-            !output.contains("b25l") && !output.contains("dHdv"),
-            "{output}"
-        );
-        assert!(output.contains("updated"), "{output}");
-    }
 }

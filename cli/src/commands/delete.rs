@@ -3,7 +3,10 @@
 use std::path::PathBuf;
 
 use clap::Args;
+use torii_api::bulk_delete_exemption;
 use torii_resource::format::ParseMode;
+use torii_resource::labels::{LabelSelector, ORIGIN_GLOBAL, ORIGIN_ZONE};
+use torii_resource::meta::label;
 use torii_resource::{ResourceKey, gateway_api};
 
 use crate::error::{Exit, Failure};
@@ -12,6 +15,7 @@ use torii_client::context::ConnectionFlags;
 use torii_client::{ClientError, RestClient};
 use torii_resource::duration::DurationArg;
 
+use super::get::target::GetTarget;
 use super::manifests::Manifests;
 use super::resource_arg::{ResourceArg, ScopeArgs};
 use super::wait::{Baseline, EXIT_CODES, WaitTarget};
@@ -21,7 +25,12 @@ const EXAMPLES: &str = "\
 Examples:
   torii delete meshgatewayroute edge-gateway-route
   torii delete -f gateway.yaml                delete every resource in the file, in reverse order
-  torii delete meshgateway edge-gateway --wait";
+  torii delete meshgateway edge-gateway --wait
+  torii delete httproutes -l team=shop --dry-run
+  torii delete all -A -l torii.io/owner=shop  delete what `torii apply --owner shop` applied
+
+Each resource is deleted in its own revision. With --selector, KIND can also be comma-separated kinds, or all for every
+kind except Meshes, Zones and credentials.";
 
 /// Delete resources
 #[derive(Args, Debug)]
@@ -31,8 +40,20 @@ pub(crate) struct Delete {
     resource: Option<ResourceArg>,
 
     /// Delete the resources in this file or directory (- for standard input)
-    #[arg(short = 'f', long = "file", value_name = "FILE", conflicts_with_all = ["kind", "name"])]
+    #[arg(short = 'f', long = "file", value_name = "FILE", conflicts_with_all = ["kind", "name", "namespace", "selector", "all_meshes"])]
     files: Vec<PathBuf>,
+
+    /// Delete the resources of KIND whose labels match, e.g. 'team=shop,env in (dev,test)'
+    #[arg(short = 'l', long, value_name = "SELECTOR", conflicts_with = "name")]
+    selector: Option<LabelSelector>,
+
+    /// With --selector, delete in all meshes
+    #[arg(short = 'A', long, requires = "selector", conflicts_with = "name")]
+    all_meshes: bool,
+
+    /// With --selector, list the resources without deleting them
+    #[arg(long, requires = "selector", conflicts_with_all = ["wait", "name", "files"])]
+    dry_run: bool,
 
     #[command(flatten)]
     scope: ScopeArgs,
@@ -59,8 +80,24 @@ enum DeleteOutcome {
 
 impl Delete {
     pub(crate) async fn run(self, terminal: Terminal) -> Result<Exit, Failure> {
-        let keys = self.keys()?;
-        let client = connect(&self.connection, terminal)?;
+        let (keys, client) = if let (Some(kinds), Some(selector)) = (&self.resource, &self.selector)
+        {
+            let target = GetTarget::parse(&kinds.kind, kinds.name.as_deref())?;
+            let client = connect(&self.connection, terminal)?;
+            (
+                self.select(&client, &target, selector, terminal).await?,
+                client,
+            )
+        } else {
+            (self.keys(terminal)?, connect(&self.connection, terminal)?)
+        };
+        if self.dry_run {
+            for key in &keys {
+                print(&format!("{key} would be deleted"))?;
+            }
+            print("dry run: nothing was written")?;
+            return Ok(Exit::Success);
+        }
         let baseline = match self.wait {
             Some(_) => Baseline::fetch(&client).await?,
             None => Baseline::default(),
@@ -93,17 +130,65 @@ impl Delete {
         }
     }
 
-    fn keys(&self) -> Result<Vec<ResourceKey>, Failure> {
+    fn keys(&self, terminal: Terminal) -> Result<Vec<ResourceKey>, Failure> {
         if let Some(resource) = &self.resource {
             let (_, key) = resource.find(&self.scope)?;
             return Ok(vec![key]);
         }
+        let manifests = Manifests::read(&self.files, ParseMode::Write, terminal)?;
+        for warning in manifests.warnings() {
+            error::warn(&warning, terminal);
+        }
+        if let Some(mesh) = self.scope.mesh_arg.explicit() {
+            let warning = format!("mesh {mesh:?} is ignored: the documents name their meshes");
+            error::warn(&warning, terminal);
+        }
         // Files list a resource after those it references, so delete in reverse order.
-        Ok(Manifests::read(&self.files, ParseMode::Write)?
-            .keys()
-            .rev()
-            .cloned()
-            .collect())
+        Ok(manifests.keys().rev().cloned().collect())
+    }
+
+    /// Returns the keys that `selector` selects, and warns about matches that must stay.
+    async fn select(
+        &self,
+        client: &RestClient,
+        target: &GetTarget,
+        selector: &LabelSelector,
+        terminal: Terminal,
+    ) -> Result<Vec<ResourceKey>, Failure> {
+        if matches!(target, GetTarget::One(..)) {
+            let reason = "a name and --selector exclude each other; remove one";
+            return Err(Failure::Usage(reason.to_owned()));
+        }
+        let foreign_origin = if client.status().await?.role == "zone" {
+            ORIGIN_GLOBAL
+        } else {
+            ORIGIN_ZONE
+        };
+        let found = target.list(client, &self.scope, self.all_meshes, Some(selector));
+        let mut keys = Vec::new();
+        for (kind, resources) in found.await? {
+            for resource in resources {
+                let text = |field: &str| resource[field].as_str().unwrap_or_default();
+                let key = ResourceKey::new(kind.name, text("mesh"), text("name"));
+                let exemption = if resource["labels"][label::ORIGIN] == foreign_origin {
+                    Some("it is a copy from another control plane")
+                } else {
+                    bulk_delete_exemption(&key).filter(|_| *target == GetTarget::All)
+                };
+                match exemption {
+                    Some(reason) => {
+                        error::warn(&format!("{key}: not deleted, because {reason}"), terminal)
+                    }
+                    None => keys.push(key),
+                }
+            }
+        }
+        if keys.is_empty() {
+            error::note("nothing to delete", terminal);
+        }
+        // Deleting a Mesh or a Zone deletes its resources, which would then not be found.
+        keys.sort_by_key(|key| bulk_delete_exemption(key).is_some());
+        Ok(keys)
     }
 
     async fn delete(

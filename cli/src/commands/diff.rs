@@ -3,7 +3,6 @@
 use clap::Args;
 use serde_json::Value;
 use similar::{ChangeTag, TextDiff};
-use torii_resource::format::ParseMode;
 use torii_resource::gateway_api::TLSSecret;
 use torii_resource::json_kind::JsonKind as _;
 use torii_resource::kinds::{GlobalSecret, Secret};
@@ -11,24 +10,30 @@ use torii_resource::{Kind as _, redact};
 
 use crate::error::{Exit, Failure};
 use crate::output::terminal::TextStyle;
-use crate::output::{Terminal, error, print, to_yaml};
+use crate::output::{OutputFormat, Terminal, TextFormat, error, print, print_document, to_yaml};
 use torii_client::context::ConnectionFlags;
 use torii_client::{BatchResponse, DocumentOutcome};
 
+use super::batch_arg::BatchArgs;
 use super::connect;
 use super::edit::{as_written, strip_generated_fields};
-use super::manifests::{ManifestArgs, Manifests};
 
 const EXAMPLES: &str = "\
 Examples:
   torii diff -f gateway.yaml
+  torii diff -f shop/ --prune --owner shop    also show what `torii apply --prune` would delete
   torii diff --revision 1207                  show the changes in a revision; `torii audit` lists revisions
   torii diff --revision 1207..1300            show the changes after 1207, up to and including 1300
   torii get meshgateway edge --revision 1207 -o yaml | torii diff -f -       preview a rollback
 
-The control plane validates the documents and applies defaults as for `torii apply`, but stores nothing.
+The control plane validates the documents and applies defaults as for `torii apply`, but stores nothing. Read access
+is enough.
 
-Exit codes: 0 success, with or without differences; 1 a document would be rejected.";
+Exit codes:
+  0  the files match the stored resources, or --revision was shown
+  1  a document would be rejected, or the control plane is unreachable
+  2  the command line is invalid, or the files have no resources
+  3  applying the files would change something";
 
 /// Number of context lines around a change.
 const CONTEXT_LINES: usize = 3;
@@ -42,11 +47,15 @@ const CONTEXT_LINES: usize = 3;
 )]
 pub(crate) struct ShowDiff {
     #[command(flatten)]
-    files: ManifestArgs,
+    batch: BatchArgs,
 
     /// Show the changes in this revision, or in a range that excludes its start, e.g. 12..20
-    #[arg(long, value_name = "REVISION", conflicts_with_all = ["files", "more"])]
+    #[arg(long, value_name = "REVISION", conflicts_with_all = ["files", "more", "owner", "prune", "take_over"])]
     revision: Option<String>,
+
+    /// Output format; JSON and YAML have each changed resource before and after
+    #[arg(short, long, value_name = "FORMAT", value_enum, default_value_t)]
+    output: TextFormat,
 
     #[command(flatten)]
     connection: ConnectionFlags,
@@ -54,21 +63,45 @@ pub(crate) struct ShowDiff {
 
 impl ShowDiff {
     pub(crate) async fn run(self, terminal: Terminal) -> Result<Exit, Failure> {
-        if let Some(revision) = &self.revision {
+        let (mut changes, empty_message) = if let Some(revision) = &self.revision {
             let client = connect(&self.connection, terminal)?;
             let changes = client.changes(revision).await?;
-            let empty_message = "no changes to resources that you can read";
-            return print_diff(&changes, empty_message, terminal);
+            (changes, "no changes to resources that you can read")
+        } else {
+            let manifests = self.batch.read(terminal)?;
+            let client = connect(&self.connection, terminal)?;
+            let preview = self.batch.send(&client, &manifests, true, terminal).await?;
+            (preview, "no changes")
+        };
+        changes.outcomes.retain(is_change);
+        let differs = self.revision.is_none() && !changes.outcomes.is_empty();
+        let printed = match self.output {
+            TextFormat::Text => print_diff(&changes, empty_message, terminal),
+            TextFormat::Json => print_document(&redact_secrets(changes), OutputFormat::Json),
+            TextFormat::Yaml => print_document(&redact_secrets(changes), OutputFormat::Yaml),
+        };
+        match printed {
+            // A reader that closes the pipe early must not turn a difference into success.
+            Err(failure) if !failure.is_silent() => Err(failure),
+            _ if differs => Ok(Exit::Differs),
+            _ => Ok(Exit::Success),
         }
-        let manifests = Manifests::read(&self.files.paths(), ParseMode::Write)?;
-        let client = connect(&self.connection, terminal)?;
-        let preview = client
-            .apply_dry_run(manifests.body.clone(), |number, field| {
-                manifests.locate(number, field)
-            })
-            .await?;
-        print_diff(&preview, "no changes", terminal)
     }
+}
+
+/// The contents cannot tell, because they may differ only in a key that the caller cannot read.
+fn is_change(outcome: &DocumentOutcome) -> bool {
+    outcome.outcome != "unchanged"
+}
+
+/// Redacts the secrets of every resource. Dry runs are common in CI, where more people can read the
+/// logs than the Secrets.
+pub(super) fn redact_secrets(mut preview: BatchResponse) -> BatchResponse {
+    for outcome in &mut preview.outcomes {
+        outcome.before = outcome.before.take().map(redacted);
+        outcome.after = outcome.after.take().map(redacted);
+    }
+    preview
 }
 
 /// Prints the diff of every resource, or `empty_message` if nothing differs.
@@ -76,10 +109,7 @@ pub(super) fn print_diff(
     changes: &BatchResponse,
     empty_message: &str,
     terminal: Terminal,
-) -> Result<Exit, Failure> {
-    for warning in &changes.warnings {
-        error::warn(warning, terminal);
-    }
+) -> Result<(), Failure> {
     let mut differs = false;
     for outcome in &changes.outcomes {
         let text = render_diff(outcome, terminal.color_stdout)?;
@@ -91,19 +121,19 @@ pub(super) fn print_diff(
     if !differs {
         error::note(empty_message, terminal);
     }
-    Ok(Exit::Success)
+    Ok(())
 }
 
 /// Returns the diff of one resource, or an empty string if it is unchanged.
 fn render_diff(outcome: &DocumentOutcome, color: bool) -> Result<String, Failure> {
-    let states =
-        [&outcome.before, &outcome.after].map(|state| state.clone().map(strip_generated_fields));
-    if states[0] == states[1] {
+    if !is_change(outcome) {
         return Ok(String::new());
     }
+    let states =
+        [&outcome.before, &outcome.after].map(|state| state.clone().map(strip_generated_fields));
     let masked = states.clone().map(|state| state.map(redacted));
     let mut text = format!("{outcome}\n");
-    if masked != states {
+    if masked != states || states[0] == states[1] {
         text.push_str("  (private keys and secret data are redacted)\n");
     }
     let document = |state: &Option<Value>| {
@@ -167,6 +197,27 @@ mod tests {
     }
 
     #[test]
+    fn dry_run_redacts_secrets_in_json_output() {
+        let secret = |data: &str| Some(json!({"type": "Secret", "name": "a", "data": data}));
+        let outcome = DocumentOutcome {
+            outcome: "updated".to_owned(),
+            before: secret("b25l"),
+            after: secret("dHdv"),
+            ..DocumentOutcome::default()
+        };
+        let preview = redact_secrets(BatchResponse {
+            outcomes: vec![outcome],
+            ..BatchResponse::default()
+        });
+        let output = json!(preview).to_string();
+        assert!(
+            !output.contains("b25l") && !output.contains("dHdv"),
+            "{output}"
+        );
+        assert!(output.contains("updated"), "{output}");
+    }
+
+    #[test]
     fn diff_shows_changed_lines_with_context_and_redacts_secrets() {
         let gateway = |port: u16, time: &str| json!({"type": "MeshGateway", "creationTime": time, "port": port});
         let changed = outcome(Some(gateway(80, "a")), gateway(81, "b"));
@@ -174,7 +225,10 @@ mod tests {
             render_diff(&changed, false).unwrap(),
             "MeshGateway default/edge updated\n  type: MeshGateway\n- port: 80\n+ port: 81\n"
         );
-        let same = outcome(Some(gateway(80, "a")), gateway(80, "b"));
+        let same = DocumentOutcome {
+            outcome: "unchanged".to_owned(),
+            ..outcome(Some(gateway(80, "a")), gateway(80, "b"))
+        };
         assert_eq!(render_diff(&same, false).unwrap(), "");
         let secret = |data: &str| json!({"type": "Secret", "data": data});
         assert_eq!(

@@ -75,7 +75,11 @@ impl Edit {
         let stored = match serde_saphyr::from_str_with_options::<Value>(&after, options) {
             Ok(resource) => {
                 let replaced = client.replace(kind, &key.mesh, &key.name, &resource, etag);
-                until_interrupted(replaced).await
+                until_interrupted(replaced).await.map(|warnings| {
+                    for warning in warnings {
+                        error::warn(&format!("{title}: {warning}"), terminal);
+                    }
+                })
             }
             Err(error) => Err(Failure::Other(format!("invalid YAML: {error}"))),
         };
@@ -122,8 +126,8 @@ fn listen_for_interrupts() -> Result<[Signal; 2], Failure> {
 
 /// Waits for the request to complete, or for the user to interrupt it.
 async fn until_interrupted(
-    replaced: impl Future<Output = Result<(), ClientError>>,
-) -> Result<(), Failure> {
+    replaced: impl Future<Output = Result<Vec<String>, ClientError>>,
+) -> Result<Vec<String>, Failure> {
     let [mut interrupt, mut quit] = listen_for_interrupts()?;
     tokio::select! {
         replaced = replaced => return replaced.map_err(Failure::from),

@@ -4,7 +4,7 @@ mod evaluator;
 
 use std::path::PathBuf;
 
-use clap::{Args, ValueEnum};
+use clap::Args;
 use serde::Serialize;
 use torii_api_types::explain::{ExplainRequest, GatewayRequest, GatewaySelector, OutboundQuery};
 use torii_index::ProxyId;
@@ -12,7 +12,9 @@ use torii_resource::format::ParseMode;
 use torii_resource::gateway_api::NamespacedName;
 
 use crate::error::{Exit, Failure};
-use crate::output::{OutputFormat, Terminal, error, explanation, print, print_document};
+use crate::output::{
+    OutputFormat, Terminal, TextFormat, error, explanation, print, print_document,
+};
 use torii_client::context::ConnectionFlags;
 
 use super::manifests::Manifests;
@@ -89,18 +91,6 @@ pub(crate) struct Explain {
 
     #[command(flatten)]
     connection: ConnectionFlags,
-}
-
-/// Output format of an explanation.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
-enum TextFormat {
-    /// Human-readable text
-    #[default]
-    Text,
-    /// JSON
-    Json,
-    /// YAML
-    Yaml,
 }
 
 impl Explain {
@@ -208,7 +198,7 @@ impl Explain {
                 "-f does not use a control plane; remove --context and --address".to_owned(),
             ));
         }
-        let manifests = Manifests::read(&self.files, ParseMode::ReadOnly)?;
+        let manifests = Manifests::read(&self.files, ParseMode::ReadOnly, terminal)?;
         for warning in manifests.warnings() {
             error::warn(&warning, terminal);
         }

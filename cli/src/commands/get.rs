@@ -7,13 +7,14 @@ use jiff::Timestamp;
 use serde_json::{Value, json};
 use torii_resource::kind::Descriptor;
 use torii_resource::kinds::Mesh;
-use torii_resource::{Kind as _, ResourceKey, gateway_api};
+use torii_resource::labels::LabelSelector;
+use torii_resource::{Kind as _, ResourceKey};
 
 use crate::error::{Exit, Failure};
 use crate::output::error::{print_stderr, warn};
 use crate::output::{OutputFormat, Terminal, print, print_document};
+use torii_client::RestClient;
 use torii_client::context::ConnectionFlags;
-use torii_client::{ClientError, RestClient};
 
 use super::connect;
 use super::edit::as_written;
@@ -26,11 +27,11 @@ mod gateway_columns;
 mod hostnames;
 mod live_state;
 mod services;
-mod target;
+pub(super) mod target;
 mod watch;
 
 use columns::{ZONES, render_table};
-use target::GetTarget;
+use target::{GetTarget, KindResources};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -40,6 +41,7 @@ Examples:
   torii get dataplanes --all-meshes -o wide
   torii get meshgateways,meshgatewayroutes --watch
   torii get all
+  torii get all -A -l torii.io/owner=shop     list what `torii apply --owner shop` applied
   torii get meshgateway edge-gateway --revision 1207
   torii get zones -o json
   torii get services                          list services, their zones, and how many of their proxies are online
@@ -67,6 +69,10 @@ pub(crate) struct Get {
     /// List resources in all meshes
     #[arg(short = 'A', long, conflicts_with = "name")]
     all_meshes: bool,
+
+    /// List only resources whose labels match, e.g. 'team=shop,env notin (dev,test),!canary'
+    #[arg(short = 'l', long, value_name = "SELECTOR")]
+    selector: Option<LabelSelector>,
 
     /// Watch for changes; with -o json or yaml, deleted resources have a deletedByRevision field
     #[arg(short, long, conflicts_with_all = ["revision", "stale"])]
@@ -107,6 +113,10 @@ enum GetFormat {
 impl Get {
     pub(crate) async fn run(self, terminal: Terminal) -> Result<Exit, Failure> {
         let (kind, name) = split(&self.kind, self.name.as_deref())?;
+        if name.is_some() && self.selector.is_some() {
+            let reason = "a name and --selector exclude each other; remove one";
+            return Err(Failure::Usage(reason.to_owned()));
+        }
         let kind = kind.to_ascii_lowercase();
         if hostnames::KIND_ALIASES.contains(&kind.as_str()) {
             let mesh = self.scope.mesh_arg.explicit().filter(|_| !self.all_meshes);
@@ -163,6 +173,11 @@ impl Get {
                 )));
             }
         };
+        if self.selector.is_some() {
+            return Err(Failure::Usage(format!(
+                "{items} have no labels; remove --selector"
+            )));
+        }
         if self.watch {
             return Err(Failure::Usage(format!(
                 "{items} cannot be watched; remove --watch"
@@ -188,28 +203,13 @@ impl Get {
             let resource = read(client, kind, &self.scope.key(kind, name)).await?;
             return Ok(vec![(kind, vec![resource])]);
         }
-        let mesh = (!self.all_meshes).then_some(self.scope.mesh_arg.mesh());
-        let mut found = Vec::new();
-        for kind in target.kinds() {
-            match client.list(kind, mesh).await {
-                Ok(mut resources) => {
-                    resources.retain(|resource| {
-                        let name = resource["name"].as_str().unwrap_or_default();
-                        self.scope.has_in_namespace(kind, name)
-                    });
-                    if has_placement(kind) && self.shows_current_state() {
-                        add_secret_zones(client, &mut resources).await;
-                    }
-                    found.push((kind, resources));
-                }
-                Err(ClientError::Rejected(problem))
-                    if *target == GetTarget::All && problem.status == 403 => {}
-                // An older control plane does not have these kinds.
-                Err(ClientError::Rejected(problem))
-                    if *target == GetTarget::All
-                        && problem.status == 404
-                        && gateway_api::is_kind(kind.name) => {}
-                Err(error) => return Err(error.into()),
+        let selector = self.selector.as_ref();
+        let mut found = target
+            .list(client, &self.scope, self.all_meshes, selector)
+            .await?;
+        for (kind, resources) in &mut found {
+            if has_placement(kind) && self.shows_current_state() {
+                add_secret_zones(client, resources).await;
             }
         }
         Ok(found)
@@ -296,9 +296,6 @@ async fn add_secret_zones(client: &RestClient, secrets: &mut [Value]) {
         }
     }
 }
-
-/// A kind and its resources.
-type KindResources = (&'static Descriptor, Vec<Value>);
 
 fn qualified_name(kind: &Descriptor, resource: &Value) -> String {
     let name = resource["name"].as_str().unwrap_or_default();

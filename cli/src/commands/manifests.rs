@@ -1,11 +1,11 @@
 //! Reads the files given with `-f`, parses them locally so that errors have a file and line, and
 //! joins them into one request body.
 
-use std::fs;
-use std::io::{self, Read as _};
-use std::path::{Path, PathBuf};
+mod files;
 
-use clap::Args;
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
+
 use torii_resource::format::{self, DocumentLocation, ParseMode, ParsedDocument, ReadOptions};
 use torii_resource::gateway_api::Gateway;
 use torii_resource::json_kind::JsonKind as _;
@@ -13,31 +13,10 @@ use torii_resource::{Document, ResourceKey};
 
 use crate::error::Failure;
 use crate::offline::ServiceManifests;
+use crate::output::{Terminal, error};
 
-/// File arguments of `apply` and `diff`.
-#[derive(Args, Debug)]
-pub(super) struct ManifestArgs {
-    /// YAML or JSON file with any number of documents, a directory of such files, or - for standard
-    /// input
-    #[arg(
-        short = 'f',
-        long = "file",
-        value_name = "FILE",
-        required_unless_present = "more"
-    )]
-    files: Vec<PathBuf>,
-
-    /// Files, as an alternative to -f
-    #[arg(value_name = "FILE")]
-    more: Vec<PathBuf>,
-}
-
-impl ManifestArgs {
-    /// Returns all paths in order.
-    pub(super) fn paths(&self) -> Vec<PathBuf> {
-        self.files.iter().chain(&self.more).cloned().collect()
-    }
-}
+use files::InputFile;
+pub(super) use files::{read, read_files};
 
 /// The documents of all input files.
 #[derive(Debug)]
@@ -47,21 +26,45 @@ pub(super) struct Manifests {
     documents: Vec<Document>,
     /// Index into `documents` for each entry of the body, or `None` if the entry was skipped.
     entries: Vec<Option<usize>>,
+    /// Warnings about documents that are skipped or replaced.
     skipped: Vec<String>,
+    /// Warnings about files and directories that are skipped.
+    skipped_files: Vec<String>,
+    /// Indexes of the paths that have a resource.
+    used_arguments: BTreeSet<usize>,
 }
 
 impl Manifests {
-    /// Reads and parses files.
-    pub(super) fn read(paths: &[PathBuf], mode: ParseMode) -> Result<Self, Failure> {
-        Self::parse(&read_files(paths)?, mode)
+    /// Reads and parses files. Prints a warning for each file and directory that it skips.
+    pub(super) fn read(
+        paths: &[PathBuf],
+        mode: ParseMode,
+        terminal: Terminal,
+    ) -> Result<Self, Failure> {
+        let mut skipped_files = Vec::new();
+        let warn = &mut |warning: String| {
+            error::warn(&warning, terminal);
+            skipped_files.push(warning);
+        };
+        let manifests = Self::parse(&read_files(paths, warn)?, mode, warn)?;
+        Ok(Self {
+            skipped_files,
+            ..manifests
+        })
     }
 
-    fn parse(texts: &[(String, String)], mode: ParseMode) -> Result<Self, Failure> {
+    fn parse(
+        files: &[InputFile],
+        mode: ParseMode,
+        warn: &mut dyn FnMut(String),
+    ) -> Result<Self, Failure> {
         let mut manifests = Self {
             body: String::new(),
             documents: Vec::new(),
             entries: Vec::new(),
             skipped: Vec::new(),
+            skipped_files: Vec::new(),
+            used_arguments: BTreeSet::new(),
         };
         let options = ReadOptions {
             mode,
@@ -70,8 +73,9 @@ impl Manifests {
         };
         let mut errors = Vec::new();
         let mut skipped = Vec::new();
-        for (file, text) in texts {
-            let entries = match format::parse_documents(text, file, &options) {
+        for file in files {
+            let text = &file.text;
+            let entries = match format::parse_documents(text, &file.name, &options) {
                 Ok(entries) => entries,
                 Err(error) => {
                     errors.push(error.to_string());
@@ -79,6 +83,10 @@ impl Manifests {
                 }
             };
             if entries.is_empty() {
+                // The only file gets an error below.
+                if files.len() > 1 {
+                    warn(format!("{}: skipped: it has no documents", file.name));
+                }
                 continue;
             }
             let numbered = entries.into_iter().enumerate();
@@ -86,6 +94,7 @@ impl Manifests {
                 ParsedDocument::Resource(document) => {
                     manifests.entries.push(Some(manifests.documents.len()));
                     manifests.documents.push(document);
+                    manifests.used_arguments.insert(file.argument);
                 }
                 ParsedDocument::Skipped(location, reason) => {
                     manifests.entries.push(None);
@@ -105,6 +114,14 @@ impl Manifests {
             }
             manifests.body.push_str(text);
         }
+        // Without a control plane, documents apply in order, so that a file can override another.
+        let replaced = match mode {
+            ParseMode::ReadOnly => manifests.duplicates("replaces the document at"),
+            ParseMode::Exact | ParseMode::Write => {
+                errors.extend(manifests.duplicates("appears more than once; it is also at"));
+                Vec::new()
+            }
+        };
         if !errors.is_empty() {
             return Err(Failure::Other(errors.join("\n")));
         }
@@ -114,11 +131,44 @@ impl Manifests {
         }
         let warning =
             |entry: SkippedEntry<'_>| format!("{}: skipped: {}", entry.location, entry.reason);
-        manifests.skipped = skipped.into_iter().map(warning).collect();
+        manifests.skipped = skipped.into_iter().map(warning).chain(replaced).collect();
         if manifests.documents.is_empty() {
             return Err(Failure::Usage(manifests.no_documents_message()));
         }
         Ok(manifests)
+    }
+
+    /// Describes each document that has the key of an earlier one, with `relation` between their
+    /// locations.
+    fn duplicates(&self, relation: &str) -> Vec<String> {
+        let mut seen = BTreeMap::new();
+        let duplicates = self.documents.iter().filter_map(|document| {
+            let earlier = DocumentLocation {
+                resource: String::new(),
+                ..seen
+                    .insert(&document.resource.key, &document.location)?
+                    .clone()
+            };
+            Some(format!("{}: {relation} {earlier}", document.location))
+        });
+        duplicates.collect()
+    }
+
+    /// Returns the first of the `paths` given to [`Self::read`] that has no resource.
+    pub(super) fn first_without_resources<'a>(&self, paths: &'a [PathBuf]) -> Option<&'a PathBuf> {
+        let mut paths = paths.iter().enumerate();
+        let (_, path) = paths.find(|(index, _)| !self.used_arguments.contains(index))?;
+        Some(path)
+    }
+
+    /// Returns the number of documents in the body, including skipped ones.
+    pub(super) fn entry_count(&self) -> usize {
+        self.entries.len()
+    }
+
+    /// Returns the warnings that [`Self::read`] printed.
+    pub(super) fn skipped_files(&self) -> &[String] {
+        &self.skipped_files
     }
 
     fn no_documents_message(&self) -> String {
@@ -198,69 +248,21 @@ fn take_services(skipped: &mut Vec<SkippedEntry<'_>>) -> Result<Vec<Document>, F
     services.into_documents().map_err(failure)
 }
 
-/// Returns the name and text of each file. `-` is standard input, and a directory expands to its
-/// `.yaml`, `.yml` and `.json` files, sorted by name.
-pub(super) fn read_files(paths: &[PathBuf]) -> Result<Vec<(String, String)>, Failure> {
-    let mut texts = Vec::new();
-    for path in paths {
-        let text = path.to_string_lossy();
-        if text.starts_with("https://") || text.starts_with("http://") {
-            return Err(Failure::Usage(format!(
-                "URLs are not supported; review {text} and then run `curl -fsSL {text} | torii apply -f -`"
-            )));
-        }
-        if path.as_os_str() == "-" {
-            let mut text = String::new();
-            let name = "standard input";
-            io::stdin()
-                .read_to_string(&mut text)
-                .map_err(|error| read_error(Path::new(name), error))?;
-            texts.push((name.to_owned(), text));
-        } else if path.is_dir() {
-            for file in manifest_files(path)? {
-                texts.push((file.display().to_string(), read(&file)?));
-            }
-        } else {
-            texts.push((path.display().to_string(), read(path)?));
-        }
-    }
-    Ok(texts)
-}
-
-fn manifest_files(dir: &Path) -> Result<Vec<PathBuf>, Failure> {
-    let mut files = Vec::new();
-    for entry in fs::read_dir(dir).map_err(|error| read_error(dir, error))? {
-        let path = entry.map_err(|error| read_error(dir, error))?.path();
-        let extension = path.extension().and_then(|extension| extension.to_str());
-        if path.is_file() && matches!(extension, Some("yaml" | "yml" | "json")) {
-            files.push(path);
-        }
-    }
-    files.sort_unstable();
-    Ok(files)
-}
-
-pub(super) fn read(path: &Path) -> Result<String, Failure> {
-    fs::read_to_string(path).map_err(|error| read_error(path, error))
-}
-
-fn read_error(path: &Path, source: io::Error) -> Failure {
-    Failure::Read {
-        path: path.to_owned(),
-        source,
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
     fn parse(texts: &[(&str, &str)]) -> Result<Manifests, Failure> {
-        let texts: Vec<_> = texts
-            .iter()
-            .map(|(file, text)| ((*file).to_owned(), (*text).to_owned()))
-            .collect();
-        Manifests::parse(&texts, ParseMode::Write)
+        parse_as(texts, ParseMode::Write)
+    }
+
+    fn parse_as(texts: &[(&str, &str)], mode: ParseMode) -> Result<Manifests, Failure> {
+        let files = texts.iter().map(|(name, text)| InputFile {
+            name: (*name).to_owned(),
+            text: (*text).to_owned(),
+            argument: 0,
+        });
+        Manifests::parse(&Vec::from_iter(files), mode, &mut drop)
     }
 
     const MESH: &str = "type: Mesh\nname: a\n";
@@ -274,8 +276,8 @@ mod tests {
             ("empty.yaml", "# nothing\n"),
             ("two.json", json),
             // A byte order mark, as Windows editors write, and a YAML directive.
-            ("marked.yaml", &format!("\u{feff}{MESH}")),
-            ("directed.yaml", &format!("%YAML 1.2\n---\n{MESH}")),
+            ("marked.yaml", "\u{feff}type: Mesh\nname: c\n"),
+            ("directed.yaml", "%YAML 1.2\n---\ntype: Mesh\nname: d\n"),
         ])
         .unwrap();
         assert!(
@@ -290,7 +292,7 @@ mod tests {
         );
         assert_eq!(manifests.locate(9, ""), "");
         let keys: Vec<_> = manifests.keys().map(ToString::to_string).collect();
-        assert_eq!(keys, ["Mesh a", "Zone z", "Mesh b", "Mesh a", "Mesh a"]);
+        assert_eq!(keys, ["Mesh a", "Zone z", "Mesh b", "Mesh c", "Mesh d"]);
         let parsed = format::universal::parse(&manifests.body, "body").unwrap();
         assert_eq!(parsed.len(), 5, "{}", manifests.body);
     }
@@ -357,17 +359,13 @@ endpoints:
   - {addresses: [10.0.0.2], conditions: {ready: false}}
   - {addresses: [10.0.0.3], conditions: {ready: false, serving: true, terminating: true}}";
         let texts = [("a.yaml", services), ("b.yaml", gateway)];
-        let texts = texts.map(|(file, text)| (file.to_owned(), text.to_owned()));
         for (texts, mode) in [
             (&texts[..], ParseMode::Write),
-            (
-                &[texts[0].clone(), ("c".into(), MESH.into())],
-                ParseMode::ReadOnly,
-            ),
+            (&[texts[0], ("c", MESH)], ParseMode::ReadOnly),
         ] {
-            assert_eq!(Manifests::parse(texts, mode).unwrap().skipped.len(), 3);
+            assert_eq!(parse_as(texts, mode).unwrap().skipped.len(), 3);
         }
-        let manifests = Manifests::parse(&texts, ParseMode::ReadOnly).unwrap();
+        let manifests = parse_as(&texts, ParseMode::ReadOnly).unwrap();
         assert_eq!(manifests.skipped.len(), 1, "{:?}", manifests.skipped);
         let service = &manifests.documents()[1].resource;
         assert_eq!(service.key.to_string(), "BackendService shop.default");
@@ -402,17 +400,11 @@ endpoints:
     }
 
     #[test]
-    fn directory_expands_to_sorted_files() {
-        let dir = tempfile::tempdir().unwrap();
-        for (file, text) in [
-            ("b.yaml", MESH),
-            ("a.json", r#"{"type":"Zone","name":"z"}"#),
-            ("c.txt", "no"),
-        ] {
-            fs::write(dir.path().join(file), text).unwrap();
-        }
-        let manifests = Manifests::read(&[dir.path().to_owned()], ParseMode::Write).unwrap();
-        let keys: Vec<_> = manifests.keys().map(ToString::to_string).collect();
-        assert_eq!(keys, ["Zone z", "Mesh a"]);
+    fn duplicate_resource_names_both_files() {
+        let error = parse(&[("one.yaml", MESH), ("two.yaml", MESH)]).unwrap_err();
+        assert_eq!(
+            error.to_string(),
+            "two.yaml, line 1: Mesh a: appears more than once; it is also at one.yaml, line 1"
+        );
     }
 }

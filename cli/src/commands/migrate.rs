@@ -9,7 +9,7 @@ use clap::{ArgGroup, Args, Subcommand};
 use reqwest::Url;
 use serde::Serialize;
 use torii_client::context::ConnectionFlags;
-use torii_client::{BatchResponse, ClientError, RestClient};
+use torii_client::{ApplyOptions, BatchResponse, ClientError, RestClient};
 use torii_resource::{Access, Descriptor, Mode, ResourceKey, registry};
 
 use super::{connect, manifests};
@@ -110,7 +110,7 @@ impl Migrate {
         if let Some(MigrateSubcommand::Verify(verify)) = self.command {
             return verify.run(terminal).await;
         }
-        let documents = self.read_source().await?;
+        let documents = self.read_source(terminal).await?;
         let client = connect(&self.connection, terminal)?;
         let options = self.options(&client).await?;
         let stored = list_stored(&client, &options.mode).await?;
@@ -157,10 +157,10 @@ impl Migrate {
         written.map(|_| Exit::Success)
     }
 
-    async fn read_source(&self) -> Result<Vec<KumaDocument>, Failure> {
+    async fn read_source(&self, terminal: Terminal) -> Result<Vec<KumaDocument>, Failure> {
         let documents = match self.kuma.read().await? {
             Some(documents) => documents,
-            None => read_exports(&self.files, &self.kuma.system_namespace)?,
+            None => read_exports(&self.files, &self.kuma.system_namespace, terminal)?,
         };
         if documents.is_empty() {
             let message = "no resources found; check that the export succeeded";
@@ -255,11 +255,20 @@ impl Migrate {
     }
 }
 
-fn read_exports(files: &[PathBuf], system_namespace: &str) -> Result<Vec<KumaDocument>, Failure> {
+fn read_exports(
+    files: &[PathBuf],
+    system_namespace: &str,
+    terminal: Terminal,
+) -> Result<Vec<KumaDocument>, Failure> {
     let mut documents = Vec::new();
-    for (file, text) in manifests::read_files(files)? {
-        let parsed = parse_export(&file, &text, system_namespace);
-        documents.extend(parsed.map_err(|error| Failure::Other(error.to_string()))?);
+    let warn = &mut |warning: String| error::warn(&warning, terminal);
+    for file in manifests::read_files(files, warn)? {
+        let parsed = parse_export(&file.name, &file.text, system_namespace);
+        let parsed = parsed.map_err(|error| Failure::Other(error.to_string()))?;
+        if parsed.is_empty() {
+            warn(format!("{}: skipped: it has no documents", file.name));
+        }
+        documents.extend(parsed);
     }
     Ok(documents)
 }
@@ -293,7 +302,14 @@ async fn list(
 /// Removes the resources that the control plane rejects from the plan, until it accepts the rest.
 async fn dry_run(client: &RestClient, plan: &mut ImportPlan<'_>) -> Result<BatchResponse, Failure> {
     while let Some(batch) = plan.batch() {
-        let error = match client.apply_dry_run(batch, |_, _| String::new()).await {
+        let options = ApplyOptions {
+            dry_run: true,
+            ..ApplyOptions::default()
+        };
+        let error = match client
+            .apply_with(batch, &options, |_, _| String::new())
+            .await
+        {
             Ok(preview) => return Ok(preview),
             Err(error) => error,
         };

@@ -15,11 +15,11 @@ use super::kind_arg;
 pub(super) struct ResourceArg {
     /// Resource kind, e.g. meshgateway, or KIND/NAME as printed by `torii get -o name`
     #[arg(value_name = "KIND")]
-    kind: String,
+    pub(super) kind: String,
 
     /// Resource name
     #[arg(value_name = "NAME")]
-    name: Option<String>,
+    pub(super) name: Option<String>,
 }
 
 /// Selects the mesh that a command applies to.

@@ -72,11 +72,13 @@ pub(crate) struct Translate {
 impl Translate {
     pub(crate) fn run(self, terminal: Terminal) -> Result<Exit, Failure> {
         let manifests =
-            Manifests::read(&self.files, ParseMode::ReadOnly).map_err(as_input_error)?;
+            Manifests::read(&self.files, ParseMode::ReadOnly, terminal).map_err(as_input_error)?;
+        for warning in manifests.warnings() {
+            error::warn(&warning, terminal);
+        }
         let warn = |diagnostics: &[Diagnostic]| {
-            let diagnostics = diagnostics.iter().map(ToString::to_string);
-            for warning in manifests.warnings().chain(diagnostics) {
-                error::warn(&warning, terminal);
+            for diagnostic in diagnostics {
+                error::warn(&diagnostic.to_string(), terminal);
             }
         };
         let (documents, zone) = (manifests.documents(), self.zone.as_deref());

@@ -52,8 +52,12 @@ impl Undo {
             None => Default::default(),
         };
         let applied = client.undo(&self.revision, self.dry_run).await?;
+        for warning in &applied.warnings {
+            error::warn(warning, terminal);
+        }
         if self.dry_run {
-            return diff::print_diff(&applied, "nothing to undo", terminal);
+            diff::print_diff(&applied, "nothing to undo", terminal)?;
+            return Ok(Exit::Success);
         }
         if applied.outcomes.is_empty() {
             error::note("nothing to undo", terminal);

@@ -22,3 +22,15 @@ impl From<DataFormat> for OutputFormat {
         }
     }
 }
+
+/// Output format of a result that has a text form.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
+pub(crate) enum TextFormat {
+    /// Human-readable text
+    #[default]
+    Text,
+    /// JSON
+    Json,
+    /// YAML
+    Yaml,
+}

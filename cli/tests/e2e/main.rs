@@ -23,6 +23,7 @@ mod fencing;
 mod gateway;
 mod gateway_api_transport;
 mod gateway_api_zones;
+mod git;
 mod host_conflicts;
 mod hostname_matrix;
 mod hostnames;

@@ -18,6 +18,7 @@ use torii_resource::Outcome;
 use torii_resource::Scope;
 use torii_resource::http_path::encode_segment;
 use torii_resource::kind::Descriptor;
+use torii_resource::labels::{LabelSelector, OwnerName};
 
 use super::rest::RestResponse;
 use super::{ClientError, HttpRequest, RestClient};
@@ -25,12 +26,43 @@ use super::{ClientError, HttpRequest, RestClient};
 /// Number of resources requested per page.
 const PAGE_SIZE: usize = 1_000;
 
+/// How to apply a batch of resources.
+#[derive(Clone, Debug, Default)]
+pub struct ApplyOptions {
+    /// Returns each resource before and after, and writes nothing.
+    pub dry_run: bool,
+    /// Owner of the resources.
+    pub owner: Option<OwnerName>,
+    /// Deletes the owner's other resources.
+    pub prune: bool,
+    /// Takes over resources of other owners.
+    pub take_over: bool,
+}
+
+impl ApplyOptions {
+    fn path(&self) -> String {
+        let flags = [
+            ("dryRun", self.dry_run),
+            ("prune", self.prune),
+            ("takeOver", self.take_over),
+        ];
+        let flags = flags.into_iter().filter(|(_, is_set)| *is_set);
+        let owner = self
+            .owner
+            .iter()
+            .map(|owner| format!("owner={}", owner.as_str()));
+        let query = Vec::from_iter(owner.chain(flags.map(|(name, _)| format!("{name}=true"))));
+        let separator = if query.is_empty() { "" } else { "?" };
+        format!("/torii/resources{separator}{}", query.join("&"))
+    }
+}
+
 /// Result of applying a batch of resources.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct BatchResponse {
     /// Revision at which the batch takes effect.
     pub revision: u64,
-    /// Outcome of each document, in input order.
+    /// Outcome of each document, in input order, followed by that of each pruned resource.
     pub outcomes: Vec<DocumentOutcome>,
     /// Warnings that did not prevent the batch from being accepted.
     pub warnings: Vec<String>,
@@ -83,21 +115,26 @@ impl RestClient {
         text: String,
         locate: impl Fn(usize, &str) -> String,
     ) -> Result<BatchResponse, ClientError> {
-        self.put_batch("/torii/resources", text, locate).await
+        self.apply_with(text, &ApplyOptions::default(), locate)
+            .await
     }
 
-    /// Returns what [`apply`](Self::apply) would do, including each resource before and after,
-    /// without writing anything.
+    /// Like [`apply`](Self::apply), with options.
     ///
     /// # Errors
-    /// Fails if a document would be rejected or the control plane is unreachable.
-    pub async fn apply_dry_run(
+    /// Fails if a document is rejected or the control plane is unreachable.
+    pub async fn apply_with(
         &self,
         text: String,
+        options: &ApplyOptions,
         locate: impl Fn(usize, &str) -> String,
     ) -> Result<BatchResponse, ClientError> {
-        self.put_batch("/torii/resources?dryRun=true", text, locate)
-            .await
+        let request = HttpRequest {
+            body: Bytes::from(text),
+            content_type: "application/yaml",
+            ..HttpRequest::new(Method::PUT, options.path())
+        };
+        decode_batch(&self.request_with_locations(&request, locate).await?)
     }
 
     /// Applies Kubernetes objects atomically.
@@ -112,20 +149,6 @@ impl RestClient {
         };
         let request = HttpRequest::new(Method::PUT, "/torii/resources");
         self.call(request.json(&list)?).await
-    }
-
-    async fn put_batch(
-        &self,
-        path: &str,
-        text: String,
-        locate: impl Fn(usize, &str) -> String,
-    ) -> Result<BatchResponse, ClientError> {
-        let request = HttpRequest {
-            body: Bytes::from(text),
-            content_type: "application/yaml",
-            ..HttpRequest::new(Method::PUT, path)
-        };
-        decode_batch(&self.request_with_locations(&request, locate).await?)
     }
 
     /// Returns the changes in `revisions`, with each resource before and after. `revisions` is a
@@ -191,7 +214,7 @@ impl RestClient {
         ))
     }
 
-    /// Replaces a resource if its `ETag` still matches `etag`.
+    /// Replaces a resource if its `ETag` still matches `etag`, and returns any warnings.
     ///
     /// # Errors
     /// Fails if the resource has changed (412) or the new version is rejected.
@@ -202,7 +225,7 @@ impl RestClient {
         name: &str,
         resource: &Value,
         etag: Option<String>,
-    ) -> Result<(), ClientError> {
+    ) -> Result<Vec<String>, ClientError> {
         let path = format!(
             "{}/{}",
             collection_path(kind, Some(mesh)),
@@ -214,7 +237,9 @@ impl RestClient {
             let etag = etag.map_err(|error| ClientError::Request(error.to_string()))?;
             request.headers.insert(IF_MATCH, etag);
         }
-        self.request(&request).await.map(drop)
+        let response = self.request(&request).await?;
+        let warnings = response.decode().map(|body: WriteResponse| body.warnings);
+        Ok(warnings.unwrap_or_default())
     }
 
     /// Lists all resources of a kind in one mesh or in all meshes, following pagination.
@@ -226,7 +251,25 @@ impl RestClient {
         kind: &Descriptor,
         mesh: Option<&str>,
     ) -> Result<Vec<Value>, ClientError> {
-        Ok(self.list_pages(kind, mesh).await?.0)
+        self.list_matching(kind, mesh, None).await
+    }
+
+    /// Like [`list`](Self::list), for the resources that match a selector, if one is given.
+    ///
+    /// # Errors
+    /// Fails if a request fails.
+    pub async fn list_matching(
+        &self,
+        kind: &Descriptor,
+        mesh: Option<&str>,
+        selector: Option<&LabelSelector>,
+    ) -> Result<Vec<Value>, ClientError> {
+        let (mut items, _) = self.list_pages(kind, mesh, selector).await?;
+        // A Kuma control plane ignores the parameter, and the caller may delete what it gets.
+        if let Some(selector) = selector {
+            items.retain(|item| selector.matches(|key| item["labels"][key].as_str()));
+        }
+        Ok(items)
     }
 
     /// Lists all resources of a kind, and returns a revision from which to watch for changes.
@@ -238,7 +281,7 @@ impl RestClient {
         kind: &Descriptor,
     ) -> Result<(Vec<Value>, u64), ClientError> {
         // The first page's revision makes a watch replay the changes made while paging.
-        let (items, first_page) = self.list_pages(kind, None).await?;
+        let (items, first_page) = self.list_pages(kind, None, None).await?;
         Ok((items, first_page.revision()?))
     }
 
@@ -247,9 +290,14 @@ impl RestClient {
         &self,
         kind: &Descriptor,
         mesh: Option<&str>,
+        selector: Option<&LabelSelector>,
     ) -> Result<(Vec<Value>, RestResponse), ClientError> {
-        let path =
-            self.with_read_options(format!("{}?size={PAGE_SIZE}", collection_path(kind, mesh)));
+        let mut path = format!("{}?size={PAGE_SIZE}", collection_path(kind, mesh));
+        if let Some(selector) = selector {
+            path.push_str("&labelSelector=");
+            path.push_str(&encode_segment(&selector.to_string()));
+        }
+        let path = self.with_read_options(path);
         let first_page = self.request(&HttpRequest::get(&path)).await?;
         let page: ResourceList<Value> = first_page.decode()?;
         let (mut items, mut next) = (page.items, page.next);

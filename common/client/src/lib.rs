@@ -33,7 +33,7 @@ mod watch;
 #[cfg(test)]
 mod tests;
 
-pub use api::{BatchResponse, DocumentOutcome};
+pub use api::{ApplyOptions, BatchResponse, DocumentOutcome};
 pub use error::ClientError;
 pub use problem::{InvalidParameter, ProblemDetails, with_token_flag_hint};
 pub use proxy::ProxyVariables;

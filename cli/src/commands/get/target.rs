@@ -1,14 +1,21 @@
 //! Parses the arguments of `torii get`: `KIND`, `KIND,KIND`, `KIND NAME`, `KIND/NAME` or `all`.
 
+use serde_json::Value;
+use torii_client::{ClientError, RestClient};
+use torii_resource::gateway_api;
 use torii_resource::kind::Descriptor;
+use torii_resource::labels::LabelSelector;
 
 use crate::commands::kind_arg;
-use crate::commands::resource_arg::split;
+use crate::commands::resource_arg::{ScopeArgs, split};
 use crate::error::Failure;
+
+/// A kind and its resources.
+pub(in crate::commands) type KindResources = (&'static Descriptor, Vec<Value>);
 
 /// The resources to show.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum GetTarget {
+pub(in crate::commands) enum GetTarget {
     /// One resource, by kind and name.
     One(&'static Descriptor, String),
     /// All resources of the given kinds.
@@ -22,7 +29,10 @@ impl GetTarget {
     ///
     /// # Errors
     /// Fails if a kind is unknown or a name is combined with multiple kinds.
-    pub(super) fn parse(kind_arg_text: &str, name: Option<&str>) -> Result<Self, Failure> {
+    pub(in crate::commands) fn parse(
+        kind_arg_text: &str,
+        name: Option<&str>,
+    ) -> Result<Self, Failure> {
         let (kind_arg_text, name) = split(kind_arg_text, name)?;
         let all = kind_arg_text.eq_ignore_ascii_case("all");
         let kinds: Vec<_> = if all {
@@ -43,8 +53,43 @@ impl GetTarget {
         }
     }
 
+    /// Lists the resources of each kind that are in `scope` and match `selector`.
+    ///
+    /// # Errors
+    /// Fails if a request fails. `all` leaves out the kinds that the caller cannot read.
+    pub(in crate::commands) async fn list(
+        &self,
+        client: &RestClient,
+        scope: &ScopeArgs,
+        all_meshes: bool,
+        selector: Option<&LabelSelector>,
+    ) -> Result<Vec<KindResources>, Failure> {
+        let mesh = (!all_meshes).then_some(scope.mesh_arg.mesh());
+        let mut found = Vec::new();
+        for kind in self.kinds() {
+            match client.list_matching(kind, mesh, selector).await {
+                Ok(mut resources) => {
+                    resources.retain(|resource| {
+                        let name = resource["name"].as_str().unwrap_or_default();
+                        scope.has_in_namespace(kind, name)
+                    });
+                    found.push((kind, resources));
+                }
+                Err(ClientError::Rejected(problem))
+                    if *self == Self::All && problem.status == 403 => {}
+                // An older control plane does not have these kinds.
+                Err(ClientError::Rejected(problem))
+                    if *self == Self::All
+                        && problem.status == 404
+                        && gateway_api::is_kind(kind.name) => {}
+                Err(error) => return Err(error.into()),
+            }
+        }
+        Ok(found)
+    }
+
     /// Returns the selected kinds, excluding internal ones.
-    pub(super) fn kinds(&self) -> Vec<&'static Descriptor> {
+    fn kinds(&self) -> Vec<&'static Descriptor> {
         match self {
             Self::One(kind, _) => vec![kind],
             Self::Kinds(kinds) => kinds.clone(),

@@ -44,10 +44,21 @@ pub(super) async fn watch(
                 return Ok(());
             }
             let title = kind_arg::title(kind, &change.mesh, &change.name);
+            let is_match = get.selector.as_ref().is_none_or(|selector| {
+                let resource = change.resource.as_ref();
+                resource.is_some_and(|item| selector.matches(|key| item["labels"][key].as_str()))
+            });
+            if !is_match && !existing.contains(&title) {
+                return Ok(());
+            }
             let action = match &change.resource {
                 None => {
                     existing.remove(&title);
                     "deleted"
+                }
+                Some(_) if !is_match => {
+                    existing.remove(&title);
+                    "no longer matches"
                 }
                 Some(_) if existing.insert(title) => "created",
                 Some(_) => "updated",

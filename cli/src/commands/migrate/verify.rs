@@ -181,7 +181,7 @@ impl VerifyMigration {
                 source,
             });
         }
-        let mut documents = super::read_exports(&self.files, SYSTEM_NAMESPACE)?;
+        let mut documents = super::read_exports(&self.files, SYSTEM_NAMESPACE, terminal)?;
         if self.files.is_empty() {
             let client = connect(&self.connection, terminal)?;
             let kinds = ["MeshGateway", "MeshGatewayRoute", "MeshHTTPRoute"];

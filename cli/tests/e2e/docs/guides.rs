@@ -38,6 +38,7 @@ guides! {
     traffic: "observability/traffic.md", one_zone;
     backup_and_restore: "operations/backup-and-restore.md", full_demo;
     cli: "operations/cli.md", one_zone;
+    deploy_from_git: "operations/deploy-from-git.md", one_zone;
     global_nodes: "operations/global-nodes.md", full_demo;
     openapi: "operations/openapi.md", one_zone;
     proxies: "operations/proxies.md", one_zone;

@@ -1,0 +1,108 @@
+//! Arguments that `torii apply` and `torii diff` share, and the request that they describe.
+
+use std::path::PathBuf;
+
+use clap::Args;
+use torii_api::Api;
+use torii_client::{ApplyOptions, BatchResponse, RestClient};
+use torii_resource::format::{ParseMode, yaml};
+use torii_resource::labels::OwnerName;
+
+use crate::error::Failure;
+use crate::output::{Terminal, error};
+
+use super::manifests::Manifests;
+
+/// The files of a batch and their owner.
+#[derive(Args, Debug)]
+pub(super) struct BatchArgs {
+    /// YAML or JSON file with any number of documents, a directory with such files at any depth,
+    /// or - for standard input
+    #[arg(
+        short = 'f',
+        long = "file",
+        value_name = "FILE",
+        required_unless_present = "more"
+    )]
+    files: Vec<PathBuf>,
+
+    /// Files, as an alternative to -f
+    #[arg(value_name = "FILE")]
+    more: Vec<PathBuf>,
+
+    /// Set the label torii.io/owner to NAME, and fail if a resource belongs to another owner
+    #[arg(long, value_name = "NAME")]
+    owner: Option<OwnerName>,
+
+    /// Delete the owner's resources that are not in the files, except Meshes, Zones and credentials
+    #[arg(long, requires = "owner")]
+    prune: bool,
+
+    /// Take over resources that belong to another owner
+    #[arg(long, requires = "owner")]
+    take_over: bool,
+}
+
+impl BatchArgs {
+    /// Reads the files.
+    ///
+    /// # Errors
+    /// Fails if a file is invalid, the files do not fit in one request, or a path to prune by has no
+    /// resources.
+    pub(super) fn read(&self, terminal: Terminal) -> Result<Manifests, Failure> {
+        let paths = Vec::from_iter(self.files.iter().chain(&self.more).cloned());
+        let manifests = Manifests::read(&paths, ParseMode::Write, terminal)?;
+        // An empty directory is usually a failed checkout, and empty input a failed generator.
+        if self.prune
+            && let Some(empty) = manifests.first_without_resources(&paths)
+        {
+            return Err(Failure::Usage(format!(
+                "--prune refuses {}, which has no resources; nothing was changed",
+                empty.display()
+            )));
+        }
+        let (bytes, documents) = (manifests.body.len(), manifests.entry_count());
+        if bytes > Api::BODY_LIMIT || documents > yaml::MAX_DOCUMENTS {
+            return Err(Failure::Other(format!(
+                "the files have {documents} documents and {bytes} bytes, but one change can have at most {} and {}; nothing was changed. Apply them in parts{}",
+                yaml::MAX_DOCUMENTS,
+                Api::BODY_LIMIT,
+                if self.prune {
+                    ", each with its own --owner"
+                } else {
+                    ""
+                }
+            )));
+        }
+        Ok(manifests)
+    }
+
+    /// Applies the files, or previews that, and prints the control plane's warnings.
+    ///
+    /// # Errors
+    /// Fails if the control plane rejects the files or is unreachable.
+    pub(super) async fn send(
+        &self,
+        client: &RestClient,
+        manifests: &Manifests,
+        dry_run: bool,
+        terminal: Terminal,
+    ) -> Result<BatchResponse, Failure> {
+        let options = ApplyOptions {
+            dry_run,
+            owner: self.owner.clone(),
+            prune: self.prune,
+            take_over: self.take_over,
+        };
+        let locate = |number, field: &str| manifests.locate(number, field);
+        let body = manifests.body.clone();
+        let mut response = client.apply_with(body, &options, locate).await?;
+        for warning in &response.warnings {
+            error::warn(warning, terminal);
+        }
+        // These were printed when the files were read.
+        let skipped_files = manifests.skipped_files().iter().cloned();
+        response.warnings.extend(skipped_files);
+        Ok(response)
+    }
+}

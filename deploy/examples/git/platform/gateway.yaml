@@ -1,0 +1,11 @@
+apiVersion: gateway.networking.k8s.io/v1
+kind: Gateway
+metadata:
+  name: edge
+  namespace: kuma-demo
+spec:
+  gatewayClassName: torii-global
+  listeners:
+    - name: http
+      protocol: HTTP
+      port: 8081
