@@ -348,6 +348,7 @@ impl GlobalRouteState {
         for problem in zones.iter_mut().flat_map(|zone| &mut zone.problems) {
             name_remote_ingress(problem, &view);
         }
+        crate::status::unmatched::remove_matched_elsewhere(&mut zones, &view);
         let stored_everywhere = zones.iter().map(|zone| (zone.epoch, zone.revision)).min();
         let (expirations, mut problems) = expiry::report(
             &self.expiring_credentials(caller_token, &zones),

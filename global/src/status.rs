@@ -8,5 +8,6 @@ pub(crate) mod peer_watch;
 pub(crate) mod propagation;
 pub(crate) mod raft;
 pub(crate) mod traffic;
+pub(crate) mod unmatched;
 pub(crate) mod unserved;
 mod zone_document;

@@ -2,6 +2,7 @@
 //! zones.
 
 mod operations;
+mod policies;
 
 use std::sync::Mutex;
 
@@ -220,6 +221,8 @@ async fn gateway_written_once_is_served_in_every_selected_zone() {
         assert!(!list.unwrap().contains("kuma-demo"), "{kind}");
     }
 
+    policies::apply_and_check(&deployment).await;
+
     // The zone restarts and confirms the route without the global control plane.
     deployment.global(0).unwrap().kill9().await;
     let zone = &deployment.zone("east").unwrap().control_plane;
@@ -229,6 +232,7 @@ async fn gateway_written_once_is_served_in_every_selected_zone() {
     })
     .await;
     assert_eq!(get(&deployment, "east", "/shop").await, "east");
+    assert_eq!(get(&deployment, "east", "/limited").await, "429");
     deployment.stop().await;
 }
 

@@ -19,6 +19,7 @@ use torii_resource::gateway_api::{self, SourceMeta};
 use torii_resource::kinds::{TRUST_BUNDLE_CONFIG, VIP_CONFIG_PREFIX};
 use torii_resource::meta::label;
 use torii_resource::namespace::is_producer_policy;
+use torii_resource::targetref::names_kubernetes_object;
 use torii_resource::{Descriptor, KindName, Resource, ResourceKey, Scope as KindScope, registry};
 
 use crate::key::WireKey;
@@ -119,10 +120,11 @@ impl SyncScope {
                     || is_forwarded(resource);
                 is_for_zones && is_supported_by_variant(resource, *variant)
             }
-            Self::ToGlobal { .. } => {
+            Self::ToGlobal { variant, .. } => {
                 sync.consumed_by_global
                     && sync.provided_by_zone
                     && origin.is_none_or(|origin| origin == ZONE)
+                    && (variant.is_torii() || !names_kubernetes_object(resource))
             }
         }
     }
@@ -346,6 +348,9 @@ fn is_supported_by_variant(resource: &Resource, variant: Variant) -> bool {
     // A Kuma zone could subscribe to these kinds only by lying, and a TLSSecret holds a private key.
     if gateway_api::is_kind(resource.key.kind.as_str()) {
         return variant.is_torii();
+    }
+    if !variant.is_torii() && names_kubernetes_object(resource) {
+        return false;
     }
     if !matches!(variant, Variant::HashedTargeted | Variant::Plain) {
         return true;

@@ -104,10 +104,19 @@ pub(crate) fn set_labels(
                 TargetKind::MeshGateway | TargetKind::MeshHTTPRoute
             )
         {
-            let reason = "value is not supported outside the control plane's namespace";
+            let reason = "value is not supported outside the control plane's namespace: name a Gateway or an HTTPRoute of this namespace instead";
             violations.add("spec.targetRef.kind", reason);
         }
-        match PolicyRole::in_namespace(namespace, kind.json_schema(), &fields) {
+        let role = PolicyRole::in_namespace(namespace, kind.json_schema(), &fields);
+        let is_elsewhere = !target.namespace.is_empty() && target.namespace != namespace;
+        if target.kind.is_kubernetes() && is_elsewhere && role != Ok(PolicyRole::Producer) {
+            let reason = format!(
+                "a policy in namespace '{namespace}' cannot configure a {} of another namespace: name a route of its own namespace, or only its own Services in 'to'",
+                target.kind
+            );
+            violations.add("spec.targetRef.namespace", reason);
+        }
+        match role {
             Ok(role) => drop(set(label::POLICY_ROLE, role.as_label())),
             Err((field, reason)) => violations.add(field, reason),
         }

@@ -204,6 +204,9 @@ impl KindEntry {
     pub const fn target_ref_policy<K: TargetRefKind>() -> Self {
         let mut entry = Self::with_json_spec::<K>(Some(TargetRefPolicy::decode::<K>));
         entry.gateway_target_system_only = K::GATEWAY_TARGET_SYSTEM_ONLY;
+        if let Validator::Json { validate, .. } = &mut entry.validator {
+            *validate = crate::targetref::kubernetes::validate::<K>;
+        }
         entry
     }
 

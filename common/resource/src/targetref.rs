@@ -6,6 +6,7 @@
 //! [`Destination`], one inbound or the whole proxy.
 
 mod destination;
+pub(crate) mod kubernetes;
 mod matched;
 mod merge;
 mod policy;
@@ -23,6 +24,7 @@ use crate::json_kind::JsonKind;
 use crate::violation::Violations;
 
 pub use destination::{Destination, ResourceIdentity};
+pub use kubernetes::{RoutePolicies, names_kubernetes_object};
 pub use matched::MatchedPolicies;
 pub use merge::{FieldOrigin, Layer, Merged, merge_json};
 pub use policy::{PolicyItem, PolicyOrigin, PolicyRole, TargetRefPolicy};
@@ -41,6 +43,15 @@ pub trait TargetRefKind: JsonKind {
     /// Whether only a policy in the control plane's namespace may have a MeshGateway or
     /// MeshHTTPRoute as its top-level target (targetref §2.2).
     const GATEWAY_TARGET_SYSTEM_ONLY: bool;
+
+    /// The paths in the `default` of a `to` item that can differ between the listeners of a Gateway.
+    /// If there are none, a reference to a Gateway cannot have a `sectionName`.
+    const LISTENER_FIELDS: &'static [&'static str] = &[];
+
+    /// The paths in the `default` of a `to` item that can differ between HTTPRoutes or GRPCRoutes.
+    /// The owner of a route can set them on a Gateway of another namespace, so they must affect
+    /// nothing but the route's requests.
+    const ROUTE_FIELDS: &'static [&'static str] = &[];
 
     /// Returns the values that Kuma accepts but Envoy would reject. A policy that has any, which can
     /// arrive from a Kuma global control plane, is [invalid](TargetRefPolicy::invalid).

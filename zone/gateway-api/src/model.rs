@@ -55,6 +55,13 @@ pub struct ResolvedListener {
     pub routes: OrdMap<ResourceRef, Arc<ResolvedRoute>>,
 }
 
+impl ResolvedListener {
+    /// Returns whether the Gateway itself has the listener, rather than one of its ListenerSets.
+    pub fn is_of_gateway(&self) -> bool {
+        self.source.resource.kind == "Gateway"
+    }
+}
+
 /// The protocol of a listener, with its TLS mode.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum ListenerProtocol {
@@ -189,6 +196,8 @@ pub(crate) fn intersection<'a>(a: &'a Arc<str>, b: &'a Arc<str>) -> Option<&'a A
 /// A rule of a route.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct ResolvedRule {
+    /// The name by which a policy selects the rule. Missing if the rule is invalid.
+    pub name: Option<Box<str>>,
     /// The valid matches. One that cannot be evaluated, such as an invalid regular expression, is
     /// missing.
     pub matches: Vec<ResolvedMatch>,

@@ -32,6 +32,7 @@ impl CheckedRules {
                 for rule in rules {
                     let matches = checked.matches(&rule.matches, matches::http);
                     checked.add(matches, |resolved, field| {
+                        resolved.name = rule.name.as_deref().map(Box::from);
                         forward(resolved, &rule.filters, &rule.backend_refs, field, backends)?;
                         reject_persistence(rule.session_persistence.is_some(), field)?;
                         timeouts_and_retry(resolved, rule, field)
@@ -42,6 +43,7 @@ impl CheckedRules {
                 for rule in rules {
                     let matches = checked.matches(&rule.matches, matches::grpc);
                     checked.add(matches, |resolved, field| {
+                        resolved.name = rule.name.as_deref().map(Box::from);
                         forward(resolved, &rule.filters, &rule.backend_refs, field, backends)?;
                         reject_persistence(rule.session_persistence.is_some(), field)
                     });

@@ -149,6 +149,16 @@ impl ServiceCatalog {
         ports
     }
 
+    /// Returns whether a reference to a Kubernetes Service selects a port of a MeshService.
+    pub(crate) fn has_service(&self, target: &TargetRef, zone: &str) -> bool {
+        let policy = ResourceIdentity::default();
+        let mut ports = self.named(&target.name);
+        ports.any(|port| {
+            self.destination(&port.service, zone)
+                .is_selected(target, &policy)
+        })
+    }
+
     /// Returns the port with this generated service name.
     pub fn get(&self, service: &str) -> Option<&Arc<CatalogPort>> {
         self.by_service.get(service)

@@ -32,6 +32,7 @@ mod service;
 mod service_users;
 mod tables;
 mod tunnel;
+mod unmatched;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -61,6 +62,7 @@ use kubernetes_services::KubernetesServices;
 use mesh::MeshIndex;
 use port_conflicts::GatewaysByAddress;
 pub use port_conflicts::PortConflict;
+pub use unmatched::UnmatchedReference;
 
 /// The proxies affected by a batch of changes. A builtin gateway is never in both `proxies` and
 /// `removed`.

@@ -8,12 +8,15 @@ use std::sync::Arc;
 
 use imbl::OrdMap;
 
-use torii_gateway_api::ResolvedGateway;
+use torii_gateway_api::{ListenerProtocol, ResolvedGateway, ResolvedListener};
+use torii_ir::Source;
 use torii_proto::kuma::mesh::v1alpha1::mesh_gateway::Listener;
 use torii_resource::kinds::TrafficPermission;
 use torii_resource::policy::{AttachmentPoint, Policy, PolicyKind};
 use torii_resource::tags::{SERVICE, Tags};
-use torii_resource::targetref::{BackendRef, Destination, MatchedPolicies, TargetRefPolicy};
+use torii_resource::targetref::{
+    BackendRef, Destination, MatchedPolicies, RoutePolicies, TargetRefPolicy,
+};
 use torii_vip::ActiveVipCidrs;
 
 use crate::access::{BackendAccess, MeshAccess};
@@ -75,9 +78,71 @@ pub struct GatewayGroupView {
 pub struct ApiGatewayView {
     /// The Gateway with its routes and Services. Its mesh services are in the group's `upstreams`.
     pub gateway: Arc<ResolvedGateway>,
-    /// The policies that select the tags of the proxies, which all listeners share. A targetRef
-    /// policy names the Gateway as the MeshGateway `NAME.NAMESPACE`.
+    /// The policies that apply to all listeners, and to the clusters that they share.
     pub policies: Arc<ListenerPolicies>,
+    /// The same with those for single listeners, if there are any.
+    with_listeners: Option<Arc<ListenerPolicies>>,
+    /// The policies for single routes, of this Gateway or others.
+    pub route_policies: RoutePolicies,
+}
+
+impl ApiGatewayView {
+    /// Creates a view from all policies that select the proxies.
+    pub(crate) fn new(
+        gateway: Arc<ResolvedGateway>,
+        all: Arc<ListenerPolicies>,
+        route_policies: RoutePolicies,
+    ) -> Self {
+        let has_listeners = all.matched.iter().any(|one| one.listener_name().is_some());
+        let mut view = Self {
+            gateway,
+            with_listeners: has_listeners.then(|| all.clone()),
+            policies: all,
+            route_policies,
+        };
+        view.policies = view.policies_of([]);
+        view
+    }
+
+    /// Returns the policies that apply to any of `listeners`.
+    pub fn policies_of<'a>(
+        &self,
+        listeners: impl IntoIterator<Item = &'a ResolvedListener>,
+    ) -> Arc<ListenerPolicies> {
+        let Some(all) = &self.with_listeners else {
+            return self.policies.clone();
+        };
+        // The names of a ListenerSet's listeners are chosen by its own namespace.
+        let own = listeners.into_iter().filter(|one| one.is_of_gateway());
+        let names: Vec<_> = own.map(|listener| &*listener.name).collect();
+        let mut policies = ListenerPolicies::clone(all);
+        policies.matched = all.matched.filter(|policy| {
+            let name = policy.listener_name();
+            name.is_none_or(|name| names.contains(&name))
+        });
+        Arc::new(policies)
+    }
+
+    /// Returns the policies of the listeners that share the filter chain of the listener `source`.
+    pub fn policies_of_chain(&self, source: &Source) -> Arc<ListenerPolicies> {
+        // Finding the listeners of each chain is quadratic, and rarely needed.
+        let listeners = self
+            .with_listeners
+            .iter()
+            .flat_map(|_| &self.gateway.listeners);
+        let first = listeners.clone().find(|one| one.source == *source);
+        // Without SNI, all listeners of the port share the chain.
+        let is_http = |one: &ResolvedListener| one.protocol == ListenerProtocol::Http;
+        self.policies_of(listeners.filter(|one| {
+            let is_shared = |first| is_http(first) && is_http(one) && first.port == one.port;
+            one.source == *source || first.is_some_and(is_shared)
+        }))
+    }
+
+    /// Returns whether each listener has the same policies in both views.
+    pub fn has_same_policies(&self, other: &Self) -> bool {
+        self.policies == other.policies && self.with_listeners == other.with_listeners
+    }
 }
 
 impl GatewayGroupView {

@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use torii_index::{PortConflict, ProxyId, ShadowedGateway};
+use torii_index::{PortConflict, ProxyId, ShadowedGateway, UnmatchedReference};
 use torii_ir::Diagnostic;
 use torii_proto::torii::status::v1::{Category, Problem, Severity};
 use torii_resource::ResourceKey;
@@ -22,6 +22,8 @@ pub(crate) struct ProblemSources {
     pub(crate) unused: Vec<torii_index::UnusedResource>,
     /// MeshGateways that are shadowed by another one.
     pub(crate) shadowed: Vec<ShadowedGateway>,
+    /// References of policies that match nothing.
+    pub(crate) unmatched: Vec<UnmatchedReference>,
     /// Ports that different gateways listen on at the same address.
     pub(crate) port_conflicts: Vec<PortConflict>,
     /// Dataplanes that the constraints of their Mesh exclude.
@@ -57,6 +59,7 @@ impl ProblemSources {
             .chain(self.missing_meshes.iter().map(missing_mesh))
             .chain(self.excluded.iter().cloned())
             .chain(shadowed)
+            .chain(self.unmatched.iter().map(unmatched_reference))
             .chain(self.port_conflicts.iter().map(port_conflict))
             .chain(self.degraded_services.iter().map(DegradedService::problem))
             .chain(self.failing_backends.iter().cloned())
@@ -91,6 +94,18 @@ fn shadowed_gateway(shadowed: &ShadowedGateway) -> Problem {
     Problem {
         proxy: shadowed.proxy.to_string(),
         ..problem(&shadowed.gateway, severity, "selectors", reason)
+    }
+}
+
+fn unmatched_reference(unmatched: &UnmatchedReference) -> Problem {
+    let UnmatchedReference {
+        policy,
+        field,
+        reason,
+    } = unmatched;
+    Problem {
+        category: Category::NoEffect.into(),
+        ..problem(policy, Severity::Warning, field, reason)
     }
 }
 

@@ -17,7 +17,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use torii_gateway_api::{ResolvedCertificate, ResolvedGateway};
-use torii_index::{GatewayGroupView, ListenerPolicies};
+use torii_index::{ApiGatewayView, GatewayGroupView, ListenerPolicies};
 use torii_ir::{self as ir, Diagnostics, ResourceRef, SecretContent, SecretName};
 use torii_resource::gateway_api;
 use torii_resource::json_kind::JsonKind as _;
@@ -34,8 +34,9 @@ type Secrets = BTreeMap<SecretName, Arc<ir::Secret>>;
 #[derive(Clone, Copy)]
 pub(crate) struct ApiInput<'a> {
     view: &'a GatewayGroupView,
+    api: &'a ApiGatewayView,
     gateway: &'a ResolvedGateway,
-    /// The policies that select the proxies, which all listeners share.
+    /// The policies that all listeners share.
     policies: &'a ListenerPolicies,
 }
 
@@ -45,6 +46,7 @@ impl<'a> ApiInput<'a> {
         let api = view.api.as_ref()?;
         Some(Self {
             view,
+            api,
             gateway: &api.gateway,
             policies: &api.policies,
         })

@@ -126,6 +126,14 @@ impl ReportedProblem {
     pub fn is_error(&self) -> bool {
         self.severity == Severity::Error
     }
+
+    /// Returns whether the problem is a `targetRef` of a policy that matches nothing in a zone.
+    pub fn is_unmatched_reference(&self) -> bool {
+        self.category == ProblemCategory::NoEffect
+            && !self.is_error()
+            && self.proxy.is_empty()
+            && self.field.ends_with(".targetRef")
+    }
 }
 
 impl fmt::Display for ReportedProblem {

@@ -48,6 +48,8 @@ enum SelectionRule {
     Security(Tags),
     /// A Gateway API object, with its Gateways as `NAMESPACE/NAME` if its spec names all of them.
     GatewayApi(Option<Vec<String>>),
+    /// A targetRef policy that names a Gateway, as `NAMESPACE/NAME`.
+    GatewayPolicy(String),
     /// All proxies of the mesh.
     Mesh,
     /// The resource does not say which proxies use it.
@@ -83,6 +85,14 @@ fn selected_tags(resource: &Resource) -> Option<Tags> {
         tags.insert(SERVICE.to_owned(), policy.target.name.clone());
     }
     (!policy.is_shadow()).then_some(tags)
+}
+
+/// Returns the Gateway that the top-level reference of a policy names, if the policy is in effect.
+fn named_gateway(resource: &Resource) -> Option<String> {
+    let kind = registry::by_name(resource.key.kind.as_str())?;
+    let policy = kind.decode_target_ref_policy(resource)?;
+    let is_named = policy.target.kind == TargetKind::Gateway && !policy.is_shadow();
+    is_named.then(|| policy.target.object_name().to_string())
 }
 
 /// Returns the Gateways of a Gateway, or of a route whose parents are all Gateways.
@@ -134,7 +144,9 @@ impl ResourceScope {
             kind if kind == Mesh::DESCRIPTOR.name => SelectionRule::Mesh,
             kind => registry::by_name(kind)
                 .and_then(|kind| kind.policy?.decode(resource).ok())
-                .map_or(SelectionRule::Unknown, SelectionRule::Policy),
+                .map(SelectionRule::Policy)
+                .or_else(|| named_gateway(resource).map(SelectionRule::GatewayPolicy))
+                .unwrap_or(SelectionRule::Unknown),
         };
         let is_from_zone = resource.label(label::ORIGIN) == Some("zone");
         let zone = resource.label(label::ZONE).filter(|_| is_from_zone);
@@ -234,6 +246,10 @@ impl ResourceScope {
                         Some(gateways) => gateways.contains(served),
                         None => proxy.state != ProxyState::Disconnected,
                     })
+            }
+            SelectionRule::GatewayPolicy(gateway) => {
+                let mut tags = proxy.tags.iter();
+                tags.any(|tags| tags.get(GATEWAY_TAG) == Some(gateway))
             }
             SelectionRule::Mesh => true,
             SelectionRule::Security(_) | SelectionRule::Unknown => {
@@ -361,6 +377,7 @@ impl ResourceScope {
                 SelectionRule::Policy(_)
                 | SelectionRule::Security(_)
                 | SelectionRule::GatewayApi(_)
+                | SelectionRule::GatewayPolicy(_)
                 | SelectionRule::Mesh
                 | SelectionRule::Unknown => false,
             })

@@ -121,8 +121,10 @@ impl<'a> Policies<'a> {
             }
         } else if is_builtin_gateway(&networking) {
             let matched = self.target_refs.for_api_gateway(dataplane, &networking);
-            collector.add_inbound("gateway", &matched);
-            collector.add_outbound("gateway", &matched);
+            let routes = self
+                .target_refs
+                .for_api_routes(self.view, dataplane, &networking);
+            collector.add_api_gateway(&matched, &routes);
         } else {
             let (whole, inbounds) = self.target_refs.for_sidecar(dataplane, &networking);
             for (inbound, matched) in networking.inbound.iter().zip(&inbounds) {
@@ -350,6 +352,10 @@ impl<'a> Policies<'a> {
         } else {
             self.target_refs.for_sidecar(dataplane, networking)
         };
+        let for_routes = self
+            .target_refs
+            .for_api_routes(self.view, dataplane, networking);
+        let matched = (matched.0.with(for_routes.into_iter().cloned()), matched.1);
         let selected = attachments(&self.tables, networking, &matched)
             .into_iter()
             .filter(|attachment| only.is_none_or(|only| attachment.policies.contains(only)));

@@ -3,12 +3,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::slice;
+use std::sync::Arc;
 
 use serde_json::Value;
 use torii_api_types::inspect::policies::PolicyValue;
 use torii_resource::tags::{SERVICE, Tags};
 use torii_resource::targetref::{
     Destination, Layer, MatchedPolicies, Merged, ResourceIdentity, TargetKind, TargetRef,
+    TargetRefPolicy,
 };
 use torii_store::View;
 
@@ -63,6 +65,36 @@ impl<'a> PolicyValueCollector<'a> {
         }
     }
 
+    /// Adds the values of a Gateway, of each listener that a policy names, and of the policies
+    /// `for_routes`, which override them.
+    pub(super) fn add_api_gateway(
+        &mut self,
+        all: &MatchedPolicies,
+        for_routes: &[&Arc<TargetRefPolicy>],
+    ) {
+        let listeners = all.iter().map(|policy| policy.listener_name());
+        for listener in listeners.collect::<BTreeSet<_>>() {
+            let part =
+                listener.map_or_else(|| "gateway".to_owned(), |name| format!("listener {name}"));
+            let own = all.filter(|policy| [None, listener].contains(&policy.listener_name()));
+            self.add_inbound(&part, &own);
+            self.add_outbound(&part, &own);
+        }
+        let mut by_route: BTreeMap<_, Vec<Layer<'_>>> = BTreeMap::new();
+        for policy in for_routes {
+            let layers = by_route.entry((&policy.target, policy.kind)).or_default();
+            layers.extend(Layer::all(policy, &policy.to));
+        }
+        for ((route, _), layers) in by_route {
+            add(
+                &mut self.values,
+                "gateway",
+                &format!("by {}", describe(route)),
+                layers,
+            );
+        }
+    }
+
     /// Adds the values of single `default`s and of `to` items. `part` names the proxy or listener.
     pub(super) fn add_outbound(&mut self, part: &str, policies: &MatchedPolicies) {
         let zone = self.zone;
@@ -85,6 +117,17 @@ impl<'a> PolicyValueCollector<'a> {
             };
             let items = policies.named(kind).iter().flat_map(|policy| &policy.to);
             let targets = items.map(|item| &item.target_ref);
+            let services = targets
+                .clone()
+                .filter(|target| target.kind == TargetKind::Service);
+            for target in services.collect::<BTreeSet<_>>() {
+                let (name, namespace, port) =
+                    (&target.name, &target.namespace, &target.section_name);
+                let tag = format!("{name}_{namespace}_svc_{port}");
+                let service = tag.trim_end_matches('_');
+                let layers = policies.to_layers(kind, Destination::Tagged { service, zone }, &[]);
+                add_specific(format!("to {}", describe(target)), layers);
+            }
             let services = targets.filter(|target| target.kind == TargetKind::MeshService);
             let services: BTreeSet<&str> = services.map(|target| &*target.name).collect();
             for service in services.into_iter().filter(|name| !name.is_empty()) {
@@ -148,6 +191,13 @@ impl<'a> PolicyValueCollector<'a> {
             }
         }
     }
+}
+
+/// Formats a reference to a Kubernetes object as `KIND NAMESPACE/NAME[:SECTION]`.
+fn describe(target: &TargetRef) -> String {
+    let section = &target.section_name;
+    let colon = if section.is_empty() { "" } else { ":" };
+    format!("{} {}{colon}{section}", target.kind, target.object_name())
 }
 
 /// Returns the kinds that have values. Routes have rules instead.

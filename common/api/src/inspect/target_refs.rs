@@ -1,8 +1,11 @@
 //! Finds the targetRef policies that select each inbound or listener of a proxy (targetref §2.3).
 
+use std::sync::Arc;
+
+use serde::Deserialize as _;
 use serde_json::Value;
 use torii_proto::kuma::mesh::v1alpha1::dataplane::Networking;
-use torii_resource::gateway_api::claimed_gateway;
+use torii_resource::gateway_api::{NamespacedName, ParentRef, claimed_gateway, copy_name};
 use torii_resource::meta::label;
 use torii_resource::registry::KINDS;
 use torii_resource::tags::{SERVICE, Tags};
@@ -49,19 +52,42 @@ impl<'a> TargetRefs<'a> {
         (self.table.matching(&attachments), inbounds.collect())
     }
 
-    /// Returns the policies that all listeners of a Gateway of Gateway API share. Empty if the
-    /// builtin gateway names none.
+    /// Returns the policies of a Gateway of Gateway API and of its listeners. Empty if the builtin
+    /// gateway names none.
     pub(super) fn for_api_gateway(
         &self,
         dataplane: &Resource,
         networking: &Networking,
     ) -> MatchedPolicies {
         let matched = networking.gateway.as_ref().and_then(|proxy| {
-            let name = claimed_gateway(&proxy.tags)?.resource_name();
-            let matched = self.for_listener(dataplane, &name, &proxy.tags);
+            let name = claimed_gateway(&proxy.tags)?;
+            let matched = self.for_gateway(dataplane, ProxyRole::ApiGateway(&name), &proxy.tags);
             Some(matched.filter(|policy| !policy.is_route()))
         });
         matched.unwrap_or_default()
+    }
+
+    /// Returns the policies that name an HTTPRoute or GRPCRoute whose parent is the proxy's Gateway.
+    pub(super) fn for_api_routes(
+        &self,
+        view: &View,
+        dataplane: &Resource,
+        networking: &Networking,
+    ) -> Vec<&Arc<TargetRefPolicy>> {
+        let proxy = networking.gateway.as_ref();
+        let Some(gateway) = proxy.and_then(|proxy| claimed_gateway(&proxy.tags)) else {
+            return Vec::new();
+        };
+        let (routes, zone) = (self.table.for_routes(), self.zone_of(dataplane));
+        let mut found = Vec::new();
+        for name in routes.names() {
+            for kind in [TargetKind::HTTPRoute, TargetKind::GRPCRoute] {
+                if has_parent(view, &kind.to_string(), name, &gateway) {
+                    found.extend(routes.of_route(kind, name, zone));
+                }
+            }
+        }
+        found
     }
 
     /// Returns the policies of a builtin gateway's listener that has these merged tags.
@@ -71,10 +97,19 @@ impl<'a> TargetRefs<'a> {
         gateway_name: &str,
         tags: &Tags,
     ) -> MatchedPolicies {
+        self.for_gateway(dataplane, ProxyRole::BuiltinGateway(gateway_name), tags)
+    }
+
+    fn for_gateway(
+        &self,
+        dataplane: &Resource,
+        role: ProxyRole<'_>,
+        tags: &Tags,
+    ) -> MatchedPolicies {
         let proxy = ProxyAttributes {
             identity: &ResourceIdentity::of(dataplane),
             zone: self.zone_of(dataplane),
-            role: ProxyRole::BuiltinGateway(gateway_name),
+            role,
         };
         let listener = Attachment {
             proxy,
@@ -89,6 +124,27 @@ impl<'a> TargetRefs<'a> {
                 && (!policy.is_route() || targets.any(|kind| kind == TargetKind::Mesh))
         })
     }
+}
+
+/// Returns whether a route or ListenerSet names `gateway` as a parent. A route may do so through a
+/// ListenerSet.
+fn has_parent(view: &View, kind: &str, name: &NamespacedName, gateway: &NamespacedName) -> bool {
+    let stored = name.resource_name();
+    let keys = [copy_name(&stored), stored].map(|name| ResourceKey::new(kind, "", &name));
+    keys.iter().filter_map(|key| view.get(key)).any(|object| {
+        let spec: Value = serde_json::from_slice(&object.spec).unwrap_or_default();
+        let parents = spec["parentRefs"].as_array().into_iter().flatten();
+        let mut parents = parents
+            .chain(spec.get("parentRef"))
+            .flat_map(ParentRef::deserialize);
+        parents.any(|parent| match parent.target(&name.namespace) {
+            Some(("Gateway", parent)) => parent == *gateway,
+            Some((set @ "ListenerSet", parent)) if kind != set => {
+                has_parent(view, set, &parent, gateway)
+            }
+            _ => false,
+        })
+    })
 }
 
 /// Returns the keys of `policies`, weakest first within each kind.

@@ -213,6 +213,30 @@ fn global_to_zone_filters_renames_and_labels_resources() {
 }
 
 #[test]
+fn policy_that_names_kubernetes_object_is_not_sent_to_kuma() {
+    for (spec, is_for_kuma) in [
+        (
+            r#"{"targetRef": {"kind": "MeshGateway", "name": "a"}}"#,
+            true,
+        ),
+        (r#"{"targetRef": {"kind": "Gateway", "name": "a"}}"#, false),
+        (
+            r#"{"to": [{"targetRef": {"kind": "Service", "name": "a"}}]}"#,
+            false,
+        ),
+    ] {
+        let policy = Resource {
+            spec: spec.into(),
+            ..resource("MeshTimeout", "default", "a", &[])
+        };
+        assert!(TORII.includes(&policy) && to_global(Variant::Torii).includes(&policy));
+        for kuma in [KUMA, to_global(Variant::Hashed)] {
+            assert_eq!(kuma.includes(&policy), is_for_kuma, "{spec}");
+        }
+    }
+}
+
+#[test]
 fn plain_names_and_creation_stamp_depend_on_variant() {
     let mut gateway = resource("MeshGateway", "default", "edge", &[]);
     gateway.created = Stamp {

@@ -175,6 +175,7 @@ impl TargetRefKind for MeshAccessLog {
     type Conf = AccessLogConf;
 
     const GATEWAY_TARGET_SYSTEM_ONLY: bool = false;
+    const LISTENER_FIELDS: &'static [&'static str] = &["backends"];
 }
 
 impl JsonKind for MeshAccessLog {

@@ -159,6 +159,7 @@ impl TargetRefKind for MeshFaultInjection {
     type Conf = FaultConf;
 
     const GATEWAY_TARGET_SYSTEM_ONLY: bool = true;
+    const LISTENER_FIELDS: &'static [&'static str] = &["http"];
 }
 
 #[cfg(test)]

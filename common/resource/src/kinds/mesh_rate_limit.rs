@@ -242,6 +242,8 @@ impl TargetRefKind for MeshRateLimit {
     type Conf = RateLimitConf;
 
     const GATEWAY_TARGET_SYSTEM_ONLY: bool = true;
+    const LISTENER_FIELDS: &'static [&'static str] = &["local"];
+    const ROUTE_FIELDS: &'static [&'static str] = &["local.http"];
 }
 
 #[cfg(test)]

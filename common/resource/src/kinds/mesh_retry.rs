@@ -38,7 +38,7 @@ pub struct MeshRetryConf {
     pub tcp: Option<MeshRetryTcp>,
     /// Retries of HTTP requests, and of all requests on a builtin gateway.
     pub http: Option<MeshRetryHttp>,
-    /// Retries of a sidecar's gRPC calls.
+    /// Retries of a sidecar's gRPC calls, and of those of a GRPCRoute that the policy names.
     pub grpc: Option<MeshRetryGrpc>,
 }
 
@@ -279,6 +279,8 @@ impl TargetRefKind for MeshRetry {
     type Conf = MeshRetryConf;
 
     const GATEWAY_TARGET_SYSTEM_ONLY: bool = true;
+    const LISTENER_FIELDS: &'static [&'static str] = &["http", "tcp"];
+    const ROUTE_FIELDS: &'static [&'static str] = &["http", "grpc"];
 
     fn unusable_values(spec: &Self::Spec) -> Violations {
         check_spec(|checker| {

@@ -111,6 +111,9 @@ impl TargetRefKind for MeshTimeout {
     type Conf = MeshTimeoutConf;
 
     const GATEWAY_TARGET_SYSTEM_ONLY: bool = true;
+    const LISTENER_FIELDS: &'static [&'static str] = Self::ROUTE_FIELDS;
+    const ROUTE_FIELDS: &'static [&'static str] =
+        &["http.requestTimeout", "http.streamIdleTimeout"];
 }
 
 impl MeshTimeoutConf {

@@ -85,6 +85,7 @@ const TOP_LEVEL_KINDS: &[TargetKind] = &[
     TargetKind::Mesh,
     TargetKind::MeshSubset,
     TargetKind::MeshService,
+    TargetKind::Service,
     TargetKind::MeshServiceSubset,
     TargetKind::Dataplane,
 ];

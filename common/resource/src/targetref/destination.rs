@@ -111,6 +111,18 @@ impl Destination<'_> {
         match *self {
             _ if target.kind == TargetKind::Mesh => true,
             Self::Any => false,
+            Self::Tagged { service, .. } if target.kind == TargetKind::Service => {
+                target.selects_service_tag(service)
+            }
+            Self::Resource {
+                kind: TargetKind::MeshService,
+                identity,
+                port,
+                ..
+            } if target.kind == TargetKind::Service => {
+                (&identity.name, identity.namespace()) == (&target.name, Some(&*target.namespace))
+                    && target.selects_port(Some(port))
+            }
             Self::Tagged { service, .. } => {
                 target.kind == TargetKind::MeshService && target.name == service
             }

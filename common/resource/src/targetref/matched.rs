@@ -61,9 +61,18 @@ impl MatchedPolicies {
         .with_home(self.home.clone())
     }
 
+    /// Adds `policies`, for a listing.
+    #[must_use]
+    pub fn with(mut self, policies: impl IntoIterator<Item = Arc<TargetRefPolicy>>) -> Self {
+        for policy in policies {
+            self.insert(policy);
+        }
+        self
+    }
+
     /// Records the proxy that these policies select.
     pub(super) fn for_proxy(self, proxy: &ProxyAttributes<'_>) -> Self {
-        let namespace = proxy.identity.namespace();
+        let namespace = proxy.namespace();
         self.with_home(namespace.map(|name| Arc::new((name.to_owned(), proxy.zone.to_owned()))))
     }
 
@@ -164,8 +173,8 @@ impl MatchedPolicies {
     /// Returns the `to` items that apply to a destination, weakest first. `routes` are the
     /// MeshHTTPRoutes of the rule that matched the request, if any.
     ///
-    /// For a service tag the order is that of the policies. For a stored service a more specific
-    /// item also overrides a less specific one. Items for a route override all others.
+    /// For a service tag the order is that of the policies. For a stored service or a Service, a more
+    /// specific item also overrides a less specific one. Items for a route override all others.
     ///
     /// A [foreign](Self::is_foreign) policy applies only to the destinations and routes that its
     /// namespace owns, whatever its references match.
@@ -180,10 +189,9 @@ impl MatchedPolicies {
             let is_route = |kind| kind == TargetKind::MeshHTTPRoute;
             let items = Layer::all(policy, &policy.to);
             let is_foreign = self.is_foreign(policy);
-            let selected = items.clone().filter(|layer| {
-                destination.is_selected(&layer.item.target_ref, &policy.identity)
-                    && (!is_foreign || destination.is_owned_by(&policy.identity))
-            });
+            let selected = items
+                .clone()
+                .filter(|layer| self.applies(layer, destination));
             if is_route(policy.target.kind) {
                 let mut names = routes.iter().map(|route| &route.identity.name);
                 if names.any(|name| *name == policy.target.name) {
@@ -210,22 +218,64 @@ impl MatchedPolicies {
                 }));
             }
         }
-        if matches!(destination, Destination::Resource { .. }) {
-            layers.sort_by_key(|layer| {
-                let (policy, target) = (layer.policy, &layer.item.target_ref);
-                let is_port =
-                    target.kind == TargetKind::MeshService && !target.section_name.is_empty();
-                let item = (target.kind, is_port);
-                (policy.specificity(), item, Reverse(&policy.identity.name))
-            });
+        if matches!(destination, Destination::Resource { .. }) || layers.iter().any(names_service) {
+            sort_by_specificity(&mut layers);
         }
         layers.extend(for_route);
         layers
     }
 
+    /// Returns the `to` items that apply to the requests of a gateway's rule, weakest first, and
+    /// those that do not only because the rule has several backends.
+    ///
+    /// As in Kuma, the items for the whole mesh apply. One for a Service applies if it selects all
+    /// `backends`, because the others may belong to another namespace.
+    pub fn rule_layers<'b>(
+        &self,
+        kind: &str,
+        backends: impl Iterator<Item = Destination<'b>> + Clone,
+        routes: &[Arc<TargetRefPolicy>],
+    ) -> (Vec<Layer<'_>>, Vec<Layer<'_>>) {
+        let policies = self.named(kind).iter();
+        let policies = policies.filter(|policy| policy.target.kind != TargetKind::MeshHTTPRoute);
+        let (for_all, for_some): (Vec<_>, Vec<_>) = policies
+            .flat_map(|policy| Layer::all(policy, &policy.to))
+            .filter(names_service)
+            .filter(|layer| backends.clone().any(|backend| self.applies(layer, backend)))
+            .partition(|layer| backends.clone().all(|backend| self.applies(layer, backend)));
+        let mut layers = self.to_layers(kind, Destination::Any, routes);
+        if !for_all.is_empty() {
+            layers.extend(for_all);
+            sort_by_specificity(&mut layers);
+        }
+        (layers, for_some)
+    }
+
+    /// Returns whether a `to` item selects a destination, and its policy may configure the traffic
+    /// to it.
+    fn applies(&self, layer: &Layer<'_>, destination: Destination<'_>) -> bool {
+        let policy = layer.policy;
+        destination.is_selected(&layer.item.target_ref, &policy.identity)
+            && (!self.is_foreign(policy) || destination.is_owned_by(&policy.identity))
+    }
+
     fn addresses(&self) -> impl Iterator<Item = *const TargetRefPolicy> {
         self.iter().map(Arc::as_ptr)
     }
+}
+
+fn names_service(layer: &Layer<'_>) -> bool {
+    layer.item.target_ref.kind == TargetKind::Service
+}
+
+fn sort_by_specificity(layers: &mut [Layer<'_>]) {
+    layers.sort_by_key(|layer| {
+        let (policy, target) = (layer.policy, &layer.item.target_ref);
+        let is_port = matches!(target.kind, TargetKind::MeshService | TargetKind::Service)
+            && !target.section_name.is_empty();
+        let item = (target.kind, is_port);
+        (policy.specificity(), item, Reverse(&policy.identity.name))
+    });
 }
 
 impl Ord for MatchedPolicies {

@@ -36,7 +36,8 @@ impl<'a> Layer<'a> {
         }
     }
 
-    fn sets(&self, path: &str) -> bool {
+    /// Returns whether the item's `default` has a value at `path`.
+    pub fn sets(&self, path: &str) -> bool {
         let mut names = path.split_terminator('.');
         let found = names.try_fold(&self.item.default, |value, name| value.get(name));
         found.is_some()

@@ -189,16 +189,22 @@ impl TargetRefPolicy {
             _ => PolicyOrigin::Unknown,
         };
         let role = PolicyRole::of(resource, schema, &fields);
-        let target = TargetRef::deserialize(&fields["targetRef"]).unwrap_or_default();
+        let identity = ResourceIdentity::of(resource);
+        let mut target = TargetRef::deserialize(&fields["targetRef"]).unwrap_or_default();
+        let mut to = items("to", part("to"));
+        target.set_default_namespace(&identity);
+        for item in &mut to {
+            item.target_ref.set_default_namespace(&identity);
+        }
         Self {
             key: resource.key.clone(),
             kind: K::DESCRIPTOR.name,
-            identity: ResourceIdentity::of(resource),
+            identity,
             rank: rank(resource, &target, origin, role),
             origin,
             role,
             target,
-            to: items("to", part("to")),
+            to,
             from: items("from", part("from")),
             rules: items("rules", part("rules")),
             default: part("default").map(|default| PolicyItem {
@@ -324,7 +330,7 @@ fn target_rank(target: &TargetRef) -> (TargetKind, bool, bool) {
     (
         target.kind,
         is_dataplane && !target.name.is_empty(),
-        is_dataplane && !target.section_name.is_empty(),
+        (is_dataplane || target.kind.is_kubernetes()) && !target.section_name.is_empty(),
     )
 }
 

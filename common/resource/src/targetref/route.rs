@@ -9,6 +9,9 @@ pub(crate) const BACKENDS: &str = "default.backendRefs";
 
 /// Validates the top-level reference. Returns whether it is a MeshGateway.
 pub(crate) fn validate_top(target: Option<&TargetRef>, checker: &mut FieldChecker<'_>) -> bool {
+    let is_api_gateway = target.is_some_and(|target| target.kind == TargetKind::Gateway);
+    let reason = "a Gateway serves only the routes of Gateway API: write an HTTPRoute or TCPRoute";
+    checker.reject_if(is_api_gateway, "targetRef.kind", reason);
     checker.top_level(target, TargetRules::LISTENERS) == TargetKind::MeshGateway
 }
 
@@ -23,6 +26,7 @@ pub(crate) fn validate_destination(
     } else {
         &[
             TargetKind::MeshService,
+            TargetKind::Service,
             TargetKind::MeshExternalService,
             TargetKind::MeshMultiZoneService,
         ]

@@ -6,6 +6,7 @@ use torii_proto::kuma::mesh::v1alpha1::dataplane::Networking;
 use super::{
     PolicyOrigin, PolicyRole, ResourceIdentity, TargetKind, TargetProxyType, TargetRefPolicy,
 };
+use crate::gateway_api::NamespacedName;
 use crate::tags::{SERVICE, Tags, match_rank};
 
 /// What a proxy is, as far as policies are concerned.
@@ -17,6 +18,8 @@ pub enum ProxyRole<'a> {
     DelegatedGateway,
     /// A builtin gateway, with the display name of its MeshGateway.
     BuiltinGateway(&'a str),
+    /// A builtin gateway that serves a Gateway of Gateway API.
+    ApiGateway(&'a NamespacedName),
 }
 
 /// The properties of a proxy that policies select.
@@ -28,6 +31,17 @@ pub struct ProxyAttributes<'a> {
     pub zone: &'a str,
     /// What the proxy is.
     pub role: ProxyRole<'a>,
+}
+
+impl<'a> ProxyAttributes<'a> {
+    /// Returns the namespace whose owner configures the proxy. A Gateway's proxies belong to its
+    /// namespace wherever they run, and whatever labels they give themselves.
+    pub fn namespace(&self) -> Option<&'a str> {
+        match self.role {
+            ProxyRole::ApiGateway(gateway) => Some(&gateway.namespace),
+            _ => self.identity.namespace(),
+        }
+    }
 }
 
 /// The part of a proxy that a policy selects: an inbound, a listener of a builtin gateway, or a
@@ -78,9 +92,9 @@ impl TargetRefPolicy {
     pub fn reaches(&self, proxy: &ProxyAttributes<'_>) -> bool {
         match self.role {
             PolicyRole::Producer => true,
-            PolicyRole::System => self.origin != PolicyOrigin::Zone || self.is_in_zone(proxy.zone),
+            PolicyRole::System => self.is_visible_in(proxy.zone),
             PolicyRole::Consumer | PolicyRole::WorkloadOwner => {
-                let namespace = proxy.identity.namespace();
+                let namespace = proxy.namespace();
                 namespace.is_some_and(|namespace| self.is_local_to(namespace, proxy.zone))
             }
         }
@@ -92,12 +106,18 @@ impl TargetRefPolicy {
         self.identity.namespace() == Some(namespace) && self.is_in_zone(zone)
     }
 
+    /// Returns whether the policy was not written in another zone than `zone`.
+    pub fn is_visible_in(&self, zone: &str) -> bool {
+        self.origin != PolicyOrigin::Zone || self.is_in_zone(zone)
+    }
+
     fn is_in_zone(&self, zone: &str) -> bool {
         self.identity.zone().is_none_or(|own| own == zone)
     }
 
     /// Returns whether the policy selects `attachment`. A policy that targets a MeshHTTPRoute
     /// selects nothing by itself; see [`PolicyTable::selects`](super::PolicyTable::selects).
+    /// One for a [single listener](Self::listener_name) selects the whole Gateway.
     pub fn selects(&self, attachment: &Attachment<'_>) -> bool {
         let (target, proxy, tags) = (&self.target, &attachment.proxy, attachment.tags);
         let has_tags = || match_rank(&target.tags, tags).is_some();
@@ -114,6 +134,16 @@ impl TargetRefPolicy {
             (TargetKind::MeshGateway, ProxyRole::BuiltinGateway(name)) => {
                 target.name == name && has_tags()
             }
+            (TargetKind::MeshGateway, ProxyRole::ApiGateway(gateway)) => {
+                target.name.rsplit_once('.') == Some((&*gateway.name, &*gateway.namespace))
+                    && has_tags()
+            }
+            (TargetKind::Gateway, ProxyRole::ApiGateway(gateway)) => {
+                (&*target.name, &*target.namespace) == (&*gateway.name, &*gateway.namespace)
+            }
+            (TargetKind::Service, ProxyRole::Sidecar | ProxyRole::DelegatedGateway) => tags
+                .get(SERVICE)
+                .is_some_and(|tag| target.selects_service_tag(tag)),
             (TargetKind::Dataplane, ProxyRole::Sidecar | ProxyRole::DelegatedGateway) => {
                 self.selects_dataplane(attachment)
             }

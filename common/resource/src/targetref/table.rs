@@ -3,15 +3,18 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use super::{Attachment, MatchedPolicies, PolicyRole, ProxyRole, TargetKind, TargetRefPolicy};
+use super::{
+    Attachment, MatchedPolicies, PolicyRole, ProxyRole, RoutePolicies, TargetKind, TargetRefPolicy,
+};
 use crate::meta::ResourceKey;
 
 /// The targetRef policies of one mesh, of all kinds.
 #[derive(Debug, Default)]
 pub struct PolicyTable {
     by_key: BTreeMap<ResourceKey, Arc<TargetRefPolicy>>,
-    /// All except shadow policies.
+    /// All except shadow policies and `for_routes`.
     effective: MatchedPolicies,
+    for_routes: RoutePolicies,
     /// The effective MeshHTTPRoutes by display name and stored name.
     http_routes: BTreeMap<(String, String), Arc<TargetRefPolicy>>,
 }
@@ -31,7 +34,11 @@ impl PolicyTable {
         let is_http_route = key.kind.as_str() == "MeshHTTPRoute";
         let (old, new) = (self.by_key.remove(key), new.map(Arc::new));
         if let Some(old) = &old {
-            self.effective.remove(old);
+            if old.target.kind.is_api_route() {
+                self.for_routes.remove(old);
+            } else {
+                self.effective.remove(old);
+            }
             if is_http_route {
                 self.http_routes.remove(&names(old));
             }
@@ -40,7 +47,11 @@ impl PolicyTable {
             self.by_key.insert(key.clone(), new.clone());
         }
         if let Some(new) = new.as_ref().filter(|new| !new.is_shadow()) {
-            self.effective.insert(new.clone());
+            if new.target.kind.is_api_route() {
+                self.for_routes.insert(new.clone());
+            } else {
+                self.effective.insert(new.clone());
+            }
             if is_http_route {
                 self.http_routes.insert(names(new), new.clone());
             }
@@ -58,16 +69,28 @@ impl PolicyTable {
         self.by_key.is_empty()
     }
 
-    /// Returns all policies except shadow policies.
+    /// Returns all policies, including shadow policies.
+    pub fn iter(&self) -> impl Iterator<Item = &Arc<TargetRefPolicy>> {
+        self.by_key.values()
+    }
+
+    /// Returns the policies that name an HTTPRoute or a GRPCRoute, except shadow policies.
+    pub fn for_routes(&self) -> &RoutePolicies {
+        &self.for_routes
+    }
+
+    /// Returns the policies that can select a proxy.
     pub fn effective(&self) -> &MatchedPolicies {
         &self.effective
     }
 
     /// Returns the policies that a zone egress may apply. It serves all namespaces, so it has none
-    /// of those that are confined to one.
+    /// of those that are confined to one, or to a Gateway.
     pub fn for_egress(&self) -> MatchedPolicies {
-        self.effective
-            .filter(|policy| matches!(policy.role, PolicyRole::System | PolicyRole::Producer))
+        self.effective.filter(|policy| {
+            matches!(policy.role, PolicyRole::System | PolicyRole::Producer)
+                && !policy.target.kind.is_kubernetes()
+        })
     }
 
     /// Returns whether `policy` selects `attachment`. A policy that targets a MeshHTTPRoute selects
@@ -80,7 +103,10 @@ impl PolicyTable {
         let routes = self.http_routes.range((name.clone(), String::new())..);
         let mut routes = routes.take_while(|((route, _), _)| route == name);
         // A gateway serves no producer's route, so one with the same name attracts no policy to it.
-        let is_gateway = matches!(attachment.proxy.role, ProxyRole::BuiltinGateway(_));
+        let is_gateway = matches!(
+            attachment.proxy.role,
+            ProxyRole::BuiltinGateway(_) | ProxyRole::ApiGateway(_)
+        );
         policy.reaches(&attachment.proxy)
             && routes.any(|(_, route)| {
                 route.selects(attachment) && !(is_gateway && route.role == PolicyRole::Producer)

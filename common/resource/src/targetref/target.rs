@@ -22,8 +22,12 @@ pub enum TargetKind {
     MeshSubset,
     /// The listeners of a builtin gateway.
     MeshGateway,
+    /// A Gateway of Gateway API, or one of its listeners.
+    Gateway,
     /// A MeshService, or the value of a `kuma.io/service` tag.
     MeshService,
+    /// A Kubernetes Service, or one of its ports.
+    Service,
     /// A MeshExternalService.
     MeshExternalService,
     /// A MeshMultiZoneService.
@@ -32,6 +36,22 @@ pub enum TargetKind {
     MeshServiceSubset,
     /// The rules of a MeshHTTPRoute.
     MeshHTTPRoute,
+    /// An HTTPRoute, or one of its rules.
+    HTTPRoute,
+    /// A GRPCRoute, or one of its rules.
+    GRPCRoute,
+}
+
+impl TargetKind {
+    /// Returns whether this is a kind of Kubernetes or Gateway API, which Kuma does not know.
+    pub fn is_kubernetes(self) -> bool {
+        self.is_api_route() || matches!(self, Self::Gateway | Self::Service)
+    }
+
+    /// Returns whether this is a route of Gateway API.
+    pub fn is_api_route(self) -> bool {
+        matches!(self, Self::HTTPRoute | Self::GRPCRoute)
+    }
 }
 
 impl fmt::Display for TargetKind {
@@ -69,7 +89,8 @@ pub struct TargetRef {
     /// Tags that the targets must have. `*` matches any value.
     #[serde(default)]
     pub tags: Tags,
-    /// The name of one port of a service, or of one inbound of a Dataplane.
+    /// The name of one port of a service, inbound of a Dataplane, listener of a Gateway or rule of a
+    /// route. For a Service, the number of a port.
     #[serde(default)]
     pub section_name: String,
     /// The types of proxy that a Mesh or MeshSubset selects. Defaults to all.
@@ -93,7 +114,7 @@ impl TargetRef {
     pub(super) fn is_in(&self, namespace: &str) -> bool {
         matches!(
             self.kind,
-            TargetKind::MeshService | TargetKind::MeshHTTPRoute
+            TargetKind::MeshService | TargetKind::Service | TargetKind::MeshHTTPRoute
         ) && !self.name.is_empty()
             && self.labels.is_empty()
             && (!self.name.contains('_') || service_namespace(&self.name) == Some(namespace))
@@ -103,9 +124,9 @@ impl TargetRef {
     /// Returns whether this top-level reference is validated as one for gateways (targetref §2.2).
     pub fn includes_gateways(&self) -> bool {
         match self.kind {
-            TargetKind::MeshGateway | TargetKind::MeshHTTPRoute => true,
+            TargetKind::MeshGateway | TargetKind::Gateway | TargetKind::MeshHTTPRoute => true,
             TargetKind::Mesh | TargetKind::MeshSubset => self.allows(TargetProxyType::Gateway),
-            _ => false,
+            kind => kind.is_api_route(),
         }
     }
 }

@@ -23,6 +23,7 @@ pub(crate) const CLIENT_TARGETS: &[TargetKind] = &[
 pub(crate) const CLUSTER_TARGETS: &[TargetKind] = &[
     TargetKind::Mesh,
     TargetKind::MeshService,
+    TargetKind::Service,
     TargetKind::MeshExternalService,
     TargetKind::MeshMultiZoneService,
 ];
@@ -30,12 +31,15 @@ pub(crate) const CLUSTER_TARGETS: &[TargetKind] = &[
 /// Returns the kinds in `to` of a policy that configures routes, given its top-level kind.
 pub(crate) fn route_targets(top: TargetKind) -> &'static [TargetKind] {
     match top {
-        TargetKind::MeshGateway | TargetKind::MeshHTTPRoute => {
-            &[TargetKind::Mesh, TargetKind::MeshExternalService]
-        }
+        TargetKind::MeshGateway | TargetKind::MeshHTTPRoute => &[
+            TargetKind::Mesh,
+            TargetKind::Service,
+            TargetKind::MeshExternalService,
+        ],
         _ => &[
             TargetKind::Mesh,
             TargetKind::MeshService,
+            TargetKind::Service,
             TargetKind::MeshExternalService,
             TargetKind::MeshMultiZoneService,
             TargetKind::MeshHTTPRoute,
@@ -61,7 +65,9 @@ impl TargetRules {
         TargetKind::MeshSubset,
         TargetKind::Dataplane,
         TargetKind::MeshGateway,
+        TargetKind::Gateway,
         TargetKind::MeshService,
+        TargetKind::Service,
         TargetKind::MeshServiceSubset,
     ]);
     /// A top-level reference to sidecars, gateways or some of a gateway's listeners.
@@ -69,16 +75,20 @@ impl TargetRules {
         listener_tags: true,
         ..Self::PROXIES
     };
-    /// Like [`Self::LISTENERS`], but the reference may also be a MeshHTTPRoute.
+    /// Like [`Self::LISTENERS`], but the reference may also be a route.
     pub(crate) const LISTENERS_OR_ROUTES: Self = Self {
         kinds: &[
             TargetKind::Mesh,
             TargetKind::MeshSubset,
             TargetKind::Dataplane,
             TargetKind::MeshGateway,
+            TargetKind::Gateway,
             TargetKind::MeshService,
+            TargetKind::Service,
             TargetKind::MeshServiceSubset,
             TargetKind::MeshHTTPRoute,
+            TargetKind::HTTPRoute,
+            TargetKind::GRPCRoute,
         ],
         ..Self::LISTENERS
     };
@@ -136,7 +146,8 @@ impl<C> RuleItem<C> {
 }
 
 impl FieldChecker<'_> {
-    /// Checks the top-level `targetRef` and returns its kind.
+    /// Checks the top-level `targetRef` and returns its kind. That is MeshGateway for the kinds of
+    /// Gateway API, because the same rules apply to the rest of the policy.
     pub(crate) fn top_level(
         &mut self,
         target: Option<&TargetRef>,
@@ -146,7 +157,12 @@ impl FieldChecker<'_> {
             return TargetKind::Mesh;
         };
         check_target(target, rules, &mut self.at("targetRef"));
-        target.kind
+        match target.kind {
+            TargetKind::Gateway | TargetKind::HTTPRoute | TargetKind::GRPCRoute => {
+                TargetKind::MeshGateway
+            }
+            kind => kind,
+        }
     }
 
     /// Checks the reference of an item or a backend, which may be of these kinds.
@@ -283,7 +299,12 @@ impl FieldChecker<'_> {
 fn check_target(target: &TargetRef, rules: TargetRules, checker: &mut FieldChecker<'_>) {
     let kind = target.kind;
     if !rules.kinds.contains(&kind) {
-        return checker.reject("kind", format_args!("value '{kind}' is not supported"));
+        let fix = if kind.is_api_route() {
+            ": only the top-level targetRef of a MeshTimeout, MeshRetry or MeshRateLimit can name a route"
+        } else {
+            ""
+        };
+        return checker.reject("kind", format_args!("value '{kind}' is not supported{fix}"));
     }
     let allowed: &[&str] = match kind {
         TargetKind::Mesh => &["name", "proxyTypes"],
@@ -294,6 +315,10 @@ fn check_target(target: &TargetRef, rules: TargetRules, checker: &mut FieldCheck
         TargetKind::MeshExternalService | TargetKind::MeshHTTPRoute => {
             &["name", "namespace", "labels"]
         }
+        TargetKind::Gateway
+        | TargetKind::Service
+        | TargetKind::HTTPRoute
+        | TargetKind::GRPCRoute => &["name", "namespace", "sectionName"],
         TargetKind::MeshGateway if !rules.listener_tags => &["name"],
         TargetKind::MeshGateway | TargetKind::MeshServiceSubset => &["name", "tags"],
     };
@@ -329,6 +354,7 @@ fn check_target(target: &TargetRef, rules: TargetRules, checker: &mut FieldCheck
             checker.reject("sectionName", "can only be used with inbound policies");
         }
         TargetKind::Dataplane => {}
+        _ if kind.is_kubernetes() => check_object_name(target, checker),
         TargetKind::MeshGateway | TargetKind::MeshServiceSubset if !has_name => {
             checker.reject("name", format_args!("must be set when kind is {kind}"));
         }
@@ -359,6 +385,19 @@ fn check_target(target: &TargetRef, rules: TargetRules, checker: &mut FieldCheck
                 .reject("", "tag value must be non-empty");
         }
     }
+}
+
+fn check_object_name(target: &TargetRef, checker: &mut FieldChecker<'_>) {
+    let (kind, section) = (target.kind, &target.section_name);
+    let reason = format_args!("must be the metadata.name of a {kind}, without its namespace");
+    checker.reject_if(!name::is_subdomain(&target.name), "name", reason);
+    let is_port = section.is_empty() || section.parse::<u16>().is_ok();
+    let reason = "must be the number of a port of the Service, such as \"80\"";
+    checker.reject_if(
+        kind == TargetKind::Service && !is_port,
+        "sectionName",
+        reason,
+    );
 }
 
 fn is_valid_name(name: &str) -> bool {

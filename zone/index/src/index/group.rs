@@ -14,7 +14,7 @@ use torii_resource::meta::label;
 use torii_resource::policy::AttachmentPoint;
 use torii_resource::tags::Tags;
 use torii_resource::targetref::{
-    Attachment, MatchedPolicies, ProxyAttributes, ProxyRole, ResourceIdentity,
+    Attachment, MatchedPolicies, ProxyAttributes, ProxyRole, ResourceIdentity, RoutePolicies,
 };
 
 use crate::index::context::CrossMeshContext;
@@ -46,10 +46,11 @@ pub(super) struct GatewayGroup {
     /// Number of members by address and admin port.
     member_addresses: BTreeMap<(IpAddr, u32), usize>,
     gateway: Option<Arc<Gateway>>,
-    /// The Gateway of Gateway API that the tags name, and the name by which policies refer to it.
-    /// The group then has one listener, with the tags of the proxies and no routes.
-    api_name: Option<(NamespacedName, String)>,
+    /// The Gateway of Gateway API that the tags name. The group then has one listener, with the tags
+    /// of the proxies and no routes.
+    api_name: Option<NamespacedName>,
     api_gateway: Option<Arc<ResolvedGateway>>,
+    route_policies: RoutePolicies,
     listeners: Vec<BoundListener>,
     /// Policies by merged listener tags. Listeners with the same tags share them.
     policies: BTreeMap<Arc<Tags>, Arc<ListenerPolicies>>,
@@ -81,11 +82,9 @@ impl GatewayGroup {
             members: BTreeMap::new(),
             member_addresses: BTreeMap::new(),
             gateway: None,
-            api_name: claimed_gateway(&proxy.tags).map(|name| {
-                let display_name = name.resource_name();
-                (name, display_name)
-            }),
+            api_name: claimed_gateway(&proxy.tags),
             api_gateway: None,
+            route_policies: RoutePolicies::default(),
             listeners: Vec::new(),
             policies: BTreeMap::new(),
             services: BTreeMap::new(),
@@ -164,12 +163,14 @@ impl GatewayGroup {
     /// Returns the listeners with these merged tags as targetRef policies select them.
     fn attachment<'a>(&'a self, tags: &'a Tags, tables: &'a Tables) -> Attachment<'a> {
         let name = self.gateway.as_ref().map(|gateway| &*gateway.display_name);
-        let name = name.or_else(|| self.api_name.as_ref().map(|(_, name)| name.as_str()));
         Attachment {
             proxy: ProxyAttributes {
                 identity: &self.identity,
                 zone: &tables.zone,
-                role: ProxyRole::BuiltinGateway(name.unwrap_or_default()),
+                role: match &self.api_name {
+                    Some(gateway) => ProxyRole::ApiGateway(gateway),
+                    None => ProxyRole::BuiltinGateway(name.unwrap_or_default()),
+                },
             },
             tags,
             inbound: None,
@@ -218,7 +219,12 @@ impl GatewayGroup {
         let api_gateway = self
             .api_name
             .as_ref()
-            .and_then(|(name, _)| tables.api_gateways.get(name));
+            .and_then(|name| tables.api_gateways.get(name));
+        if api_gateway.is_some() {
+            let current = tables.target_refs.for_routes();
+            change.affected |= self.route_policies != *current;
+            self.route_policies = current.clone();
+        }
         let used = api_gateway
             .iter()
             .flat_map(|gateway| gateway.mesh_services.keys());
@@ -509,9 +515,9 @@ impl GatewayGroup {
             tags: self.tags.clone(),
             upstreams,
             gateway: self.gateway.clone(),
-            api: self.api_gateway.clone().map(|gateway| ApiGatewayView {
-                gateway,
-                policies: self.policies.get(&self.tags).cloned().unwrap_or_default(),
+            api: self.api_gateway.clone().map(|gateway| {
+                let policies = self.policies.get(&self.tags).cloned().unwrap_or_default();
+                ApiGatewayView::new(gateway, policies, self.route_policies.clone())
             }),
             listeners: specs
                 .zip(&self.listeners)

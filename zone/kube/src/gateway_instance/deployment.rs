@@ -13,6 +13,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, ObjectMeta};
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use kube::ResourceExt as _;
 use serde_json::json;
+use torii_resource::labels::ENV_KUBERNETES;
 use torii_resource::meta::label;
 
 use super::observed::ObservedDeployment;
@@ -179,7 +180,11 @@ impl DeploymentInput<'_> {
             "type": "Dataplane",
             "mesh": self.mesh,
             "name": "$(POD_NAME).$(POD_NAMESPACE)",
-            "labels": { CLUSTER_LABEL: gateway_origin(&self.settings.cluster) },
+            "labels": {
+                CLUSTER_LABEL: gateway_origin(&self.settings.cluster),
+                label::NAMESPACE: self.workload.namespace,
+                label::ENV: ENV_KUBERNETES,
+            },
             "networking": {
                 "address": "$(INSTANCE_IP)",
                 "gateway": { "type": "BUILTIN", "tags": self.workload.tags },

@@ -79,6 +79,12 @@ pub(super) fn served_status(
             _ => "ConfigurationError",
         };
         new_condition(ConditionStatus::False, reason, describe(&errors))
+    } else if warnings.iter().any(|one| one.is_unmatched_reference()) {
+        new_condition(
+            ConditionStatus::False,
+            "TargetNotFound",
+            describe(&warnings),
+        )
     } else if proxies.is_empty() {
         let message = "it selects no running proxy".to_owned();
         new_condition(ConditionStatus::Unknown, NO_PROXIES, message)

@@ -14,6 +14,8 @@ use torii_render::{
 use crate::gateway_api_updates::{gateway, route, secret, service};
 use crate::support::{changes, parse_resources};
 
+mod policies;
+
 /// The caches that a zone keeps for a gateway.
 #[derive(Default)]
 struct Caches {
@@ -295,6 +297,11 @@ fn others() -> impl Strategy<Value = String> {
         policy("Timeout", "{http: {requestTimeout: 1s}}"),
         policy("Retry", "{http: {numRetries: 2}}"),
         policy("RateLimit", "{http: {requests: 1, interval: 1s}}"),
+        policies::timeout("ns", "Gateway, name: edge, sectionName: l1", "Mesh", 2),
+        policies::timeout("ns", "HTTPRoute, name: r0", "Mesh", 3),
+        policies::timeout("ns", "HTTPRoute, name: r1", "Mesh", 3),
+        policies::timeout("ns", "GRPCRoute, name: r1", "Mesh", 4),
+        policies::timeout("ns", "Mesh", "Service, name: a", 5),
         "type: ExternalService\nname: c\ntags: {kuma.io/service: c_ns_svc_80, kuma.io/protocol: http}\nnetworking: {address: 'c.com:80'}".to_owned(),
         format!("type: ProxyTemplate\nname: p\nselectors: {all}\nconf: {{imports: [gateway-proxy], modifications: [{{virtualHost: {{operation: patch, value: 'includeRequestAttemptCount: true'}}}}]}}"),
     ])

@@ -48,11 +48,13 @@ impl GatewayTelemetry {
                         && (!has_sni
                             || listener::source(&chain.source.resource, own) == chain.source)
                 });
-                let logs = own.flat_map(|own| own.policies.matched.of_kind::<MeshAccessLog>());
-                let logs = matched.filter(|policy| match view.api {
-                    Some(_) => policy.kind == MeshAccessLog::DESCRIPTOR.name,
-                    None => logs.clone().any(|log| log.key == policy.key),
-                });
+                let api = view
+                    .api
+                    .as_ref()
+                    .map(|api| api.policies_of_chain(&chain.source));
+                let own = own.map(|own| &own.policies).chain(&api);
+                let logs = own.flat_map(|own| own.matched.of_kind::<MeshAccessLog>());
+                let logs = matched.filter(|policy| logs.clone().any(|log| log.key == policy.key));
                 let is_http = matches!(chain.traffic, Traffic::Http { .. });
                 chains.insert(chain.log_key(), (is_http, logs));
             }

@@ -11,9 +11,12 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use torii_gateway_api::ResolvedListener;
-use torii_index::{Egress, ExternalServiceView, GatewayGroupView, ListenerPolicies, MeshSettings};
+use torii_index::{
+    ApiGatewayView, Egress, ExternalServiceView, GatewayGroupView, ListenerPolicies, MeshSettings,
+};
 use torii_ir::{Diagnostics, Source};
 use torii_resource::hostname::covers;
+use torii_resource::targetref::RoutePolicies;
 
 use crate::routing::RoutingCache;
 use crate::wildcard::covering;
@@ -37,6 +40,7 @@ pub(crate) struct HttpChain<'a> {
 #[derive(Debug, Default)]
 pub(crate) struct HttpTables {
     shared: Option<SharedInputs>,
+    route_policies: RoutePolicies,
     /// By the name of the route table.
     chains: BTreeMap<Arc<str>, ChainHosts>,
 }
@@ -53,6 +57,8 @@ struct SharedInputs {
 #[derive(Clone, Copy)]
 struct TableContext<'a> {
     view: &'a GatewayGroupView,
+    api: &'a ApiGatewayView,
+    /// The policies of the listener that is being translated, or else those that all have.
     policies: &'a Arc<ListenerPolicies>,
     table: &'a str,
 }
@@ -80,6 +86,8 @@ impl HttpTables {
             previous.clear();
             routing.retain_tables(|_| false);
         }
+        let outdated = self.route_policies.changed_routes(&api.route_policies);
+        self.route_policies = api.route_policies.clone();
         let mut tls_ports: BTreeMap<u32, Vec<&ResolvedListener>> = BTreeMap::new();
         for listener in api
             .gateway
@@ -96,6 +104,7 @@ impl HttpTables {
         for chain in chains {
             let context = TableContext {
                 view,
+                api,
                 policies: &api.policies,
                 table: &chain.table,
             };
@@ -107,7 +116,13 @@ impl HttpTables {
             // A chain with one exact hostname has nothing to split.
             table.set_split(secure.is_none_or(|own| own.hostname.starts_with('*')));
             let mut hosts = previous.remove(&chain.table).unwrap_or_default();
-            hosts.update(&mut table, &chain.listeners, misdirected, context);
+            hosts.update(
+                &mut table,
+                &chain.listeners,
+                misdirected,
+                &outdated,
+                context,
+            );
             hosts.report(report);
             self.chains.insert(chain.table.clone(), hosts);
         }

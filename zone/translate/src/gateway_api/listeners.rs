@@ -33,7 +33,7 @@ pub(super) fn have_changed(before: ApiInput<'_>, after: ApiInput<'_>) -> bool {
     let is_same = |(before, after): (&ResolvedListener, &ResolvedListener)| {
         let ResolvedListener {
             source,
-            name: _,
+            name,
             port,
             protocol,
             hostname,
@@ -41,7 +41,8 @@ pub(super) fn have_changed(before: ApiInput<'_>, after: ApiInput<'_>) -> bool {
             client_validation,
             routes,
         } = before;
-        (source, port, protocol) == (&after.source, &after.port, &after.protocol)
+        (source, name) == (&after.source, &after.name)
+            && (port, protocol) == (&after.port, &after.protocol)
             && (hostname, certificates) == (&after.hostname, &after.certificates)
             && *client_validation == after.client_validation
             && (is_http(after) || routes.diff(&after.routes).next().is_none())
@@ -50,7 +51,7 @@ pub(super) fn have_changed(before: ApiInput<'_>, after: ApiInput<'_>) -> bool {
     let (old_upstreams, upstreams) = (&before.view.upstreams, &after.view.upstreams);
     old.len() != new.len()
         || !old.iter().zip(new).all(is_same)
-        || before.policies != after.policies
+        || !before.api.has_same_policies(after.api)
         || old_upstreams.mesh != upstreams.mesh
         || old_upstreams.externals != upstreams.externals
 }
@@ -101,7 +102,7 @@ impl TranslatedPorts {
             | ListenerProtocol::TlsTerminate
             | ListenerProtocol::TlsClosed => self.tls_chains(input, &name, listeners, report),
         };
-        apply_policies(input, &name, &mut chains, report);
+        apply_policies(input, &name, listeners, &mut chains, report);
         Some(ir::Listener {
             source: first.source.clone(),
             name,
@@ -210,18 +211,25 @@ fn chain(listener: &ResolvedListener, server_name: &str, traffic: Traffic) -> ir
 fn apply_policies(
     input: ApiInput<'_>,
     port: &str,
+    listeners: &[(usize, &ResolvedListener)],
     chains: &mut [ir::Chain],
     report: &mut Diagnostics,
 ) {
-    let matched = &input.policies.matched;
     for chain in chains {
+        let matched = &input.api.policies_of_chain(&chain.source).matched;
         match &chain.traffic {
             Traffic::Udp(_) | Traffic::Closed(_) => continue,
             Traffic::Tcp(_) => {}
             Traffic::Http { route_table } => {
-                let faults = fault_injection::mesh::listener(matched, route_table, report)
-                    .unwrap_or_default();
-                chain.extra_fault_filters = faults.len().saturating_sub(1);
+                // Each listener of the chain has its own list of faults.
+                let own = listeners.iter().filter(|(_, own)| {
+                    own.protocol == ListenerProtocol::Http || own.source == chain.source
+                });
+                let counts = own.filter_map(|(_, own)| {
+                    let matched = &input.api.policies_of([*own]).matched;
+                    Some(fault_injection::mesh::listener(matched, route_table, report)?.len())
+                });
+                chain.extra_fault_filters = counts.max().unwrap_or(0).saturating_sub(1);
                 chain.timeouts = timeout::mesh::client_timeouts(matched);
             }
         }

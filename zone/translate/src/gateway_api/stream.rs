@@ -153,8 +153,9 @@ fn forward(
         .iter()
         .filter_map(|own| backends::destination(&own.target))
         .collect();
+    let own = input.api.policies_of([listener]);
     let (max_connect_attempts, idle_timeout) =
-        policies::tcp(destinations.iter().map(|tags| (tags, input.policies)));
+        policies::tcp(destinations.iter().map(|tags| (tags, &*own)));
     Traffic::Tcp(ir::TcpRoute {
         backends: backend::merge(weighted),
         max_connect_attempts,

@@ -7,7 +7,7 @@ use torii_ir::{self as ir, DiagnosticLocation, Diagnostics, Duration, Sourced};
 use torii_resource::policy::{self, ConnectionPolicy, Policy};
 use torii_resource::tags::Tags;
 use torii_resource::targetref::{
-    Destination, MatchedPolicies, Merged, TargetKind, TargetRefKind, TargetRefPolicy,
+    Destination, Layer, MatchedPolicies, Merged, TargetKind, TargetRefKind, TargetRefPolicy,
 };
 
 use crate::upstream::policies::{PolicySource, SidecarPolicies};
@@ -56,7 +56,7 @@ pub(crate) struct PolicyTarget<'a> {
     pub(crate) service: Destination<'a>,
 }
 
-/// The values that a rule sets itself. They override all policies.
+/// The values that a rule sets itself, which override all policies, and its own policies.
 #[derive(Debug, Default)]
 pub(crate) struct RuleValues {
     pub(crate) request_timeout: Option<Sourced<Duration>>,
@@ -64,6 +64,8 @@ pub(crate) struct RuleValues {
     pub(crate) retry: Option<ir::Retry>,
     /// Timeout of each attempt. Zero disables it.
     pub(crate) attempt_timeout: Option<Duration>,
+    /// The policies that name the rule or its route, weakest first. They override all others.
+    pub(crate) policies: Vec<Arc<TargetRefPolicy>>,
 }
 
 impl<'a> PolicyContext<'a> {
@@ -103,8 +105,8 @@ impl<'a> PolicyContext<'a> {
     /// Merges the `to` items of the targetRef policies of kind `K`. Returns `None` if there are
     /// none, or if the rule has no backend.
     ///
-    /// As in Kuma, a gateway uses only the items for the whole mesh, because a route may have several
-    /// backends. A sidecar warns about the items that name the route in the wrong place: Kuma looks
+    /// A gateway uses those of [`MatchedPolicies::rule_layers`], followed by those of
+    /// [`Self::own_layers`]. A sidecar warns about the items that name the route in the wrong place: Kuma looks
     /// for it in `to` for a stored service, and at the top level for a service tag.
     pub(crate) fn merged<K: TargetRefKind>(
         &self,
@@ -112,7 +114,7 @@ impl<'a> PolicyContext<'a> {
     ) -> Option<Merged<'a, K::Conf>> {
         let (matched, destination) = (self.matched(), self.backends.first()?.service);
         let PolicyScope::Outbound { service, .. } = self.scope else {
-            return matched.to::<K>(Destination::Any, self.routes);
+            return Merged::new(self.gateway_layers::<K>(report));
         };
         let mut layers = matched.to_layers(K::DESCRIPTOR.name, destination, self.routes);
         layers.retain(|layer| {
@@ -132,6 +134,36 @@ impl<'a> PolicyContext<'a> {
             false
         });
         Merged::new(layers)
+    }
+
+    /// Returns the items of the policies of kind `K` that name the rule or its HTTPRoute or GRPCRoute.
+    pub(crate) fn own_layers<K: TargetRefKind>(
+        &self,
+    ) -> impl Iterator<Item = Layer<'a>> + use<'a, K> {
+        let policies = self.rule.into_iter().flat_map(|rule| &rule.policies);
+        policies
+            .filter(|policy| policy.kind == K::DESCRIPTOR.name)
+            .flat_map(|policy| Layer::all(policy, &policy.to))
+            .filter(|layer| layer.item.target_ref.kind == TargetKind::Mesh)
+    }
+
+    fn gateway_layers<K: TargetRefKind>(&self, report: &mut Diagnostics) -> Vec<Layer<'a>> {
+        let backends = self.backends.iter().map(|backend| backend.service);
+        let (mut layers, skipped) =
+            self.matched()
+                .rule_layers(K::DESCRIPTOR.name, backends, self.routes);
+        for layer in skipped {
+            if let Some(path) = K::ROUTE_FIELDS.iter().find(|path| layer.sets(path)) {
+                let location = DiagnosticLocation {
+                    xds_name: self.xds_name,
+                    resource: &layer.policy.key,
+                };
+                let reason = "has no effect on a gateway's rule that also has other backends: name its route in spec.targetRef instead";
+                report.note(location, layer.origin(path).field, reason);
+            }
+        }
+        layers.extend(self.own_layers::<K>());
+        layers
     }
 }
 

@@ -4,6 +4,7 @@ pub mod legacy;
 pub mod mesh;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use torii_index::{GatewayGroupView, ListenerPolicies};
 use torii_ir::{self as ir, Diagnostics};
@@ -66,11 +67,14 @@ pub(super) fn for_route(
     }
     select_legacy(policies, context.backends)
         .and_then(|policy| translate_or_report(policy, legacy::translate, context.xds_name, report))
-        .or_else(|| mesh::route(&policies.matched, context.routes, context.xds_name, report))
+        .or_else(|| mesh::route(context, report))
 }
 
 /// Returns every valid RateLimit that selects a listener of the gateway, oldest first, followed by
 /// the MeshRateLimits. Each name occurs once.
+///
+/// The limits of single HTTPRoutes and GRPCRoutes are left out, so they stay in their route tables.
+/// In a shared filter, a change by the route's owner would reset the buckets of other routes.
 pub(crate) fn for_gateway(view: &GatewayGroupView) -> Vec<ir::RateLimit> {
     let listeners = view.listeners.iter().map(|listener| &listener.policies);
     let all = listeners.chain(view.api.iter().map(|api| &api.policies));
@@ -80,7 +84,13 @@ pub(crate) fn for_gateway(view: &GatewayGroupView) -> Vec<ir::RateLimit> {
         .map(|policy| ((policy.created, &policy.key.name), policy))
         .collect();
     let policies = by_age.into_values();
-    let merged = all.flat_map(|own| mesh::candidates(&own.matched));
+    let single = view.api.iter().flat_map(|api| {
+        let listeners = api.gateway.listeners.iter();
+        let own = listeners.map(|listener| api.policies_of([listener]));
+        own.filter(|own| !Arc::ptr_eq(own, &api.policies))
+    });
+    let merged = all.cloned().chain(single);
+    let merged = merged.flat_map(|own| mesh::candidates(&own.matched));
     let mut names = BTreeSet::new();
     policies
         .filter_map(|policy| legacy::translate(policy).ok()?)

@@ -6,6 +6,7 @@ mod mesh;
 
 use torii_index::{ListenerPolicies, Protocol};
 use torii_ir::{self as ir, Diagnostics, Sourced};
+use torii_resource::json_kind::JsonKind as _;
 use torii_resource::kinds::mesh_retry::MeshRetryConf;
 use torii_resource::kinds::{MeshRetry, Retry};
 use torii_resource::policy::Policy;
@@ -41,7 +42,10 @@ pub(super) fn for_route(
 }
 
 fn from_policies(context: &PolicyContext<'_>, report: &mut Diagnostics) -> Option<ir::Retry> {
+    let mut own = context.own_layers::<MeshRetry>();
+    let has_own_grpc = context.protocol() == Protocol::Grpc && own.any(|layer| layer.sets("grpc"));
     let (legacy_protocol, mesh_protocol) = match context.scope {
+        PolicyScope::Listener { .. } if has_own_grpc => (Some(Protocol::Grpc), Protocol::Grpc),
         // As in Kuma, a gateway uses the `http` section of a MeshRetry for all requests.
         PolicyScope::Listener { .. } => (retry_protocol(context.backends), Protocol::Http),
         PolicyScope::Outbound { .. } => (Some(context.protocol()), context.protocol()),
@@ -77,7 +81,15 @@ pub(crate) fn for_host(scope: PolicyScope<'_>, rule: Option<&RuleValues>) -> Opt
 /// paired with the policies of the listener that routes to it.
 pub(crate) fn for_tcp_route(backends: &[(&Tags, &ListenerPolicies)]) -> Option<Sourced<u32>> {
     let (_, policies) = backends.first()?;
-    let merged = policies.matched.to::<MeshRetry>(Destination::Any, &[]);
+    let services = backends.iter().map(|(tags, _)| Destination::Tagged {
+        service: tags.get(SERVICE).map_or("", String::as_str),
+        // Only a reference to a stored service depends on the zone.
+        zone: "",
+    });
+    let (layers, _) = policies
+        .matched
+        .rule_layers(MeshRetry::DESCRIPTOR.name, services, &[]);
+    let merged = Merged::new(layers);
     max_connect_attempts(merged, &layers_for_backends(backends.iter().copied()))
 }
 

@@ -22,10 +22,12 @@ pub(super) fn item(item: &TargetItem<Conf>, top: TargetKind, checker: &mut Field
     let kinds = &[
         TargetKind::Mesh,
         TargetKind::MeshService,
+        TargetKind::Service,
         TargetKind::MeshMultiZoneService,
         TargetKind::MeshHTTPRoute,
     ];
-    if is_gateway && conf.load_balancer.is_some() && target.kind != TargetKind::Mesh {
+    let allows_balancer = matches!(target.kind, TargetKind::Mesh | TargetKind::Service);
+    if is_gateway && conf.load_balancer.is_some() && !allows_balancer {
         let reason = format!(
             "value '{}' is not supported, only Mesh is allowed if loadBalancer is set",
             target.kind

@@ -74,7 +74,10 @@ impl MeshIndex {
         if catalog_changed || !changed.is_empty() {
             self.match_groups(catalog_changed, affected);
         }
-        changed.retain(|policy| policy.target.kind != TargetKind::MeshGateway);
+        changed.retain(|policy| {
+            let kind = policy.target.kind;
+            !kind.is_api_route() && !matches!(kind, TargetKind::MeshGateway | TargetKind::Gateway)
+        });
         if catalog_changed || changed.iter().any(|policy| policy.is_route()) {
             let routes = self
                 .tables

@@ -7,8 +7,10 @@ use imbl::OrdMap;
 use imbl::ordmap::DiffItem;
 
 use torii_gateway_api::{ListenerProtocol, ResolvedListener, ResolvedRoute, RouteKind};
+use torii_index::ListenerPolicies;
 use torii_ir::{self as ir, DiagnosticLocation, Diagnostics, ResourceRef};
 use torii_proto::torii::status::v1::Severity;
+use torii_resource::gateway_api::NamespacedName;
 use torii_resource::hostname::{covers, specificity};
 
 use super::TableContext;
@@ -21,6 +23,7 @@ use crate::wildcard::covering;
 #[derive(Debug, Default)]
 pub(super) struct ListenerRoutes {
     address: ListenerAddress,
+    pub(super) policies: Arc<ListenerPolicies>,
     /// The hosts of the certificates, if the listener is an HTTPS listener with a wildcard.
     certified: Option<Vec<String>>,
     /// Keyed by the intersection of a route's hostname and the listener's. Each list is sorted by
@@ -55,6 +58,30 @@ impl ListenerRoutes {
             if let Some(new) = new {
                 self.insert(new, &listener.hostname);
             }
+        }
+    }
+
+    /// Has the routes with these names translated again, and adds their hostnames to `changed`.
+    /// `listener` is the listener's hostname.
+    pub(super) fn invalidate(
+        &mut self,
+        names: &BTreeSet<NamespacedName>,
+        listener: &Arc<str>,
+        changed: &mut BTreeSet<Arc<str>>,
+    ) {
+        if names.is_empty() {
+            return;
+        }
+        let routes = self.routes.clone();
+        for route in routes.values().filter(|route| names.contains(&route.name)) {
+            changed.extend(
+                route
+                    .hostnames_on(listener)
+                    .map(|(hostname, _)| hostname.clone()),
+            );
+            self.remove(route, listener);
+            // The route table identifies a version of a route by its `Arc`.
+            self.insert(&Arc::new(ResolvedRoute::clone(route)), listener);
         }
     }
 

@@ -65,7 +65,7 @@ pub(super) fn translate(
             },
         };
     }
-    let policy = traffic::translate(rule, grpc, &source, context, report);
+    let policy = traffic::translate(route, rule, &source, context, report);
     if **shared != policy {
         *shared = Arc::new(policy);
     }

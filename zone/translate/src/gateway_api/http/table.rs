@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 use torii_gateway_api::ResolvedListener;
 use torii_ir::{self as ir, Diagnostics, Source};
+use torii_resource::gateway_api::NamespacedName;
 
 use super::listener::{ListenerRoutes, ListenerSource, address};
 use super::{TableContext, traffic};
@@ -28,25 +29,31 @@ pub(super) struct ChainHosts {
 }
 
 impl ChainHosts {
-    /// Updates the hosts of `table` whose listeners or routes changed.
+    /// Updates the hosts of `table` whose listeners or routes changed. `outdated` are the routes
+    /// whose policies changed.
     pub(super) fn update(
         &mut self,
         table: &mut TableBuilder<'_>,
         listeners: &[&ResolvedListener],
         misdirected: BTreeMap<Arc<str>, Source>,
+        outdated: &BTreeSet<NamespacedName>,
         context: TableContext<'_>,
     ) {
-        let common_retry = traffic::common_retry(context).map(Arc::new);
         let mut changed = table.set_listeners(listeners.iter().map(|listener| {
+            let policies = &context.api.policies_of([*listener]);
+            let common_retry = traffic::common_retry(TableContext {
+                policies,
+                ..context
+            });
             let settings = TableListener {
                 source: listener.source.clone(),
                 port: listener.port,
                 secure: address(listener).secure,
                 tags: context.view.tags.clone(),
-                policies: context.policies.clone(),
+                policies: policies.clone(),
                 allowed_clients: None,
                 response: ir::HeaderEdits::default(),
-                common_retry: common_retry.clone(),
+                common_retry: common_retry.map(Arc::new),
                 fallback: None,
             };
             (listener.hostname.clone(), settings)
@@ -54,7 +61,9 @@ impl ChainHosts {
         let mut previous = std::mem::take(&mut self.listeners);
         for listener in listeners {
             let mut routes = previous.remove(&listener.hostname).unwrap_or_default();
+            routes.policies = context.api.policies_of([*listener]);
             routes.update(listener, &mut changed);
+            routes.invalidate(outdated, &listener.hostname, &mut changed);
             self.listeners.insert(listener.hostname.clone(), routes);
         }
         let both = self.misdirected.keys().chain(misdirected.keys());
@@ -111,7 +120,10 @@ impl ChainHosts {
                 let source = ListenerSource {
                     hostname,
                     routes: listener,
-                    context,
+                    context: TableContext {
+                        policies: &listener.policies,
+                        ..context
+                    },
                 };
                 table.set_host(domain, hostname, &listener.for_domain(domain), &source);
                 // The listener reports its own hostname.

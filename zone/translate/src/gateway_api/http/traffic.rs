@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use torii_gateway_api::{ResolvedRetry, ResolvedRule};
+use torii_gateway_api::{ResolvedRetry, ResolvedRoute, ResolvedRule, RouteKind};
 use torii_index::Protocol;
 use torii_ir::{self as ir, Diagnostics, Source, Sourced};
-use torii_resource::targetref::Destination;
+use torii_resource::targetref::{Destination, TargetKind};
 
 use super::TableContext;
 use crate::gateway_api::backends;
@@ -20,13 +20,24 @@ const MAX_BACKOFF_FACTOR: u32 = 10;
 
 /// Returns the policies of a rule that has backends. `source` returns the source of a field of it.
 pub(super) fn translate(
+    route: &ResolvedRoute,
     rule: &ResolvedRule,
-    grpc: bool,
     source: &impl Fn(&str) -> Source,
     context: TableContext<'_>,
     report: &mut Diagnostics,
 ) -> ir::TrafficPolicy {
+    let (kind, protocol) = match route.kind {
+        RouteKind::Grpc => (TargetKind::GRPCRoute, Protocol::Grpc),
+        _ => (TargetKind::HTTPRoute, Protocol::Http),
+    };
+    let zone = &*context.view.upstreams.zone;
+    let policies = context.api.route_policies.of_route(kind, &route.name, zone);
+    let policies = policies.filter(|policy| {
+        let section = &*policy.target.section_name;
+        section.is_empty() || rule.name.as_deref() == Some(section)
+    });
     let own = RuleValues {
+        policies: policies.cloned().collect(),
         request_timeout: total_timeout(rule).map(|(field, timeout)| Sourced {
             value: duration(timeout),
             source: Some(source(field)),
@@ -37,7 +48,6 @@ pub(super) fn translate(
             .map(|spec| own_retry(spec, source("retry"))),
         attempt_timeout: rule.backend_timeout.map(duration),
     };
-    let protocol = if grpc { Protocol::Grpc } else { Protocol::Http };
     let destinations: Vec<_> = rule
         .backends
         .iter()
@@ -48,7 +58,7 @@ pub(super) fn translate(
         protocol,
         service: Destination::Tagged {
             service: name::service(destination).unwrap_or_default(),
-            zone: &context.view.upstreams.zone,
+            zone,
         },
     });
     let context = PolicyContext {

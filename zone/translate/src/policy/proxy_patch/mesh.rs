@@ -55,7 +55,10 @@ pub fn translate(matched: &MatchedPolicies, report: &mut Diagnostics) -> Vec<Pat
                         value_field: format!("{}.{}.{field}", source.field, change.member),
                         source,
                         // Any other target may select proxies of many shapes.
-                        for_other_proxies: policy.target.kind != TargetKind::MeshGateway,
+                        for_other_proxies: !matches!(
+                            policy.target.kind,
+                            TargetKind::MeshGateway | TargetKind::Gateway
+                        ),
                         target,
                         is_json_patch,
                         value: SecretString::new(value),

@@ -1,20 +1,22 @@
 //! Translates MeshRateLimit into token buckets for requests and connections (targetref §4.5).
 
-use std::sync::Arc;
-
-use torii_ir::{self as ir, Diagnostics, Duration, Source, SpiffeIdPattern};
+use torii_ir::{self as ir, DiagnosticLocation, Diagnostics, Duration, Source, SpiffeIdPattern};
 use torii_resource::json_kind::JsonKind as _;
 use torii_resource::kinds::MeshRateLimit;
 use torii_resource::kinds::mesh_rate_limit::{AllowedRate, RateLimitConf};
 use torii_resource::targetref::{
-    Destination, Layer, MatchedPolicies, Merged, TargetKind, TargetRefPolicy,
+    Destination, Layer, MatchedPolicies, Merged, PolicyRole, TargetKind,
 };
 
 use super::legacy::MIN_INTERVAL;
+use crate::policy::context::PolicyContext;
 use crate::policy::enforcement::{go_duration, report_invalid, required_spiffe_id};
 use crate::policy::header_edit;
 
 type Limits<'a> = Merged<'a, RateLimitConf>;
+
+/// The path of the limit on requests.
+const RATE: &str = "local.http.requestRate";
 
 /// The limits of an inbound.
 #[derive(Debug, Default)]
@@ -73,19 +75,48 @@ fn covers(wide: &SpiffeIdPattern, narrow: &SpiffeIdPattern) -> bool {
     wide == narrow || matches!(wide, SpiffeIdPattern::Prefix(_)) && wide.matches(id)
 }
 
-/// Returns the limit of a gateway route that was merged from these MeshHTTPRoutes.
-pub(crate) fn route(
-    matched: &MatchedPolicies,
-    routes: &[Arc<TargetRefPolicy>],
-    xds_name: &str,
+/// Returns the limit of a gateway's route.
+///
+/// As in Kuma, a policy for a route cannot turn off the limit of the listener. Only the namespace that
+/// set that limit and the control plane's can raise it.
+pub(super) fn route(
+    context: &PolicyContext<'_>,
     report: &mut Diagnostics,
 ) -> Option<ir::RateLimit> {
-    let mut limit = |routes| {
-        let merged = matched.to::<MeshRateLimit>(Destination::Any, routes)?;
-        requests(&merged, xds_name, report)
+    let (matched, xds_name) = (context.matched(), context.xds_name);
+    let own = context.merged::<MeshRateLimit>(report)?;
+    let limit = requests(&own, xds_name, report);
+    if context.routes.is_empty() && context.own_layers::<MeshRateLimit>().next().is_none() {
+        return limit;
+    }
+    let Some(common) = matched.to::<MeshRateLimit>(Destination::Any, &[]) else {
+        return limit;
     };
-    // As in Kuma, a policy for a route cannot turn off the limit of the listener.
-    limit(routes).or_else(|| limit(&[]))
+    let (Some(limit), Some(ceiling)) = (&limit, requests(&common, xds_name, report)) else {
+        return limit.or_else(|| requests(&common, xds_name, report));
+    };
+    let (author, owner) = (own.origin(RATE).policy, common.origin(RATE).policy);
+    let may_raise = author.role == PolicyRole::System
+        || author.identity.namespace() == owner.identity.namespace();
+    if may_raise || !is_faster(&own, &common) {
+        return Some(limit.clone());
+    }
+    let location = DiagnosticLocation {
+        xds_name,
+        resource: &author.key,
+    };
+    let reason = "is not applied, because it exceeds the limit that the Gateway has for each route: lower it, or ask the Gateway's owner";
+    report.note(location, &*limit.source.field, reason);
+    Some(ceiling)
+}
+
+/// Returns whether `left` allows more requests per second than `right`.
+fn is_faster(left: &Limits<'_>, right: &Limits<'_>) -> bool {
+    let rate = |limits: &Limits<'_>| limits.conf.local.as_ref()?.http.as_ref()?.request_rate;
+    rate(left).zip(rate(right)).is_some_and(|(left, right)| {
+        i128::from(left.num) * i128::from(right.interval.nanos)
+            > i128::from(right.num) * i128::from(left.interval.nanos)
+    })
 }
 
 /// Returns the limits that the routes of a gateway listener may have: that of the listener, and one
@@ -123,13 +154,26 @@ fn requests(
 ) -> Option<ir::RateLimit> {
     let http = merged.conf.local.as_ref()?.http.as_ref()?;
     let rate = http.request_rate.filter(|_| http.disabled != Some(true))?;
-    let source = Source::from(merged.origin("local.http.requestRate"));
+    let source = Source::from(merged.origin(RATE));
     let response = http.on_rate_limit.clone().unwrap_or_default();
     let added = response.headers.add.iter().map(|header| (header, true));
     let set = response.headers.set.iter().map(|header| (header, false));
-    let headers = added
-        .chain(set)
-        .filter_map(|(header, append)| header_edit(&header.name, &header.value, append));
+    let headers = added.chain(set).filter_map(|(header, append)| {
+        let list = if append { "add" } else { "set" };
+        let author = merged
+            .origin(&format!("local.http.onRateLimit.headers.{list}"))
+            .policy;
+        // As in the route itself, an operator could read the environment of another team's Gateway.
+        if author.target.kind.is_api_route() && author.role != PolicyRole::System {
+            header_edit(
+                &header.name,
+                &ir::format::escape_literal(&header.value),
+                append,
+            )
+        } else {
+            header_edit(&header.name, &header.value, append)
+        }
+    });
     let status = response.status.and_then(|code| u16::try_from(code).ok());
     Some(ir::RateLimit {
         interval: interval(rate, &source, xds_name, report)?,

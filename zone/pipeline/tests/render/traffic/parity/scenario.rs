@@ -177,6 +177,7 @@ impl Input {
         documents
             .join("\n---\n")
             .replace("$APP_PORT", &self.app_port().to_string())
+            .replace("$APP_NAME", &app)
             .replace("$APP", &format!("{app}_ns_svc_80"))
             .replace("$GATEWAY", service)
             .replace("$NAME", name)

@@ -80,7 +80,8 @@ pub(super) struct Difference {
 /// and with [`Api::routes`] to the service `$APP`.
 ///
 /// `$GATEWAY` stands for the gateway's service, `$NAME` for the name by which a targetRef selects the
-/// gateway, `$APP_PORT` for the port of the backend, and `$IP` for the address of both.
+/// gateway, `$APP_NAME` for the name of the backend's Service, `$APP_PORT` for its port, and `$IP` for
+/// the address of both.
 #[derive(Clone, Default, PartialEq, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(super) struct Given {

@@ -444,6 +444,60 @@ sections:
     expect: {config: {principalName.exact: 'kuma://kuma.io/service/web'}}
     differs: {HTTPRoute: {reason: A Gateway has no cross-mesh listeners.}}
 
+- title: Policies that use Kubernetes names
+  rows:
+  - name: A policy in the Gateway's namespace applies to it, and one in another namespace does not.
+    given:
+      resources:
+      - type: MeshRateLimit
+        labels: {k8s.kuma.io/namespace: ns, kuma.io/policy-role: consumer}
+        spec: {to: [{targetRef: {kind: Mesh}, default: {local: {http: {requestRate: {num: 1, interval: 1h}}}}}]}
+      - type: MeshFaultInjection
+        labels: {k8s.kuma.io/namespace: other, kuma.io/policy-role: consumer}
+        spec: {to: [{targetRef: {kind: Mesh}, default: {http: [{abort: {httpStatus: 418, percentage: 100}}]}}]}
+    expect: {requests: [{send: GET $PATH, status: 200}, {send: GET $PATH, status: 429}]}
+    differs:
+      MeshGatewayRoute: {reason: A MeshGateway has no namespace. The policies of its pods' namespace apply.}
+      MeshHTTPRoute: {reason: A MeshGateway has no namespace. The policies of its pods' namespace apply.}
+  - name: A policy can name one listener of a Gateway.
+    given:
+      listener: {protocol: HTTP}
+      routes: [{on_other: true}]
+      resources:
+      - type: MeshFaultInjection
+        spec:
+          targetRef: {kind: Gateway, name: edge, namespace: ns, sectionName: other}
+          to: [{targetRef: {kind: Mesh}, default: {http: [{abort: {httpStatus: 418, percentage: 100}}]}}]
+    expect: {requests: [{send: GET $PATH, status: 200}, {send: GET /own, on_other: true, status: 418}]}
+    differs:
+      MeshGatewayRoute: {reason: Name the MeshGateway and the listener's tags.}
+      MeshHTTPRoute: {reason: Name the MeshGateway and the listener's tags.}
+  - name: A policy can name one HTTPRoute, and leaves the listeners and other routes as they are.
+    given:
+      routes: [{prefix: /own}]
+      resources:
+      - type: MeshRateLimit
+        spec:
+          targetRef: {kind: HTTPRoute, name: route-0, namespace: ns}
+          to: [{targetRef: {kind: Mesh}, default: {local: {http: {requestRate: {num: 1, interval: 1h}}}}}]
+    expect:
+      same_listeners: true
+      requests:
+      - {send: GET /own, host: exact.test, status: 200}
+      - {send: GET /own, host: exact.test, status: 429}
+      - {send: GET $PATH, status: 200}
+    differs:
+      MeshGatewayRoute: {reason: No policy can name a MeshGatewayRoute.}
+      MeshHTTPRoute: {reason: Name the MeshHTTPRoute.}
+  - name: A policy can name a Service, for its cluster and for the rules that have no other backend.
+    given:
+      resources:
+      - type: MeshTimeout
+        spec: {to: [{targetRef: {kind: Service, name: $APP_NAME, namespace: ns}, default: {connectionTimeout: 6s, http: {requestTimeout: 60s}}}]}
+    expect:
+      config: {connectTimeout: 6s}
+      requests: [{send: GET $PATH, status: 200, backend: {'x-envoy-expected-rq-timeout-ms: 60000': 1}}]
+
 - title: Warnings about routes
   rows:
   - name: A match that an earlier one shadows is reported.
