@@ -6,6 +6,7 @@ mod error;
 mod guard;
 mod namespaces;
 mod queue;
+mod scope;
 mod watch;
 
 use std::fmt::Debug;
@@ -25,7 +26,8 @@ pub(crate) use error::ApiError;
 pub(crate) use guard::{Guarded, GuardedEvent};
 pub(crate) use namespaces::NamespaceCache;
 pub(crate) use queue::{BatchQueue, MAX_CONCURRENT_WRITES, MAX_WRITES_PER_ROUND};
-pub(crate) use watch::{ReadinessHold, list_all, watch, watch_config, watch_named};
+pub(crate) use scope::WatchScope;
+pub(crate) use watch::{ReadinessHold, watch, watch_config, watch_named};
 
 /// Field manager name for all writes.
 pub(crate) const FIELD_MANAGER: &str = "torii-kube";

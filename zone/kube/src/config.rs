@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use clap::Args;
 use http::Uri;
 
+use crate::cluster::WatchScope;
 use crate::proxy::ProxySettings;
 
 /// Flags of `torii-kube run`.
@@ -47,6 +48,8 @@ pub(crate) struct KubeFlags {
         default_value = "torii-system"
     )]
     pub(crate) namespace: String,
+    #[command(flatten)]
+    pub(crate) watched: WatchFlags,
     /// Service names of the global control plane nodes. Nodes that are not members yet or have lost
     /// their data get a join token in the Secret torii-join-tokens
     #[arg(
@@ -103,6 +106,27 @@ pub(crate) struct KubeFlags {
     pub(crate) webhook_configuration: String,
 }
 
+/// The namespaces that both commands read.
+#[derive(Args, Clone, Debug, Default)]
+pub(crate) struct WatchFlags {
+    /// Namespaces whose objects are read, besides the control plane's, e.g. `shop,bank`. Secrets and
+    /// workloads are then read only with the Roles of these namespaces [default: all]
+    #[arg(
+        long,
+        env = "TORII_KUBE_WATCH_NAMESPACES",
+        value_name = "NAMESPACE",
+        value_delimiter = ','
+    )]
+    watch_namespaces: Vec<String>,
+}
+
+impl WatchFlags {
+    /// Returns the scope, given the control plane's namespace.
+    pub(crate) fn scope(&self, control_plane: &str) -> WatchScope {
+        WatchScope::new(&self.watch_namespaces, control_plane)
+    }
+}
+
 /// Flags of `torii-kube failover`.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct FailoverFlags {
@@ -123,6 +147,8 @@ pub(crate) struct FailoverFlags {
         default_value = "torii-system"
     )]
     pub(crate) namespace: String,
+    #[command(flatten)]
+    pub(crate) watched: WatchFlags,
     /// Data directory of the control plane
     #[arg(long, env = "TORII_ZONE_DATA_DIR", value_name = "DIR")]
     pub(crate) data_dir: PathBuf,

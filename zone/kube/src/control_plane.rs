@@ -19,7 +19,9 @@ use torii_api_types::tokens::DataplaneTokenRequest;
 use torii_api_types::watch::WatchEvent;
 use torii_auth::DataplaneRole;
 use torii_client::context::ControlPlaneTarget;
-use torii_client::{ClientError, ConnectVia, ProblemDetails, ProxyVariables, RestClient};
+use torii_client::{
+    ApplyOptions, ClientError, ConnectVia, ProblemDetails, ProxyVariables, RestClient,
+};
 use torii_resource::{Descriptor, ResourceKey};
 
 pub(crate) use context::ConnectedControlPlane;
@@ -94,6 +96,18 @@ impl ControlPlaneClient {
     /// Atomically writes Kubernetes objects as resources.
     pub(crate) async fn write(&self, objects: &[Value]) -> Result<AppliedBatch, ControlPlaneError> {
         Ok(self.rest.apply_objects(objects).await?)
+    }
+
+    /// Fails as [`Self::write`] would for one object in JSON, but stores nothing.
+    pub(crate) async fn dry_run(&self, object: String) -> Result<(), ControlPlaneError> {
+        let options = ApplyOptions {
+            dry_run: true,
+            ..ApplyOptions::default()
+        };
+        self.rest
+            .apply_with(object, &options, |_, _| String::new())
+            .await?;
+        Ok(())
     }
 
     /// Deletes a resource. Succeeds if it does not exist.

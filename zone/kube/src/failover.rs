@@ -22,6 +22,7 @@ fn initial_leader_flags(dir: &std::path::Path) -> crate::config::FailoverFlags {
         initial_leader: "pod-0".to_owned(),
         app: "torii".to_owned(),
         namespace: "system".to_owned(),
+        watched: crate::config::WatchFlags::default(),
         data_dir: dir.to_owned(),
         leader_address: None,
         diagnostics_address: ([127, 0, 0, 1], 1).into(),

@@ -22,8 +22,8 @@ use torii_resource::gateway_api::{GROUP, Gateway};
 use torii_runtime::Readiness;
 
 use crate::cluster::{
-    ApiError, GuardedEvent, NamespaceCache, NamespacedName, namespaced_name, post_params, watch,
-    watch_config,
+    ApiError, GuardedEvent, NamespaceCache, NamespacedName, WatchScope, namespaced_name,
+    post_params, watch, watch_config,
 };
 use crate::control_plane::ControlPlaneClient;
 
@@ -42,6 +42,7 @@ pub(crate) struct GatewayCopier {
     pub(crate) client: Client,
     pub(crate) zone: ControlPlaneClient,
     pub(crate) namespaces: NamespaceCache,
+    pub(crate) scope: WatchScope,
 }
 
 /// The copies in the cluster.
@@ -149,10 +150,9 @@ impl GatewayCopier {
         copies: Option<&Objects>,
     ) -> (Vec<GatewayDeployment>, bool) {
         let (mut deployments, mut is_done) = (Vec::new(), true);
-        let refusal = |namespace: &str| plan::refusal(namespace, self.namespaces.get(namespace));
         for (id, copy) in wanted {
             let existing = copies.and_then(|copies| copies.get(id));
-            let problem = match refusal(&id.0) {
+            let problem = match self.refusal(&id.0) {
                 Some(refusal) => refusal,
                 None if copies.is_none() => plan::NOT_LISTED.to_owned(),
                 None => self
@@ -171,7 +171,8 @@ impl GatewayCopier {
                 problem,
             });
         }
-        let is_stale = |id: &NamespacedName| !wanted.contains_key(id) || refusal(&id.0).is_some();
+        let is_stale =
+            |id: &NamespacedName| !wanted.contains_key(id) || self.refusal(&id.0).is_some();
         let stale = copies.into_iter().flatten().filter(|(id, _)| is_stale(id));
         let stale = stale.filter(|(_, copy)| copy.metadata.deletion_timestamp.is_none());
         for (id, copy) in Vec::from_iter(stale) {
@@ -221,7 +222,7 @@ impl GatewayCopier {
         let mut wanted = resources
             .iter()
             .filter_map(|resource| plan::copy_of(resource, &api_resource()));
-        let is_allowed = plan::refusal(&id.0, self.namespaces.get(&id.0)).is_none();
+        let is_allowed = self.refusal(&id.0).is_none();
         if status.cluster_id.is_empty()
             || is_allowed && wanted.any(|copy| namespaced_name(&copy) == id)
         {
@@ -240,6 +241,12 @@ impl GatewayCopier {
             Err(error) if !error.is_not_found() => Err(error.to_string()),
             _ => Ok(()),
         }
+    }
+
+    /// Returns why a namespace takes no global Gateways.
+    fn refusal(&self, namespace: &str) -> Option<String> {
+        let unwatched = self.scope.refusal(namespace);
+        unwatched.or_else(|| plan::refusal(namespace, self.namespaces.get(namespace)))
     }
 
     fn api(&self, object: &DynamicObject) -> Api<DynamicObject> {

@@ -12,9 +12,9 @@ use k8s_openapi::api::authorization::v1::{
 use kube::{Api, Client};
 use torii_runtime::Backoff;
 
-use crate::cluster::{ApiError, ReadinessHold, post_params};
+use crate::cluster::{ApiError, ReadinessHold, WatchScope, post_params};
 
-/// Verb, resource and API group of a permission in all namespaces.
+/// Verb, resource and API group of a permission in the watched namespaces.
 type RequiredAccess = (&'static str, &'static str, &'static str);
 
 const ALWAYS: &[RequiredAccess] = &[("create", "events", "events.k8s.io")];
@@ -26,10 +26,15 @@ const WITH_PROXIES: &[RequiredAccess] = &[
 ];
 
 /// Returns when the service account has the permissions. Until then, `hold` names the missing ones.
-pub(crate) async fn wait_until_granted(client: Client, runs_proxies: bool, hold: ReadinessHold) {
+pub(crate) async fn wait_until_granted(
+    client: Client,
+    scope: WatchScope,
+    runs_proxies: bool,
+    hold: ReadinessHold,
+) {
     let mut backoff = Backoff::new(Duration::from_millis(200), Duration::from_secs(10));
     loop {
-        let reason = match find_missing(&client, runs_proxies).await {
+        let reason = match find_missing(&client, &scope, runs_proxies).await {
             Ok(missing) if missing.is_empty() => return,
             Ok(missing) => format!(
                 "the ClusterRole of torii-kube does not allow: {}. Upgrade the Helm chart or \
@@ -45,7 +50,11 @@ pub(crate) async fn wait_until_granted(client: Client, runs_proxies: bool, hold:
 }
 
 /// Returns each missing permission in the form that `kubectl auth can-i` accepts.
-async fn find_missing(client: &Client, runs_proxies: bool) -> Result<Vec<String>, ApiError> {
+async fn find_missing(
+    client: &Client,
+    scope: &WatchScope,
+    runs_proxies: bool,
+) -> Result<Vec<String>, ApiError> {
     let api = Api::all(client.clone());
     let with_proxies = if runs_proxies { WITH_PROXIES } else { &[] };
     let mut missing = Vec::new();
@@ -53,6 +62,7 @@ async fn find_missing(client: &Client, runs_proxies: bool) -> Result<Vec<String>
         let review = SelfSubjectAccessReview {
             spec: SelfSubjectAccessReviewSpec {
                 resource_attributes: Some(ResourceAttributes {
+                    namespace: scope.required_namespace().map(str::to_owned),
                     verb: Some(verb.to_owned()),
                     resource: Some(resource.to_owned()),
                     group: Some(group.to_owned()),

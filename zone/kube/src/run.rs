@@ -18,7 +18,8 @@ use torii_telemetry::{LogError, Metrics, MetricsError, diagnostics};
 
 use crate::ca_publisher;
 use crate::cluster::{
-    self, ApiError, ClientRetries, ConnectError, NamespaceCache, ReadinessHold, watch, watch_config,
+    self, ApiError, ClientRetries, ConnectError, NamespaceCache, ReadinessHold, WatchScope, watch,
+    watch_config,
 };
 use crate::config::KubeFlags;
 use crate::connections::ControlPlaneClients;
@@ -36,7 +37,7 @@ use crate::permissions;
 use crate::pods::{self, PodContext, PodOrigin};
 use crate::resource_sync::{self, ClusterOrigin, ResourceSyncContext};
 use crate::telemetry;
-use crate::webhook::{self, AdmissionValidator, Injector};
+use crate::webhook::{self, AdmissionValidator, ControlPlaneChecker, Injector};
 
 /// Name of the Lease that the active replica holds.
 const LEASE_NAME: &str = "torii-kube";
@@ -95,6 +96,8 @@ pub(crate) async fn run(flags: KubeFlags) -> Result<(), RunError> {
     let elector = LeaderElector::new(lease_client, LEASE_NAME, &flags.namespace, &identity);
     let releaser = elector.clone();
     let replica = Replica {
+        scope: flags.watched.scope(&flags.namespace),
+        control_planes: ControlPlaneChecker::default(),
         flags,
         client,
         readiness,
@@ -118,6 +121,9 @@ pub(crate) async fn run(flags: KubeFlags) -> Result<(), RunError> {
 struct Replica {
     flags: KubeFlags,
     client: Client,
+    scope: WatchScope,
+    /// Has the clients of the current connection.
+    control_planes: ControlPlaneChecker,
     readiness: Readiness,
     tasks: Tasks,
 }
@@ -173,15 +179,22 @@ impl Replica {
     /// Holds back readiness until the service account has the permissions that it needs.
     fn check_permissions(&self, runs_proxies: bool) {
         let hold = ReadinessHold::new(&self.readiness, "permissions");
-        let check = permissions::wait_until_granted(self.client.clone(), runs_proxies, hold);
+        let check = permissions::wait_until_granted(
+            self.client.clone(),
+            self.scope.clone(),
+            runs_proxies,
+            hold,
+        );
         tokio::spawn(check);
     }
 
     async fn connect(&self, elector: &mut LeaderElector) -> ControlPlaneClients {
-        tokio::select! {
+        let clients = tokio::select! {
             clients = ControlPlaneClients::connect(&self.flags) => clients,
             never = elector.watch() => match never {},
-        }
+        };
+        self.control_planes.connect(&clients);
+        clients
     }
 
     async fn start_webhook(&self, clients: &ControlPlaneClients, origin: ClusterOrigin) -> Started {
@@ -189,6 +202,8 @@ impl Replica {
             mode: clients.primary.mode(),
             colocated_zone: clients.zone.as_ref().map(|zone| zone.mode()),
             runs_gateways: clients.zone().is_some(),
+            scope: self.scope.clone(),
+            control_planes: self.control_planes.clone(),
             origin: origin.clone(),
         };
         let namespaces = clients.zone().map(|_| {
@@ -269,6 +284,7 @@ impl Replica {
         for (target, kinds) in clients.sync_targets() {
             let context = ResourceSyncContext {
                 client: client.clone(),
+                scope: self.scope.clone(),
                 readiness: self.readiness.clone(),
                 control_plane: target.client.clone(),
                 kinds,
@@ -282,6 +298,7 @@ impl Replica {
         for target in std::iter::once(&clients.primary).chain(&clients.zone) {
             let context = GatewayApiContext {
                 client: client.clone(),
+                scope: self.scope.clone(),
                 readiness: self.readiness.clone(),
                 control_plane: target.client.clone(),
                 cluster: origin.cluster.clone(),
@@ -300,6 +317,7 @@ impl Replica {
             zone.ca.clone(),
         ));
         let copier = GatewayCopier {
+            scope: self.scope.clone(),
             client: client.clone(),
             zone: zone.client.clone(),
             namespaces: namespaces.clone(),
@@ -308,6 +326,7 @@ impl Replica {
         tasks.spawn(supervise(global_gateways::CONTROLLER, start));
         let context = PodContext {
             client: client.clone(),
+            scope: self.scope.clone(),
             readiness: self.readiness.clone(),
             namespaces: namespaces.clone(),
             zone: zone.client.clone(),
@@ -328,6 +347,7 @@ impl Replica {
         }));
         let context = InstanceContext {
             client: client.clone(),
+            scope: self.scope.clone(),
             readiness: self.readiness.clone(),
             namespaces: namespaces.clone(),
             zone: zone.client.clone(),

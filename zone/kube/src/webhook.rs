@@ -5,6 +5,7 @@
 //! webhook can be bypassed and cannot see other resources.
 
 mod certs;
+mod dry_run;
 mod inject;
 mod metrics;
 mod queue;
@@ -14,6 +15,7 @@ mod start;
 mod tests;
 mod validate;
 
+pub(crate) use dry_run::ControlPlaneChecker;
 pub(crate) use inject::Injector;
 pub(crate) use metrics::WEBHOOK_METRICS;
 pub(crate) use start::{start, sync_ca_bundle};

@@ -31,6 +31,11 @@ impl ApiError {
         self.code() == Some(404)
     }
 
+    /// Returns `true` for 403 Forbidden.
+    pub(super) fn is_forbidden(&self) -> bool {
+        self.code() == Some(403)
+    }
+
     /// Returns `true` for 409 Conflict, which means that another writer was first.
     pub(crate) fn is_conflict(&self) -> bool {
         self.code() == Some(409)

@@ -64,6 +64,23 @@ impl Drop for ReadinessHold {
     }
 }
 
+/// Whether `torii-kube` must be allowed to read the objects of a watch.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Access {
+    /// A denial is a failure.
+    Required,
+    /// The owner of the namespace can delete it, or the RoleBinding in it. It then counts as empty,
+    /// because it must not stop the other namespaces.
+    Revocable,
+}
+
+impl Access {
+    /// Returns whether `error` means that the namespace counts as empty.
+    pub(super) fn is_revoked(self, error: &ApiError) -> bool {
+        self == Self::Revocable && error.is_forbidden()
+    }
+}
+
 /// Returns the configuration of a watch of all objects. Callers may add selectors.
 pub(crate) fn watch_config() -> watcher::Config {
     watcher::Config::default()
@@ -80,6 +97,19 @@ pub(crate) fn watch<K>(
     api: Api<Guarded<K>>,
     config: watcher::Config,
     readiness: &Readiness,
+) -> BoxStream<'static, GuardedEvent<K>>
+where
+    K: Resource + Clone + Debug + DeserializeOwned + Send + 'static,
+{
+    watch_with_access(api, config, readiness, Access::Required)
+}
+
+/// Like [`watch`], with a choice of what a denial means.
+pub(super) fn watch_with_access<K>(
+    api: Api<Guarded<K>>,
+    config: watcher::Config,
+    readiness: &Readiness,
+    access: Access,
 ) -> BoxStream<'static, GuardedEvent<K>>
 where
     K: Resource + Clone + Debug + DeserializeOwned + Send + 'static,
@@ -106,6 +136,11 @@ where
                 }
             }
             Err(error) if error.is_not_found() => health.on_listed(),
+            Err(error) if access.is_revoked(error) => {
+                let was_listing = health.is_listing;
+                health.on_listed();
+                return ready(was_listing.then_some(Event::InitDone));
+            }
             Err(error) => health.on_failure(&error.to_string()),
         }
         ready(result.ok())
@@ -185,7 +220,7 @@ where
 }
 
 /// Lists all objects, page by page.
-pub(crate) async fn list_all<K>(api: Api<K>) -> Result<Vec<K>, ApiError>
+pub(super) async fn list_all<K>(api: Api<K>) -> Result<Vec<K>, ApiError>
 where
     K: Resource + Clone + Debug + DeserializeOwned + Send + 'static,
 {

@@ -93,7 +93,8 @@ impl LeaderTasks<'_> {
             zone: zone.status.name.clone(),
             namespace: namespace.clone(),
         };
-        pods::delete_orphans(self.api, &zone.client, &origin).await
+        let scope = self.flags.watched.scope(namespace);
+        pods::delete_orphans(self.api, &scope, &zone.client, &origin).await
     }
 
     /// Writes the cluster's Gateway API objects to the zone. A new store has none, or those of an old
@@ -102,6 +103,7 @@ impl LeaderTasks<'_> {
         let zone = ConnectedControlPlane::connect(&self.flags.data_dir.join(CONTEXT_FILE)).await?;
         let context = GatewayApiContext {
             client: self.api.clone(),
+            scope: self.flags.watched.scope(&self.flags.namespace),
             readiness: Readiness::new(),
             control_plane: zone.client,
             cluster: cluster_id(self.api, &self.flags.namespace).await,

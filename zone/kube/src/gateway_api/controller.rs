@@ -29,7 +29,7 @@ use super::status::StatusReports;
 use super::watches::{self, ClusterEvent, STATUS_VERSION};
 use super::{GatewayInfrastructures, ProvisionerLink, backend_service};
 use crate::cluster::{
-    ApiError, BatchQueue, MAX_CONCURRENT_WRITES, MAX_WRITES_PER_ROUND, patch_params,
+    ApiError, BatchQueue, MAX_CONCURRENT_WRITES, MAX_WRITES_PER_ROUND, WatchScope, patch_params,
 };
 use crate::control_plane::ControlPlaneClient;
 use crate::control_plane::mirror::{self, MirrorEvent};
@@ -50,6 +50,8 @@ const LISTENER_STATUS_DELAY: Duration = Duration::from_millis(400);
 pub(crate) struct GatewayApiContext {
     /// Kubernetes API client.
     pub(crate) client: Client,
+    /// The namespaces whose objects are read.
+    pub(crate) scope: WatchScope,
     /// Readiness of the process, which waits for the initial lists.
     pub(crate) readiness: Readiness,
     /// Control plane that the objects are written to.
@@ -125,7 +127,13 @@ fn new_controller(context: GatewayApiContext) -> Controller {
     };
     let mut queue = BatchQueue::new(CONTROLLER);
     for kind in WatchedKind::API {
-        let events = watches::api_objects(kind, target, &context.client, &context.readiness);
+        let events = watches::api_objects(
+            kind,
+            target,
+            &context.client,
+            &context.scope,
+            &context.readiness,
+        );
         queue.add_stream(events.map(ControllerEvent::Cluster));
     }
     let (control_plane, cluster) = (context.control_plane.clone(), context.cluster.clone());
@@ -142,6 +150,7 @@ fn new_controller(context: GatewayApiContext) -> Controller {
     }
     let lists = WatchedKind::API.map(InitialList::Objects).into_iter();
     Controller {
+        reports: StatusReports::new(context.scope.clone()),
         context,
         queue,
         awaited: lists.chain([InitialList::Resources]).collect(),
@@ -149,7 +158,6 @@ fn new_controller(context: GatewayApiContext) -> Controller {
         cache: ClusterCache::new(target),
         writer: ControlPlaneWriter::new(WatchedKind::write_order()),
         rejections: Rejections::default(),
-        reports: StatusReports::default(),
         due_statuses: BTreeSet::new(),
         status_writes: JoinSet::new(),
     }
@@ -199,7 +207,9 @@ impl Controller {
     fn watch_core_kinds(&mut self) {
         self.watches_core_kinds = true;
         let (context, target) = (&self.context, self.cache.target);
-        for (kind, events) in watches::core_objects(target, &context.client, &context.readiness) {
+        for (kind, events) in
+            watches::core_objects(target, &context.client, &context.scope, &context.readiness)
+        {
             self.awaited.insert(InitialList::Objects(kind));
             self.queue.add_stream(events.map(ControllerEvent::Cluster));
         }

@@ -9,7 +9,7 @@ use serde::Deserialize as _;
 use serde_json::{Value, json};
 use torii_api_types::gateway_api::StatusEvent;
 use torii_resource::gateway_api::status::{
-    ACCEPTED, ApiCondition, ObjectStatus, PROGRAMMED, ParentStatus, find,
+    ACCEPTED, ApiCondition, ObjectStatus, PROGRAMMED, ParentStatus, RESOLVED_REFS, find,
 };
 use torii_resource::gateway_api::{GatewayAddress, GatewayClass, ParentRef};
 
@@ -21,6 +21,7 @@ use super::object::{ApiObject, SyncTarget};
 use super::references::{items, parent_key};
 use super::status_patch::{EntryOwner, StatusPatch};
 use super::{GatewayInfrastructure, GatewayInfrastructures};
+use crate::cluster::WatchScope;
 
 /// Statuses as JSON text, which is a fraction of their decoded size.
 #[derive(Default)]
@@ -47,9 +48,17 @@ pub(super) struct StatusReports {
     /// In a zone, the statuses of the global Gateways, which their copies show.
     global: EncodedStatuses,
     infrastructures: GatewayInfrastructures,
+    scope: WatchScope,
 }
 
 impl StatusReports {
+    pub(super) fn new(scope: WatchScope) -> Self {
+        Self {
+            scope,
+            ..Self::default()
+        }
+    }
+
     /// Applies an event of the control plane, and returns the objects that it affects.
     pub(super) fn on_event(&mut self, event: StatusEvent, target: SyncTarget) -> Vec<WatchedKey> {
         if event.full {
@@ -103,6 +112,7 @@ impl StatusReports {
                 .get(key)
                 .filter(|status| status.observed_generation == object.generation),
         };
+        let status = status.map(|status| self.explain_unwatched(status, object));
         match key.kind {
             WatchedKind::GatewayClass if cache.selection().contains(key) => {
                 patch.set_conditions(&[class_condition(&object.spec())]);
@@ -142,6 +152,25 @@ impl StatusReports {
             }
         }
         patch.finish()
+    }
+
+    /// Adds the cause to the conditions about unresolved references, if the object refers to a
+    /// namespace that is not watched. The control plane only knows that nothing is there.
+    fn explain_unwatched(&self, mut status: ObjectStatus, object: &ApiObject) -> ObjectStatus {
+        let of_listeners = status.listeners.iter_mut().map(|one| &mut one.conditions);
+        let of_parents = status.parents.iter_mut().map(|one| &mut one.conditions);
+        let all = of_listeners
+            .chain(of_parents)
+            .chain([&mut status.conditions]);
+        for condition in all.flatten() {
+            if condition.r#type == RESOLVED_REFS
+                && !condition.holds()
+                && let Some(refusal) = self.scope.refusal_in(&object.spec())
+            {
+                condition.message = format!("{refusal}. {}", condition.message);
+            }
+        }
+        status
     }
 
     fn infrastructure(

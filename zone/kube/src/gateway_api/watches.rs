@@ -1,6 +1,5 @@
 //! The watches of the API server. Each Gateway API kind is watched while its CRD is served.
 
-use std::fmt::Debug;
 use std::future::ready;
 
 use futures::StreamExt as _;
@@ -10,10 +9,9 @@ use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::{
     CustomResourceDefinition, CustomResourceDefinitionStatus,
 };
 use kube::core::{DynamicObject, ObjectMeta};
-use kube::runtime::watcher::{Config, Event};
+use kube::runtime::watcher::Event;
 use kube::{Api, Client, Resource};
 use serde::Deserialize;
-use serde::de::DeserializeOwned;
 use torii_resource::gateway_api::GROUP;
 use torii_runtime::Readiness;
 
@@ -21,7 +19,9 @@ use super::backend_service::SERVICE_LABEL;
 use super::key::{WatchedKey, WatchedKind};
 use super::object::{ApiObject, CachedObject, SyncTarget};
 use super::selection::ObjectLinks;
-use crate::cluster::{Guarded, GuardedEvent, namespaced_name, watch, watch_config, watch_named};
+use crate::cluster::{
+    Guarded, GuardedEvent, WatchScope, namespaced_name, watch, watch_config, watch_named,
+};
 
 /// Type of the Secrets that hold certificates.
 pub(super) const TLS_SECRET_TYPE: &str = "kubernetes.io/tls";
@@ -83,9 +83,10 @@ pub(super) fn api_objects(
     kind: WatchedKind,
     target: SyncTarget,
     client: &Client,
+    scope: &WatchScope,
     readiness: &Readiness,
 ) -> ClusterEvents {
-    let (client, readiness) = (client.clone(), readiness.clone());
+    let (client, scope, readiness) = (client.clone(), scope.clone(), readiness.clone());
     let crd = format!("{}.{GROUP}", kind.descriptor().plural);
     let mut current = None;
     let watches = watch_named::<SlimCrd>(Api::all(client.clone()), &crd)
@@ -106,7 +107,7 @@ pub(super) fn api_objects(
                 let (object, links) = ApiObject::new(kind, object, target);
                 (CachedObject::Api(Box::new(object)), links)
             };
-            let events = watch(api, watch_config(), &readiness);
+            let events = scope.watch_custom(api, watch_config(), &readiness);
             events
                 .map(move |event| to_event(kind, event, convert))
                 .boxed()
@@ -121,6 +122,7 @@ pub(super) fn api_objects(
 pub(super) fn core_objects(
     target: SyncTarget,
     client: &Client,
+    scope: &WatchScope,
     readiness: &Readiness,
 ) -> Vec<(WatchedKind, ClusterEvents)> {
     let all = watch_config;
@@ -128,23 +130,17 @@ pub(super) fn core_objects(
     let mut watches = vec![
         core_kind(
             WatchedKind::Namespace,
-            all(),
-            client,
-            readiness,
+            watch(Api::all(client.clone()), all(), readiness),
             CachedObject::from_namespace,
         ),
         core_kind(
             WatchedKind::Secret,
-            certificates,
-            client,
-            readiness,
+            scope.watch_builtin(client, certificates, readiness),
             CachedObject::unread::<Secret>,
         ),
         core_kind(
             WatchedKind::ConfigMap,
-            all(),
-            client,
-            readiness,
+            scope.watch_builtin(client, all(), readiness),
             CachedObject::unread::<ConfigMap>,
         ),
     ];
@@ -153,16 +149,12 @@ pub(super) fn core_objects(
         watches.extend([
             core_kind(
                 WatchedKind::Service,
-                all(),
-                client,
-                readiness,
+                scope.watch_builtin(client, all(), readiness),
                 CachedObject::from_service,
             ),
             core_kind(
                 WatchedKind::EndpointSlice,
-                of_services,
-                client,
-                readiness,
+                scope.watch_builtin(client, of_services, readiness),
                 CachedObject::from_slice,
             ),
         ]);
@@ -172,16 +164,13 @@ pub(super) fn core_objects(
 
 fn core_kind<K>(
     kind: WatchedKind,
-    config: Config,
-    client: &Client,
-    readiness: &Readiness,
+    events: BoxStream<'static, GuardedEvent<K>>,
     convert: fn(K) -> CachedObject,
 ) -> (WatchedKind, ClusterEvents)
 where
-    K: Resource<DynamicType = ()> + Clone + Debug + DeserializeOwned + Send + 'static,
+    K: Resource + 'static,
 {
     let convert = move |object| (convert(object), ObjectLinks::default());
-    let events = watch(Api::all(client.clone()), config, readiness);
     let events = events.map(move |event| to_event(kind, event, convert));
     (kind, events.boxed())
 }

@@ -5,7 +5,7 @@ use kube::Client;
 use torii_runtime::Readiness;
 
 use super::settings::GatewaySettings;
-use crate::cluster::NamespaceCache;
+use crate::cluster::{NamespaceCache, WatchScope};
 use crate::control_plane::ControlPlaneClient;
 use crate::events::EventRecorder;
 
@@ -14,6 +14,8 @@ use crate::events::EventRecorder;
 pub(crate) struct InstanceContext {
     /// Kubernetes API client.
     pub(crate) client: Client,
+    /// The namespaces whose objects are read.
+    pub(crate) scope: WatchScope,
     /// Readiness of the process, which waits for the initial lists.
     pub(crate) readiness: Readiness,
     /// Namespaces of the cluster.

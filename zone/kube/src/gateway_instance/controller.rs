@@ -32,7 +32,7 @@ use super::spec::GatewayInstance;
 use super::workload::is_controlled_by;
 use crate::cluster::{
     CachedObjectChange, FIELD_MANAGER, MANAGED_BY_LABEL, NamespacedName, ObjectCache,
-    namespaced_name, trim_metadata, watch, watch_config,
+    namespaced_name, trim_metadata, watch_config,
 };
 use crate::control_plane::{ControlPlaneClient, ProxyKeys};
 use crate::telemetry::{self, QueueTicket};
@@ -107,7 +107,10 @@ pub(crate) fn start(context: InstanceContext) -> impl Future<Output = ()> + Send
     let shared = || Arc::clone(&reconciler);
 
     let (this, api) = (shared(), Api::all(context.client.clone()));
-    let instance_changes = watch(api, watch_config(), &context.readiness).flat_map(move |event| {
+    let instances = context
+        .scope
+        .watch_custom(api, watch_config(), &context.readiness);
+    let instance_changes = instances.flat_map(move |event| {
         let changes = cache.apply(event.modify(|object| trim_metadata(object.meta_mut())));
         stream::iter(this.on_instance_changes(changes))
     });
@@ -164,10 +167,13 @@ pub(crate) fn watch_owned<K>(
     context: &InstanceContext,
 ) -> (Store<K>, impl Stream<Item = K> + Send + use<K>)
 where
-    K: Resource<DynamicType = ()> + Clone + Debug + DeserializeOwned + Send + Sync + 'static,
+    K: Resource<DynamicType = (), Scope = k8s_openapi::NamespaceResourceScope>,
+    K: Clone + Debug + DeserializeOwned + Send + Sync + 'static,
 {
     let config = watch_config().labels(&format!("{MANAGED_BY_LABEL}={FIELD_MANAGER}"));
-    let events = watch(Api::all(context.client.clone()), config, &context.readiness);
+    let events = context
+        .scope
+        .watch_builtin(&context.client, config, &context.readiness);
     let mut cache = ObjectCache::<K>::default();
     let store = cache.store().clone();
     let changes = events.flat_map(move |event| {

@@ -23,7 +23,7 @@ use super::desired::{DesiredGateway, object_name, owner_reference};
 use super::parameters::{GatewayParameters, referenced_name};
 use super::status::addresses;
 use crate::cluster::{
-    ApiError, CachedObjectChange, Guarded, NamespacedName, ObjectCache, namespaced_name, watch,
+    ApiError, CachedObjectChange, Guarded, NamespacedName, ObjectCache, namespaced_name,
     watch_config,
 };
 use crate::control_plane::ProxyKeys;
@@ -79,7 +79,9 @@ pub(crate) fn start(
 
     let (this, mut cache) = (shared(), ObjectCache::<GatewayParameters>::default());
     let api = Api::all(context.client.clone());
-    let parameter_changes = watch(api, watch_config(), &context.readiness)
+    let parameter_changes = context
+        .scope
+        .watch_custom(api, watch_config(), &context.readiness)
         .flat_map(move |event| stream::iter(cache.apply(event)))
         .filter_map(|change| ready(CachedObjectChange::into_latest(change)))
         .flat_map(move |parameters| {

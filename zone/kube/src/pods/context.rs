@@ -5,7 +5,7 @@ use kube::Client;
 use torii_runtime::Readiness;
 
 use super::ownership::PodOrigin;
-use crate::cluster::NamespaceCache;
+use crate::cluster::{NamespaceCache, WatchScope};
 use crate::control_plane::ControlPlaneClient;
 use crate::events::EventRecorder;
 
@@ -17,6 +17,8 @@ pub(crate) const CONTROLLER: &str = "pods";
 pub(crate) struct PodContext {
     /// Kubernetes API client.
     pub(crate) client: Client,
+    /// The namespaces whose objects are read.
+    pub(crate) scope: WatchScope,
     /// Readiness of the process, which waits for the initial lists.
     pub(crate) readiness: Readiness,
     /// Namespaces of the cluster.

@@ -22,7 +22,7 @@ use super::observed::SlimPod;
 use super::ownership::SELF_REGISTERED_KINDS;
 use super::token_issuer::PodTokenIssuer;
 use crate::cluster::{
-    ApiError, BatchQueue, MAX_CONCURRENT_WRITES, NamespacedName, patch_params, watch, watch_config,
+    ApiError, BatchQueue, MAX_CONCURRENT_WRITES, NamespacedName, patch_params, watch_config,
 };
 use crate::control_plane::ProxyKeys;
 use crate::control_plane::mirror::{self, MirrorEvent};
@@ -47,12 +47,12 @@ type PodQueue = BatchQueue<ControllerEvent, NamespacedName>;
 /// Starts the watches and returns the loop that keeps the zone's Dataplanes in sync with the pods.
 /// The loop ends only if a watch task fails.
 pub(crate) fn start(context: PodContext) -> impl Future<Output = ()> + Send {
-    let (client, readiness) = (&context.client, &context.readiness);
+    let (client, scope, readiness) = (&context.client, &context.scope, &context.readiness);
     let mut queue = PodQueue::new(CONTROLLER);
-    let pods = watch(Api::all(client.clone()), watch_config(), readiness);
-    let services = watch(Api::all(client.clone()), watch_config(), readiness);
+    let pods = scope.watch_builtin(client, watch_config(), readiness);
+    let services = scope.watch_builtin(client, watch_config(), readiness);
     let custom_slices = watch_config().labels(CUSTOM_SLICES);
-    let slices = watch(Api::all(client.clone()), custom_slices, readiness);
+    let slices = scope.watch_builtin(client, custom_slices, readiness);
     for events in [
         slices.map(Box::new).map(CacheEvent::Slice).boxed(),
         pods.map(Box::new).map(CacheEvent::Pod).boxed(),

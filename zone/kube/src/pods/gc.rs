@@ -3,13 +3,13 @@
 
 use std::collections::BTreeSet;
 
-use kube::{Api, Client};
+use kube::Client;
 use serde_json::Value;
 use torii_resource::{Descriptor, ResourceKey};
 
 use super::observed::SlimPod;
 use super::ownership::{PodOrigin, SELF_REGISTERED_KINDS};
-use crate::cluster::{NamespacedName, list_all, namespaced_name};
+use crate::cluster::{NamespacedName, WatchScope, namespaced_name};
 use crate::control_plane::ControlPlaneClient;
 
 /// Deletes the Dataplanes, ZoneIngresses and ZoneEgresses of this cluster's pods that no longer
@@ -19,6 +19,7 @@ use crate::control_plane::ControlPlaneClient;
 /// Returns a message if a request to the zone or the API server fails.
 pub(crate) async fn delete_orphans(
     client: &Client,
+    scope: &WatchScope,
     zone: &ControlPlaneClient,
     origin: &PodOrigin,
 ) -> Result<(), String> {
@@ -28,7 +29,7 @@ pub(crate) async fn delete_orphans(
         resources_by_kind.push((kind, resources.map_err(|error| error.to_string())?.0));
     }
     // List pods after the resources, so that a resource without a pod is certainly orphaned.
-    let pods = list_all(Api::all(client.clone())).await;
+    let pods = scope.list(client).await;
     let pods = pods.map_err(|error| error.to_string())?;
     for (kind, resources) in resources_by_kind {
         for key in find_orphans(kind, &resources, &pods, origin) {

@@ -13,7 +13,7 @@ use super::convert::ClusterOrigin;
 use super::object_kind::{api_resource, core_secret_selector};
 use super::state::{ObjectId, StoredResource, SyncState};
 use super::status_poll::PollSchedule;
-use crate::cluster::{BatchQueue, GuardedEvent, watch, watch_config};
+use crate::cluster::{BatchQueue, GuardedEvent, WatchScope, watch_config};
 use crate::control_plane::ControlPlaneClient;
 use crate::control_plane::mirror::{self, MirrorEvent};
 use crate::events::EventRecorder;
@@ -27,6 +27,8 @@ pub(crate) const CONTROLLER: &str = "resources";
 pub(crate) struct ResourceSyncContext {
     /// Kubernetes API client.
     pub(crate) client: Client,
+    /// The namespaces whose objects are read.
+    pub(crate) scope: WatchScope,
     /// Readiness of the process, which waits for the initial lists.
     pub(crate) readiness: Readiness,
     /// Control plane that the objects are written to.
@@ -58,7 +60,7 @@ pub(crate) fn start(context: ResourceSyncContext) -> impl Future<Output = ()> + 
             ),
             None => (Api::all_with(client, &resource), watch_config()),
         };
-        let events = watch(api, config, &context.readiness);
+        let events = context.scope.watch_custom(api, config, &context.readiness);
         queue.add_stream(events.map(move |event| SyncEvent::Objects(kind, Box::new(event))));
     }
     let (mut followed, cluster) = (context.kinds.clone(), context.origin.cluster.clone());

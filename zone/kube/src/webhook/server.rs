@@ -83,8 +83,17 @@ async fn validate(
     request: Request,
 ) -> Result<Response, StatusCode> {
     let body = queue.read(request).await?;
-    body.process(move |bytes| Ok(respond(validator.validate(&parse(bytes)?))))
-        .await
+    let control_planes = validator.control_planes.clone();
+    // `body` keeps its share of the budget, which now stands for the document.
+    let check = body
+        .clone()
+        .process(move |bytes| Ok(validator.validate(&parse(bytes)?)));
+    let (mut response, write) = check.await?;
+    if let Some(write) = write {
+        control_planes.check(write, &mut response).await;
+    }
+    drop(body);
+    Ok(respond(response))
 }
 
 async fn inject_sidecar(

@@ -2,7 +2,9 @@ use serde_json::{Value, json};
 use torii_resource::Mode;
 
 use super::validate::AdmissionValidator;
+use crate::cluster::WatchScope;
 use crate::resource_sync::ClusterOrigin;
+use crate::webhook::ControlPlaneChecker;
 
 fn review(mode: Mode, gateways: bool, operation: &str, object: Value) -> Value {
     let validator = AdmissionValidator {
@@ -10,6 +12,8 @@ fn review(mode: Mode, gateways: bool, operation: &str, object: Value) -> Value {
         colocated_zone: None,
         runs_gateways: gateways,
         origin: ClusterOrigin::default(),
+        scope: WatchScope::default(),
+        control_planes: ControlPlaneChecker::default(),
     };
     let request = json!({
         "uid": "q-1",
@@ -19,7 +23,11 @@ fn review(mode: Mode, gateways: bool, operation: &str, object: Value) -> Value {
         "operation": operation,
         "object": object,
     });
-    json!(validator.validate(&serde_json::from_value(request).unwrap()))
+    json!(
+        validator
+            .validate(&serde_json::from_value(request).unwrap())
+            .0
+    )
 }
 
 fn gateway(port: u32) -> Value {

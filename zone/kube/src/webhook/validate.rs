@@ -7,6 +7,8 @@ use serde_json::{Value, json};
 use torii_resource::format::{self, FormatError, ReadOptions};
 use torii_resource::{Mode, Violation, admit, registry};
 
+use super::dry_run::{ControlPlaneChecker, PendingWrite};
+use crate::cluster::WatchScope;
 use crate::gateway_instance::GatewayInstance;
 use crate::resource_sync::{self, ClusterOrigin, ConvertedObject};
 
@@ -21,24 +23,33 @@ pub(crate) struct AdmissionValidator {
     /// Whether gateways run in this cluster.
     pub(crate) runs_gateways: bool,
     pub(crate) origin: ClusterOrigin,
+    /// The namespaces whose objects are synced.
+    pub(crate) scope: WatchScope,
+    /// Checks the rules that depend on other resources.
+    pub(crate) control_planes: ControlPlaneChecker,
 }
 
 impl AdmissionValidator {
-    /// Decides whether to admit an object.
-    pub(crate) fn validate(&self, request: &AdmissionRequest<DynamicObject>) -> AdmissionResponse {
+    /// Checks an object by itself. If it passes, also returns the write that remains to be checked.
+    pub(super) fn validate(
+        &self,
+        request: &AdmissionRequest<DynamicObject>,
+    ) -> (AdmissionResponse, Option<PendingWrite>) {
         let mut response = AdmissionResponse::from(request);
         // Deletions are validated by the control plane.
         let (Operation::Create | Operation::Update, Some(object)) =
             (&request.operation, &request.object)
         else {
-            return response;
+            return (response, None);
         };
         let mut warnings = Vec::new();
-        if let Err(status) = self.validate_object(&request.kind, object, &mut warnings) {
+        let result = self.validate_object(&request.kind, object, &mut warnings);
+        let write = result.unwrap_or_else(|status| {
             (response.allowed, response.result) = (false, *status);
-        }
+            None
+        });
         response.warnings = Some(warnings).filter(|warnings| !warnings.is_empty());
-        response
+        (response, write)
     }
 
     fn validate_object(
@@ -46,19 +57,25 @@ impl AdmissionValidator {
         kind: &GroupVersionKind,
         object: &DynamicObject,
         warnings: &mut Vec<String>,
-    ) -> Result<(), Box<Status>> {
+    ) -> Result<Option<PendingWrite>, Box<Status>> {
         // A terminating object is only updated to remove finalizers, and newer validation rules
         // must not block that.
         if object.metadata.deletion_timestamp.is_some() {
-            return Ok(());
+            return Ok(None);
+        }
+        let namespace = object.metadata.namespace.as_deref().unwrap_or_default();
+        if let Some(refusal) = self.scope.refusal(namespace) {
+            warnings.push(format!("the object has no effect: {refusal}"));
+            return Ok(None);
         }
         let object = json!(object);
+        warnings.extend(self.scope.refusal_in(&object["spec"]));
         if kind.kind == GatewayInstance::KIND {
-            return self.validate_instance(object);
+            return self.validate_instance(object).map(|()| None);
         }
         let registered = registry::by_name(&kind.kind).filter(|_| kind.group == crate::crds::GROUP);
         let Some(registered) = registered else {
-            return Ok(());
+            return Ok(None);
         };
         let mode = resource_sync::target_mode(
             &registered.descriptor,
@@ -86,10 +103,14 @@ impl AdmissionValidator {
             FormatError::Syntax { .. } => invalid(&error.to_string()),
         })?;
         warnings.extend(parsed.warnings.iter().map(ToString::to_string));
-        match admit(&parsed.resource, None, mode) {
-            Ok(_) => Ok(()),
-            Err(violations) => Err(invalid_fields(violations.iter())),
-        }
+        admit(&parsed.resource, None, mode)
+            .map_err(|violations| invalid_fields(violations.iter()))?;
+        // Clients of the webhook are not authenticated, and must learn nothing about Secrets.
+        let custom = crate::crds::kinds().find(|custom| custom.name == kind.kind);
+        Ok(custom.map(|custom| PendingWrite {
+            kind: custom.name,
+            document,
+        }))
     }
 
     fn validate_instance(&self, object: Value) -> Result<(), Box<Status>> {

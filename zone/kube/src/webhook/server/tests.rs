@@ -11,8 +11,10 @@ use torii_resource::Mode;
 use tower::ServiceExt as _;
 
 use super::*;
+use crate::cluster::WatchScope;
 use crate::injection::InjectionSettings;
 use crate::resource_sync::ClusterOrigin;
+use crate::webhook::ControlPlaneChecker;
 use crate::webhook::queue::MAX_SMALL_BYTES;
 
 fn namespace(injection: &str) -> Namespace {
@@ -49,6 +51,8 @@ fn webhooks(cached: Option<Namespace>, live: Option<Namespace>) -> (Router, Arc<
         colocated_zone: None,
         runs_gateways: false,
         origin: ClusterOrigin::default(),
+        scope: WatchScope::default(),
+        control_planes: ControlPlaneChecker::default(),
     };
     (router(validator, Some(injector)), lookups)
 }

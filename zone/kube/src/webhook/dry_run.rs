@@ -1,0 +1,95 @@
+//! Asks the control plane whether it would store an object. The writer's own request is sent as a
+//! dry run, so the webhook needs no copy of the rules that depend on other resources.
+
+use std::sync::{Arc, PoisonError, RwLock};
+use std::time::Duration;
+
+use kube::core::Status;
+use kube::core::admission::AdmissionResponse;
+use kube::core::response::reason;
+use tokio::sync::Semaphore;
+use torii_client::ProblemDetails;
+
+use crate::connections::ControlPlaneClients;
+use crate::control_plane::ControlPlaneClient;
+
+/// Time after which an object is admitted unchecked. It is well within the webhook's timeout, which
+/// would also drop the warnings.
+const TIMEOUT: Duration = Duration::from_secs(2);
+/// Maximum number of concurrent dry runs, which any client in the cluster can cause.
+const MAX_CONCURRENT: usize = 4;
+
+/// An object that is valid by itself.
+#[derive(Debug)]
+pub(super) struct PendingWrite {
+    /// The name of its kind.
+    pub(super) kind: &'static str,
+    /// What the writer would send, as JSON.
+    pub(super) document: String,
+}
+
+/// Sends dry runs to the control planes that objects are written to. Clones share their state.
+#[derive(Clone, Debug)]
+pub(crate) struct ControlPlaneChecker {
+    /// Each client with the kinds that it gets.
+    targets: Arc<RwLock<Vec<(ControlPlaneClient, Vec<&'static str>)>>>,
+    permits: Arc<Semaphore>,
+}
+
+impl Default for ControlPlaneChecker {
+    fn default() -> Self {
+        Self {
+            targets: Arc::default(),
+            permits: Arc::new(Semaphore::new(MAX_CONCURRENT)),
+        }
+    }
+}
+
+impl ControlPlaneChecker {
+    /// Replaces the clients.
+    pub(crate) fn connect(&self, clients: &ControlPlaneClients) {
+        let targets = clients.sync_targets().into_iter().map(|(target, kinds)| {
+            let kinds = kinds.iter().map(|kind| kind.name);
+            (target.client.clone(), kinds.collect())
+        });
+        *self.targets.write().unwrap_or_else(PoisonError::into_inner) = targets.collect();
+    }
+
+    /// Denies `response` if the control plane would reject the write. If it does not answer, the
+    /// object is admitted, and a rejection appears in its status.
+    pub(super) async fn check(&self, write: PendingWrite, response: &mut AdmissionResponse) {
+        let dry_run = async {
+            let client = self.client_for(write.kind)?;
+            let _permit = self.permits.acquire().await.ok()?;
+            let error = client.dry_run(write.document).await.err()?;
+            error.rejection().cloned()
+        };
+        let Ok(Some(problem)) = tokio::time::timeout(TIMEOUT, dry_run).await else {
+            return;
+        };
+        let message = problem.summary();
+        if awaits_other_object(&problem) {
+            let warning = format!("not in effect yet: {message}");
+            return response.warnings.get_or_insert_default().push(warning);
+        }
+        let (code, reason) = match problem.status {
+            405 | 409 => (403, reason::FORBIDDEN),
+            _ => (422, reason::INVALID),
+        };
+        response.allowed = false;
+        response.result = Status::failure(&message, reason).with_code(code);
+    }
+
+    fn client_for(&self, kind: &'static str) -> Option<ControlPlaneClient> {
+        let targets = self.targets.read().unwrap_or_else(PoisonError::into_inner);
+        let (client, _) = targets.iter().find(|(_, kinds)| kinds.contains(&kind))?;
+        Some(client.clone())
+    }
+}
+
+/// Returns whether an object lacks only its Mesh, or a Mesh the Secrets of its CA. The writer retries
+/// these, so that the objects of one `kubectl apply` can be in any order.
+fn awaits_other_object(problem: &ProblemDetails) -> bool {
+    let mut fields = problem.parameters.iter().map(|invalid| &invalid.field);
+    problem.status == 404 || fields.any(|field| field.contains("mtls.backends["))
+}
