@@ -18,6 +18,11 @@ image:
 # namespace that has such pods.
 imagePullSecrets: []
 
+# Namespaces whose objects Torii reads, besides the release's. If empty, it reads all. If set, the control plane gets a
+# Role in each of them instead of cluster-wide access to Secrets and workloads, and the webhooks ignore other
+# namespaces. The namespaces must exist.
+watchNamespaces: []
+
 dataPlane:
   # Data plane image, which adds Envoy to the control plane image. Used by gateways, sidecars, zone ingress and zone
   # egress.
@@ -203,6 +208,27 @@ gatewayApi:
   # Creates the GatewayClass `torii`, or `torii-global` in `global` mode, if the cluster has the CRDs of Gateway API,
   # which the chart does not install. If you install them later, run `helm upgrade`.
   createClasses: true
+
+# The ClusterRole `torii-tenant`, with the kinds that the owner of a namespace can safely write.
+tenantRole:
+  # Creates the ClusterRole. It grants nothing until a RoleBinding refers to it.
+  create: true
+  # Adds its permissions to the built-in roles `edit` and `admin`, so that everybody who has those in a namespace can
+  # create Gateways, routes and policies there.
+  aggregateToEdit: false
+
+# A NetworkPolicy for connections to the control plane. Each list has peers in the format of a NetworkPolicy's `from`.
+networkPolicy:
+  # Creates the NetworkPolicy. Proxies can then connect only from the watched namespaces.
+  enabled: false
+  # Peers that can reach the REST API and the console. If empty, only `kubectl exec` and `kubectl port-forward` can.
+  apiClients: []
+  # Peers that can reach the metrics ports. If empty, none can.
+  metricsClients: []
+  # Peers that can reach the webhooks, which should be the addresses of the API server. If empty, all can.
+  webhookClients: []
+  # Peers that can reach KDS in `global` mode. If empty, all can.
+  zoneClients: []
 
 metrics:
   serviceMonitor:

@@ -15,6 +15,12 @@
 {{ include "torii.name" . }}-control-plane
 {{- end }}
 
+{{/* The watched namespaces as a JSON list, which includes the release's. Empty if all are watched. */}}
+{{- define "torii.watchedNamespaces" -}}
+{{- $chosen := .Values.watchNamespaces | default list -}}
+{{ empty $chosen | ternary $chosen (append $chosen .Release.Namespace) | uniq | toJson }}
+{{- end }}
+
 {{- define "torii.image" -}}
 {{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}
 {{- end }}

@@ -166,6 +166,9 @@ spec:
           args:
             - --initial-leader={{ $name }}-0
             - --app={{ $name }}
+            {{- with .Values.watchNamespaces }}
+            - --watch-namespaces={{ join "," . }}
+            {{- end }}
             - --data-dir={{ $dataDir }}
             - --leader-address=https://{{ $name }}.{{ .Release.Namespace }}:5692
             - "--diagnostics-address={{ $listenHost }}:5670"
@@ -242,6 +245,9 @@ spec:
             - --ingress-service={{ include "torii.name" . }}-ingress
             {{- end }}
           {{- end }}
+            {{- with .Values.watchNamespaces }}
+            - --watch-namespaces={{ join "," . }}
+            {{- end }}
             - --webhook-service={{ $name }}
             - --webhook-configuration={{ $name }}-{{ .Release.Namespace }}
             - "--diagnostics-address={{ $listenHost }}:5690"

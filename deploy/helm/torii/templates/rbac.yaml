@@ -1,5 +1,32 @@
+{{- /* The access to Secrets and workloads, which is granted in all namespaces or in each watched one. */}}
+{{- define "torii.namespacedRules" }}
+  # The certificates that Gateways and BackendTLSPolicies reference.
+  - apiGroups: [""]
+    resources: [secrets, configmaps]
+    verbs: [get, list, watch]
+{{- if ne (include "torii.mode" .) "global" }}
+  - apiGroups: [""]
+    resources: [pods]
+    # `patch` removes the scheduling gate of an injected pod, and labels the active control plane pod.
+    verbs: [get, list, watch, patch]
+  - apiGroups: [""]
+    resources: [services]
+    verbs: [get, list, watch, create, patch, delete]
+  - apiGroups: [discovery.k8s.io]
+    resources: [endpointslices]
+    verbs: [list, watch]
+  - apiGroups: [apps]
+    resources: [deployments]
+    verbs: [get, list, watch, create, patch, delete]
+  # For storing dataplane tokens in the proxies' namespaces.
+  - apiGroups: [""]
+    resources: [secrets]
+    verbs: [create, patch]
+{{- end }}
+{{- end }}
 {{- $name := include "torii.controlPlaneName" . }}
 {{- $runsProxies := ne (include "torii.mode" .) "global" }}
+{{- $watched := include "torii.watchedNamespaces" . | fromJsonArray }}
 apiVersion: v1
 kind: ServiceAccount
 metadata:
@@ -30,10 +57,6 @@ rules:
   - apiGroups: [apiextensions.k8s.io]
     resources: [customresourcedefinitions]
     verbs: [get, list, watch]
-  # The certificates that Gateways and BackendTLSPolicies reference.
-  - apiGroups: [""]
-    resources: [secrets, configmaps]
-    verbs: [get, list, watch]
   - apiGroups: [""]
     resources: [namespaces]
     verbs: [get, list, watch]
@@ -59,29 +82,15 @@ rules:
   - apiGroups: [torii.io]
     resources: [gatewayparameters]
     verbs: [get, list, watch]
-  - apiGroups: [""]
-    resources: [pods]
-    # `patch` removes the scheduling gate of an injected pod, and labels the active control plane pod.
-    verbs: [get, list, watch, patch]
   {{- if and .Values.ingress.enabled (eq .Values.ingress.service.type "NodePort") }}
   # A zone ingress advertises the address of its node.
   - apiGroups: [""]
     resources: [nodes]
     verbs: [get]
   {{- end }}
-  - apiGroups: [""]
-    resources: [services]
-    verbs: [get, list, watch, create, patch, delete]
-  - apiGroups: [discovery.k8s.io]
-    resources: [endpointslices]
-    verbs: [list, watch]
-  - apiGroups: [apps]
-    resources: [deployments]
-    verbs: [get, list, watch, create, patch, delete]
-  # For storing dataplane tokens in the proxies' namespaces.
-  - apiGroups: [""]
-    resources: [secrets]
-    verbs: [create, patch]
+{{- end }}
+{{- if not $watched }}
+  {{- include "torii.namespacedRules" . }}
 {{- end }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
@@ -130,3 +139,29 @@ subjects:
   - kind: ServiceAccount
     name: {{ $name }}
     namespace: {{ .Release.Namespace }}
+{{- range $namespace := $watched }}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: {{ $name }}-{{ $.Release.Namespace }}
+  namespace: {{ $namespace | quote }}
+  labels: {{- include "torii.labels" $ | nindent 4 }}
+rules:
+  {{- include "torii.namespacedRules" $ }}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: {{ $name }}-{{ $.Release.Namespace }}
+  namespace: {{ $namespace | quote }}
+  labels: {{- include "torii.labels" $ | nindent 4 }}
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: {{ $name }}-{{ $.Release.Namespace }}
+subjects:
+  - kind: ServiceAccount
+    name: {{ $name }}
+    namespace: {{ $.Release.Namespace }}
+{{- end }}

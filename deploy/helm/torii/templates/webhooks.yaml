@@ -1,4 +1,6 @@
 {{- $name := include "torii.controlPlaneName" . }}
+{{- $watched := include "torii.watchedNamespaces" . | fromJsonArray }}
+{{- $onlyWatched := empty $watched | ternary list (list (dict "key" "kubernetes.io/metadata.name" "operator" "In" "values" $watched)) }}
 {{- $service := dict "name" $name "namespace" .Release.Namespace }}
 # `torii-kube` sets the caBundle of both webhook configurations.
 #
@@ -21,6 +23,10 @@ webhooks:
         apiVersions: [v1alpha1]
         operations: [CREATE, UPDATE]
         resources: ["*"]
+    {{- with $onlyWatched }}
+    namespaceSelector:
+      matchExpressions: {{- toYaml . | nindent 8 }}
+    {{- end }}
 {{- if ne (include "torii.mode" .) "global" }}
 ---
 apiVersion: admissionregistration.k8s.io/v1
@@ -34,10 +40,10 @@ webhooks:
 {{- $enabledValues := list "enabled" "true" "yes" }}
 {{- range $scope, $selectors := dict
   "namespace" (dict
-    "namespaceSelector" (dict "matchExpressions" (list $excludeSystemNamespaces (merge (dict "operator" "In" "values" $enabledValues) $injectionLabel)))
+    "namespaceSelector" (dict "matchExpressions" (concat $onlyWatched (list $excludeSystemNamespaces (merge (dict "operator" "In" "values" $enabledValues) $injectionLabel))))
     "objectSelector" (dict "matchExpressions" (list (merge (dict "operator" "DoesNotExist") $injectionLabel))))
   "pod" (dict
-    "namespaceSelector" (dict "matchExpressions" (list $excludeSystemNamespaces))
+    "namespaceSelector" (dict "matchExpressions" (append $onlyWatched $excludeSystemNamespaces))
     "objectSelector" (dict "matchExpressions" (list (merge (dict "operator" "NotIn" "values" (list "disabled" "false" "no")) $injectionLabel) (merge (dict "operator" "Exists") $injectionLabel))))
 }}
   - name: {{ $scope }}.inject.torii.io
