@@ -41,6 +41,7 @@ SUITES = [
     scenarios("faults", "faults"),
     scenarios("gateways", "gateways"),
     scenarios("ingress", "ingress", (*CLUSTER, "Go")),
+    scenarios("tenants", "tenants", (*CLUSTER, "Go")),
     scenarios("zones", "zones global", (*CLUSTER, "Go")),
     scenarios("volumes", "install volumes"),
     Suite("complexity", "make test-complexity", "routing"),

@@ -43,7 +43,8 @@ def curl(container, *urls):
 class BackgroundTraffic:
     """Context manager that sends requests continuously and asserts on exit that each got an expected response."""
 
-    def __init__(self, address, *expected):
+    def __init__(self, address, *expected, **request):
+        self.request = request
         self.expected = expected or ("first",)
         self.address, self.succeeded, self.failures, self.stopping = address, 0, [], threading.Event()
         self.threads = [threading.Thread(target=self.send_requests) for _ in range(4)]
@@ -56,7 +57,7 @@ class BackgroundTraffic:
     def send_requests(self):
         while not self.stopping.is_set():
             sent_at = time.strftime("%H:%M:%S")
-            response = http_get(self.address, timeout=20)
+            response = http_get(self.address, timeout=20, **self.request)
             if response in self.expected:
                 self.succeeded += 1
             else:
