@@ -57,7 +57,7 @@ make test-NAME   run a longer test suite:
                  TORII_UPGRADE_FROM=binary; the default is the previous release)
   security       check access control, and attack three nodes as an unauthenticated client
   openapi        run schemathesis against a global and a zone (installs it; EXAMPLES=n per operation)
-  console        drive Chromium through the web console; screenshots go to target/console (needs Node.js)
+  console        drive Chromium through the web console and single sign-on; screenshots go to target/console (needs Node.js)
   clients        run browsers, mail clients, gRPC and nginx against a gateway (installs them)
   telemetry      scrape proxies with Prometheus, receive their OTLP traces and logs, and evaluate the dashboard
                  and the alerts against the demo (installs the tools)

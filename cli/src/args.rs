@@ -7,8 +7,8 @@ use torii_client::context::without_empty_variables;
 
 use crate::commands::{
     api_resources, apply, audit, completions, console, context, delete, demo, demo_app, describe,
-    diff, dp, edit, exec_child, explain, generate, get, global, inspect, install, migrate, status,
-    tokens, top, translate, undo, uninstall, version, zone,
+    diff, dp, edit, exec_child, explain, generate, get, global, inspect, install, login, migrate,
+    status, tokens, top, translate, undo, uninstall, version, zone,
 };
 
 const EXAMPLES: &str = "\
@@ -95,6 +95,8 @@ pub(crate) enum Command {
     Dp(dp::Dp),
     Install(install::Install),
     Uninstall(uninstall::Uninstall),
+    Login(login::LogIn),
+    Logout(login::LogOut),
     Context(context::ContextCommand),
     Demo(demo::Demo),
     Version(version::Version),

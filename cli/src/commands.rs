@@ -29,6 +29,7 @@ mod initial_context;
 pub(crate) mod inspect;
 pub(crate) mod install;
 pub(crate) mod kind_arg;
+pub(crate) mod login;
 mod manifests;
 pub(crate) mod migrate;
 mod proxy_arg;

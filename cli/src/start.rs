@@ -86,6 +86,8 @@ async fn dispatch(command: Command, terminal: Terminal) -> Result<Exit, Failure>
         Command::Dp(command) => Box::pin(command.run(terminal)).await,
         Command::Install(command) => command.run(terminal),
         Command::Uninstall(command) => command.run(terminal),
+        Command::Login(command) => Box::pin(command.run(terminal)).await,
+        Command::Logout(command) => command.run(terminal).await,
         Command::Context(command) => command.run(terminal).await,
         Command::Demo(command) => Box::pin(command.run(terminal)).await,
         Command::Version(command) => command.run(),

@@ -9,3 +9,10 @@ address: 127.0.0.1
 # global-address: [grpcs://10.0.0.11:5685]
 # global-ca-file: /etc/torii/global-ca.crt
 # token-file: /etc/torii/zone.token
+
+# Your own certificate for the REST API and the console. It is served for its DNS names, and reloaded when it changes.
+# api-cert-file: /etc/torii/api.crt
+# api-key-file: /etc/torii/api.key
+
+# OpenID Connect providers for `torii login`, the console and CI jobs.
+# oidc-config: /etc/torii/oidc.yaml

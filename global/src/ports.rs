@@ -10,7 +10,7 @@ use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 use tonic::service::Routes;
 
-use torii_auth::tls::{ReloadableCert, ReloadableTrustStore, TlsError};
+use torii_auth::tls::{CertificateFiles, ReloadableCert, ReloadableTrustStore, TlsError};
 use torii_proto::torii::status::v1::status_peer_server::StatusPeerServer;
 use torii_proto::torii::traffic::v1::traffic_peer_server::TrafficPeerServer;
 use torii_runtime::{
@@ -101,8 +101,8 @@ impl GlobalPorts {
         })
     }
 
-    /// Spawns a server task for each port. TLS ports present `certificate`. All ports except the
-    /// peer port stop on process shutdown.
+    /// Spawns a server task for each port. TLS ports present `certificate`, and the REST port also `api_certificate`.
+    /// All ports except the peer port stop on process shutdown.
     ///
     /// # Errors
     /// Fails if a TLS configuration cannot be built.
@@ -111,6 +111,7 @@ impl GlobalPorts {
         tasks: &Tasks,
         trust_store: &ReloadableTrustStore,
         certificate: &ReloadableCert,
+        api_certificate: Option<&CertificateFiles>,
         routers: GlobalRouters,
     ) -> Result<PeerPort, TlsError> {
         let port = PeerPort {
@@ -127,14 +128,16 @@ impl GlobalPorts {
         }
         let stop = || tasks.shutdown().token();
         let public = peers::public_tls(certificate)?;
+        let api =
+            api_certificate.map_or_else(|| Arc::clone(&public), |files| files.add_to(&public));
         let kds = ServeOptions {
             // Every zone in its initial sync fills this buffer.
             max_send_buffer: 64 << 10,
             ..ServeOptions::new("kds")
         };
         let tls = [
-            (kds, self.kds, Arc::clone(&public), routers.kds),
-            (ServeOptions::new("api"), self.api, public, routers.api),
+            (kds, self.kds, public, routers.kds),
+            (ServeOptions::new("api"), self.api, api, routers.api),
         ];
         for (options, listener, tls, router) in tls {
             let name = options.name;

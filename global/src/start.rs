@@ -9,7 +9,10 @@ use tokio::sync::{Notify, watch};
 use torii_api::admin::expiry;
 use torii_api::inspect::InsightSource;
 use torii_api::inspect::proxy_query::ProxyQueries;
-use torii_api::{Api, ServerInfo, TokenKeys, admin::admin_socket, router_with};
+use torii_api::rest_certificate::{self, RestCertificateError};
+use torii_api::{
+    Api, OidcConfigError, OidcProviders, ServerInfo, TokenKeys, admin::admin_socket, router_with,
+};
 use torii_audit::{AuditLog, Via};
 use torii_auth::local_ca;
 use torii_auth::tls::TlsError;
@@ -62,6 +65,12 @@ pub enum GlobalStartError {
     /// A certificate or key is invalid.
     #[error(transparent)]
     Tls(#[from] TlsError),
+    /// The operator's certificate for the REST port is invalid.
+    #[error(transparent)]
+    RestCertificate(#[from] RestCertificateError),
+    /// The providers for single sign-on are invalid.
+    #[error(transparent)]
+    Oidc(#[from] OidcConfigError),
     /// A port cannot be bound.
     #[error(transparent)]
     Bind(#[from] BindError),
@@ -91,6 +100,12 @@ pub async fn run(
 ) -> Result<(), GlobalStartError> {
     fd_limit::raise_limit();
     core_dumps::disable();
+    let oidc_providers = OidcProviders::load(config.oidc_config.as_deref())?;
+    let api_certificate = rest_certificate::load(
+        config.api_cert_file.as_deref(),
+        config.api_key_file.as_deref(),
+        &config.san,
+    )?;
     let path = config.node_dir();
     let existing = (config.dir.is_some() || NodeDir::exists(&path))
         .then(|| NodeDir::read(&path))
@@ -120,6 +135,10 @@ pub async fn run(
     metrics::describe();
 
     let tasks = Tasks::new(shutdown.clone());
+    oidc_providers.spawn_discovery(&tasks);
+    if let Some(files) = api_certificate.clone() {
+        rest_certificate::spawn_reload(&tasks, files);
+    }
     let readiness = Readiness::new();
     let store_gate = readiness.register("store");
     // Held until the process exits, so that a node that is not a member never becomes ready.
@@ -250,6 +269,7 @@ pub async fn run(
     let api = Api::new(store.clone(), Mode::Global, keys, server_info)
         .with_admission_hooks(Arc::new(hooks))
         .with_key_users(Arc::new(queries.clone()))
+        .with_oidc_providers(oidc_providers.clone())
         .with_traffic(shared.traffic.all.clone())
         .with_audit_log(audit_log.clone())
         .with_stop(shutdown.token());
@@ -267,6 +287,7 @@ pub async fn run(
     };
     let console = WebConsole::new(Mode::Global)
         .with_audit_log(audit_log.clone())
+        .with_providers(oidc_providers.list())
         .watching(shared.subscribe())
         .watching(store.members());
     let routers = GlobalRouters {
@@ -282,7 +303,13 @@ pub async fn run(
             telemetry.with_collector(move || state.record_metrics())
         }),
     };
-    let peer_port = ports.serve(&tasks, &trust.trust_store, &certificate, routers)?;
+    let peer_port = ports.serve(
+        &tasks,
+        &trust.trust_store,
+        &certificate,
+        api_certificate.as_deref(),
+        routers,
+    )?;
 
     tasks.spawn("store", TaskRule::LOOP, watch_store_failure(store.clone()));
     tracing::info!(%address, "global control plane node started");

@@ -94,6 +94,16 @@ pub struct ZoneFlags {
     /// Port for the REST API (HTTPS) [default: 5682]
     #[arg(long, env = "TORII_ZONE_API_PORT", value_name = "PORT")]
     pub api_port: Option<u16>,
+    /// Certificate chain (PEM) that the REST port presents for its DNS names, except those in --san.
+    /// Reloaded when it changes
+    #[arg(long, env = "TORII_ZONE_API_CERT_FILE", value_name = "FILE")]
+    pub api_cert_file: Option<PathBuf>,
+    /// Private key (PEM) of --api-cert-file
+    #[arg(long, env = "TORII_ZONE_API_KEY_FILE", value_name = "FILE")]
+    pub api_key_file: Option<PathBuf>,
+    /// YAML file with the OpenID Connect providers for `torii login`, the console and CI jobs
+    #[arg(long, env = "TORII_ZONE_OIDC_CONFIG", value_name = "FILE")]
+    pub oidc_config: Option<PathBuf>,
     /// Port for `/healthy`, `/ready` and `/metrics` (plain HTTP, read-only) [default: 5680]
     #[arg(long, env = "TORII_ZONE_DIAGNOSTICS_PORT", value_name = "PORT")]
     pub diagnostics_port: Option<u16>,
@@ -178,6 +188,12 @@ pub struct ZoneConfig {
     pub dataplane_port: u16,
     /// REST port.
     pub api_port: u16,
+    /// The operator's certificate chain for the REST port.
+    pub api_cert_file: Option<PathBuf>,
+    /// The private key of `api_cert_file`.
+    pub api_key_file: Option<PathBuf>,
+    /// File with the providers for single sign-on.
+    pub oidc_config: Option<PathBuf>,
     /// Diagnostics address.
     pub diagnostics: SocketAddr,
     /// Whether plain HTTP is served on loopback.
@@ -323,6 +339,9 @@ impl ZoneFlags {
                 .or(file.dataplane_port)
                 .unwrap_or(DATAPLANE_PORT),
             api_port: self.api_port.or(file.api_port).unwrap_or(API_PORT),
+            api_cert_file: self.api_cert_file.or(file.api_cert_file),
+            api_key_file: self.api_key_file.or(file.api_key_file),
+            oidc_config: self.oidc_config.or(file.oidc_config),
             diagnostics,
             http: self.http.or(file.http).unwrap_or(false),
             warming_timeout: seconds(self.warming_timeout, file.warming_timeout, 2),

@@ -15,6 +15,7 @@ use http::Version;
 use rustls::ServerConfig;
 use tokio::net::TcpListener;
 
+use torii_auth::tls::CertificateFiles;
 use torii_runtime::{
     BindError, PlaintextListeners, ServeOptions, TaskRule, Tasks, bind, serve_tls, settings,
 };
@@ -66,18 +67,25 @@ impl ZonePorts {
         })
     }
 
-    /// Spawns a server task for each listener.
-    pub(crate) fn serve(self, tasks: &Tasks, tls: &Arc<ServerConfig>, routers: ZoneRouters) {
+    /// Spawns a server task for each listener. The REST port also presents `api_certificate`.
+    pub(crate) fn serve(
+        self,
+        tasks: &Tasks,
+        tls: &Arc<ServerConfig>,
+        api_certificate: Option<&CertificateFiles>,
+        routers: ZoneRouters,
+    ) {
         let stop = || tasks.shutdown().token();
         let dataplane = routers.dataplane.layer(map_request(require_end_of_stream));
         let v6 = self
             .dataplane_v6
-            .map(|listener| ("dataplane", listener, dataplane.clone()));
+            .map(|listener| ("dataplane", listener, tls, dataplane.clone()));
+        let api_tls = api_certificate.map_or_else(|| Arc::clone(tls), |files| files.add_to(tls));
         let secure = [
-            ("dataplane", self.dataplane, dataplane),
-            ("api", self.api, routers.api),
+            ("dataplane", self.dataplane, tls, dataplane),
+            ("api", self.api, &api_tls, routers.api),
         ];
-        for (name, listener, router) in secure.into_iter().chain(v6) {
+        for (name, listener, tls, router) in secure.into_iter().chain(v6) {
             let mut options = ServeOptions::new(name);
             if name == "dataplane" {
                 // Detect a hung Envoy quickly, even when there is nothing to send to it.

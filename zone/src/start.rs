@@ -13,7 +13,10 @@ use torii_api::admin::expiry::{self, ExpiringCredential};
 use torii_api::authn::authn_layer::require_authentication;
 use torii_api::inspect::InsightSource;
 use torii_api::inspect::proxy_query::ProxyQueries;
-use torii_api::{Api, ServerInfo, TokenKeys, admin::admin_socket, router_with};
+use torii_api::rest_certificate::{self, RestCertificateError};
+use torii_api::{
+    Api, OidcConfigError, OidcProviders, ServerInfo, TokenKeys, admin::admin_socket, router_with,
+};
 use torii_audit::{AuditLog, Via};
 use torii_auth::token::{self, TokenFileError};
 use torii_console::WebConsole;
@@ -78,6 +81,12 @@ pub enum ZoneStartError {
     /// The zone token file could not be read.
     #[error(transparent)]
     Token(#[from] TokenFileError),
+    /// The operator's certificate for the REST port is invalid.
+    #[error(transparent)]
+    RestCertificate(#[from] RestCertificateError),
+    /// The providers for single sign-on are invalid.
+    #[error(transparent)]
+    Oidc(#[from] OidcConfigError),
     /// A port could not be bound.
     #[error(transparent)]
     Bind(#[from] BindError),
@@ -108,6 +117,12 @@ pub async fn run(
 ) -> Result<(), ZoneStartError> {
     fd_limit::raise_limit();
     core_dumps::disable();
+    let oidc_providers = OidcProviders::load(config.oidc_config.as_deref())?;
+    let api_certificate = rest_certificate::load(
+        config.api_cert_file.as_deref(),
+        config.api_key_file.as_deref(),
+        &config.san,
+    )?;
     let config = Arc::new(config);
     let telemetry = Metrics::install(&[("role", "zone"), ("zone", &config.name)])?;
     metrics::describe();
@@ -155,6 +170,10 @@ pub async fn run(
     let tasks = Tasks::new(shutdown.clone());
     let save_local_state = local_state::run(store.clone(), config.data_dir.clone());
     tasks.spawn_loop("local state file", save_local_state);
+    oidc_providers.spawn_discovery(&tasks);
+    if let Some(files) = api_certificate.clone() {
+        rest_certificate::spawn_reload(&tasks, files);
+    }
     let readiness = Readiness::new();
     let components = Components::new(&config, &identity, store.clone(), &tasks, &readiness);
     tasks.spawn_loop(
@@ -180,10 +199,13 @@ pub async fn run(
             .with_extension(route_state.gateway_api.published())
             .with_extension(insight_source)
     };
-    let api = components.api(&shutdown);
+    let api = components
+        .api(&shutdown)
+        .with_oidc_providers(oidc_providers.clone());
     let plain = api.clone().without_tls();
     let console = WebConsole::new((*api.mode).clone())
         .with_audit_log(components.audit_log.clone())
+        .with_providers(oidc_providers.list())
         .watching(route_state.inventory.changes())
         .watching(route_state.queries.engine.status())
         .watching(route_state.kds_status.subscribe());
@@ -199,7 +221,7 @@ pub async fn run(
                 .with_text(move |text| traffic.write_metrics(text))
         }),
     };
-    ports.serve(&tasks, &tls, routers);
+    ports.serve(&tasks, &tls, api_certificate.as_deref(), routers);
 
     tasks.spawn("store", TaskRule::LOOP, wait_for_store(store.clone()));
     tracing::info!(zone = %config.name, address = %config.address, "zone control plane started");

@@ -16,6 +16,7 @@ pub mod gateway_api;
 pub mod gateway_routes;
 pub mod hostnames;
 pub mod inspect;
+pub mod login;
 pub mod lrs_extension;
 pub mod maintenance;
 pub mod members;

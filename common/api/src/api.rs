@@ -13,6 +13,7 @@ use torii_audit::AuditLog;
 use torii_resource::{Mode, Resource, ResourceKey, Revision};
 use torii_store::{Change, Store, View};
 
+use crate::login::OidcProviders;
 use crate::resources::projected_state::ProjectedState;
 use crate::resources::watch::WatchEventCache;
 use crate::server::problem::Problem;
@@ -132,6 +133,8 @@ pub struct Api {
     pub replication_barrier: Option<Arc<dyn ReplicationBarrier>>,
     /// Finds who uses a signing key before it is removed. `None` if nobody connects to this server.
     pub(crate) key_users: Option<Arc<dyn SigningKeyUsers>>,
+    /// The providers for single sign-on.
+    pub(crate) oidc_providers: OidcProviders,
     /// Details returned by `GET /`.
     pub server_info: Arc<ServerInfo>,
     /// URL scheme of links in responses: `https` or `http`.
@@ -161,6 +164,7 @@ impl Api {
             admission_hooks: Arc::new(NoopAdmissionHooks),
             replication_barrier: None,
             key_users: None,
+            oidc_providers: OidcProviders::default(),
             server_info: Arc::new(server_info),
             scheme: "https",
             timeout: Duration::from_secs(30),
@@ -199,6 +203,13 @@ impl Api {
     #[must_use]
     pub fn with_key_users(mut self, key_users: Arc<dyn SigningKeyUsers>) -> Self {
         self.key_users = Some(key_users);
+        self
+    }
+
+    /// Enables single sign-on, unless there are no providers.
+    #[must_use]
+    pub fn with_oidc_providers(mut self, oidc_providers: OidcProviders) -> Self {
+        self.oidc_providers = oidc_providers;
         self
     }
 

@@ -1,5 +1,6 @@
 //! HTTP routing, JSON encoding, error responses and the OpenAPI document.
 
+pub mod certificate;
 pub(crate) mod http_errors;
 pub(crate) mod json;
 mod kind_routes;

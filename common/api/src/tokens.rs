@@ -20,6 +20,7 @@ use torii_resource::Violations;
 
 use crate::authn::authz;
 use crate::authn::request::AuthenticatedRequest;
+use crate::login::NAME_PREFIX;
 use crate::server::http_errors::{self, RequestRejection};
 use crate::server::problem::{Problem, title};
 
@@ -122,6 +123,10 @@ pub(crate) async fn issue_user_token(request: AuthenticatedRequest) -> Response 
         if body.name.is_empty() {
             violations.add("name", REASON_EMPTY);
         }
+        if body.name.starts_with(NAME_PREFIX) {
+            let reason = format!("cannot start with {NAME_PREFIX:?}, which is reserved for logins");
+            violations.add("name", reason);
+        }
         check_printable("name", [&body.name], &mut violations);
         check_printable("groups", body.groups.iter().flatten(), &mut violations);
         let lifetime = parse_lifetime(&body.valid_for, None, &mut violations);
@@ -178,10 +183,14 @@ fn check_printable<'a>(
     texts: impl IntoIterator<Item = &'a String>,
     violations: &mut Violations,
 ) {
-    let is_valid = |text: &String| text.chars().count() <= 253 && text.chars().all(is_printable);
-    if !texts.into_iter().all(is_valid) {
+    if !texts.into_iter().all(|text| is_valid_name(text)) {
         violations.add(field, REASON_UNPRINTABLE);
     }
+}
+
+/// Returns whether a token can have `text` as a name or a group.
+pub(crate) fn is_valid_name(text: &str) -> bool {
+    text.chars().count() <= 253 && text.chars().all(is_printable)
 }
 
 fn is_printable(c: char) -> bool {

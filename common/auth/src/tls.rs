@@ -4,6 +4,7 @@
 mod ca;
 mod cert_resolver;
 mod certificate;
+mod certificate_files;
 mod config;
 mod crypto;
 mod error;
@@ -17,6 +18,7 @@ mod trust_store;
 pub use self::ca::{Ca, CertificateRequest, IssuedCertificate, check_name};
 pub use self::cert_resolver::ReloadableCert;
 pub use self::certificate::{CertificateInfo, fingerprint};
+pub use self::certificate_files::CertificateFiles;
 pub use self::config::{
     ALPN_ANY, ALPN_H2, ClientAuth, client_config, reloadable_client_config,
     reloadable_server_config, server_config,

@@ -7,6 +7,7 @@
 mod claims;
 mod error;
 mod file;
+mod login_id;
 mod role;
 mod zone_scope;
 
@@ -26,6 +27,7 @@ use crate::principal::Credential;
 pub use self::claims::{Claims, DataplaneClaims, NodeClaims, UserClaims, ZoneClaims};
 pub use self::error::{TokenError, TokenKind};
 pub use self::file::{TokenFileError, from_file, from_text};
+pub use self::login_id::LoginId;
 pub use self::role::DataplaneRole;
 pub use self::zone_scope::ZoneScope;
 
@@ -135,6 +137,29 @@ impl KeyRing {
         let (serial, key) = self.signing_key(&claims.family())?;
         issue(claims, &key, serial, now, valid_for)
     }
+
+    /// Issues the user token of a login, which expires when `id` says.
+    ///
+    /// # Errors
+    /// Fails if there is no signing key or signing fails.
+    pub fn issue_login(
+        &self,
+        claims: &UserClaims,
+        id: LoginId,
+        now: Timestamp,
+    ) -> Result<String, IssueError> {
+        let (serial, key) = self.signing_key(&claims.family())?;
+        let start = (now - CLOCK_SKEW_ALLOWANCE).as_second();
+        let envelope = Envelope {
+            claims,
+            exp: id.expires().as_second(),
+            nbf: start,
+            iat: start,
+            jti: id.to_string(),
+            aud: None,
+        };
+        sign(&envelope, &key, serial)
+    }
 }
 
 /// Verifies a user token.
@@ -209,12 +234,17 @@ pub fn serial(token: &str) -> Option<u64> {
 
 /// Decodes the claims without verifying the token.
 fn decode_claims(token: &str) -> Option<Map<String, Value>> {
+    raw_claims(token).map(lowercase_names)
+}
+
+/// Decodes the claims of any issuer's JWT, with their names unchanged. Does not verify the token.
+pub fn raw_claims(token: &str) -> Option<Map<String, Value>> {
     if token.len() > MAX_TOKEN_BYTES {
         return None;
     }
     let claims = token.trim().split('.').nth(1)?;
     let claims = URL_SAFE_NO_PAD.decode(claims).ok()?;
-    serde_json::from_slice(&claims).ok().map(lowercase_names)
+    serde_json::from_slice(&claims).ok()
 }
 
 /// Decodes the claims of a token whose signature the caller has already verified.

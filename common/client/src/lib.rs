@@ -13,6 +13,7 @@ mod fixed_name;
 mod gateway_api;
 mod hostnames;
 mod json_lines;
+mod login;
 mod maintenance;
 mod members;
 mod nodes;

@@ -11,7 +11,9 @@ use http::{HeaderMap, StatusCode, Uri};
 use reqwest::{Client, ClientBuilder, redirect};
 use rustls::ClientConfig;
 use tokio::time::timeout;
-use torii_auth::tls::{certificates_from_pem, client_config, explain_handshake_error};
+use torii_auth::tls::{
+    certificates_from_pem, client_config, explain_handshake_error, install_provider,
+};
 
 use crate::context::RedactedString;
 
@@ -65,7 +67,7 @@ pub struct HttpResponse {
     pub(super) unread: reqwest::Response,
 }
 
-/// An HTTP client for one node. It trusts only the given CAs and reuses connections.
+/// An HTTP client for one node. It reuses connections.
 #[derive(Clone, Debug)]
 pub struct HttpTransport {
     /// Scheme and authority of the node.
@@ -78,7 +80,7 @@ pub struct HttpTransport {
 
 impl HttpTransport {
     /// Creates a transport for the node at `url` that trusts the PEM certificates in `ca`. If `ca`
-    /// is empty, only plain HTTP works.
+    /// is empty, it trusts the system's CAs.
     ///
     /// # Errors
     /// Fails if the certificates or the proxy URL are invalid.
@@ -97,7 +99,13 @@ impl HttpTransport {
             }
         }
         let build = || {
-            let mut builder = client_builder(tls.clone())
+            let builder = if ca.is_empty() && url.scheme_str() == Some("https") {
+                install_provider();
+                Client::builder()
+            } else {
+                Client::builder().tls_backend_preconfigured(tls.clone())
+            };
+            let mut builder = without_proxy_or_redirects(builder)
                 .user_agent(concat!("torii/", env!("CARGO_PKG_VERSION")))
                 .connect_timeout(CONNECT_TIMEOUT)
                 .pool_idle_timeout(IDLE_TIMEOUT)
@@ -212,14 +220,12 @@ impl HttpTransport {
 /// # Errors
 /// Fails if the certificates cannot be parsed.
 pub fn direct_client(ca: &str) -> Result<ClientBuilder, ClientError> {
-    tls_config(ca).map(client_builder)
+    let builder = Client::builder().tls_backend_preconfigured(tls_config(ca)?);
+    Ok(without_proxy_or_redirects(builder))
 }
 
-fn client_builder(tls: ClientConfig) -> ClientBuilder {
-    Client::builder()
-        .tls_backend_preconfigured(tls)
-        .no_proxy()
-        .redirect(redirect::Policy::none())
+fn without_proxy_or_redirects(builder: ClientBuilder) -> ClientBuilder {
+    builder.no_proxy().redirect(redirect::Policy::none())
 }
 
 /// Returns a TLS configuration that trusts only the PEM certificates in `ca`.

@@ -141,7 +141,43 @@ function followPage() {
   open();
 }
 
+const CALLBACK = "/gui/login/callback";
+
+function showLoginError(reason) {
+  $("#reason").textContent = reason;
+  $("#failure").hidden = false;
+}
+
+/** Sends the browser to a provider. Only this tab can end the login. */
+async function leaveForProvider(provider, next) {
+  try {
+    const body = JSON.stringify({ provider, redirectUri: location.origin + CALLBACK });
+    const response = await fetch("/torii/login/browser", { method: "POST", body });
+    const { url, state, codeVerifier, detail } = await response.json();
+    if (!response.ok) return showLoginError(detail);
+    sessionStorage.login = JSON.stringify({ provider, state, codeVerifier, next });
+    location.assign(url);
+  } catch {
+    showLoginError("Failed to reach the control plane. Try again.");
+  }
+}
+
+function returnFromProvider(form) {
+  const { state, code, iss, error, error_description } = Object.fromEntries(new URLSearchParams(location.search));
+  const started = JSON.parse(sessionStorage.login ?? "null");
+  sessionStorage.removeItem("login");
+  history.replaceState(null, "", "/gui/login");
+  if (!started || started.state !== state) return showLoginError("This login was not started in this tab. Try again.");
+  form.elements.next.value = started.next;
+  if (!code) return showLoginError(`The provider refused the login: ${error_description ?? error}`);
+  const authorizationCode = { code, issuer: iss, codeVerifier: started.codeVerifier, redirectUri: location.origin + CALLBACK };
+  form.elements.grant.value = JSON.stringify({ provider: started.provider, grant: { authorizationCode } });
+  form.submit();
+}
+
 function startLogin(form) {
+  form.addEventListener("click", ({ target }) => target.dataset.provider && leaveForProvider(target.dataset.provider, form.elements.next.value));
+  if (location.pathname === CALLBACK) return returnFromProvider(form);
   const useLink = () => {
     form.elements.code.value = location.hash.slice(1);
     history.replaceState(null, "", location.pathname);

@@ -64,22 +64,28 @@ function stopAll(children) {
 }
 
 class Demo {
-  static async start() {
+  /** Starts only Chromium, with these arguments. */
+  static async create(args = []) {
     const demo = new Demo();
     demo.dir = fs.mkdtempSync(path.join(os.tmpdir(), "torii-console-"));
     demo.children = [];
     demo.niceness = 0;
+    process.on("exit", () => demo.children.forEach((child) => child.kill()));
+    demo.browser = await chromium.launch({ executablePath: process.env.TORII_CHROMIUM, args });
+    return demo;
+  }
+
+  static async start() {
+    const demo = await Demo.create();
     demo.output = "";
     const child = demo.spawn(["demo", "--net", NET, "--dir", path.join(demo.dir, "demo")], "pipe");
     for (const stream of [child.stdout, child.stderr]) stream.on("data", (data) => (demo.output += data));
-    process.on("exit", () => demo.children.forEach((child) => child.kill()));
     [demo.link] = await waitUntil("the demo prints a login link", () => {
       if (child.exitCode !== null) throw Error(`the demo exited:\n${demo.output}`);
       return demo.output.match(/http:\S+#\w+(?=\n)/);
     });
     demo.origin = new URL(demo.link).origin;
     demo.config = demo.output.match(/TORII_CONFIG=(\S+)/)[1];
-    demo.browser = await chromium.launch({ executablePath: process.env.TORII_CHROMIUM });
     return demo;
   }
 
@@ -123,9 +129,9 @@ class Demo {
   }
 
   /** Runs a command as the global admin, or with another context file, and returns its output. */
-  torii(args, input = "", config = this.config) {
+  torii(args, input = "", config = this.config, env = {}) {
     return new Promise((resolve, reject) => {
-      const options = { env: { ...process.env, TORII_CONFIG: config }, maxBuffer: 1 << 28 };
+      const options = { env: { ...process.env, ...env, TORII_CONFIG: config }, maxBuffer: 1 << 28 };
       const done = (error, output) => (error ? reject(error) : resolve(output.trim()));
       // A command that reads no input may have exited already.
       execFile(BINARY, args, options, done).stdin.on("error", () => {}).end(input);

@@ -440,3 +440,5 @@ describe("console", () => {
     await page.locator("#offline").waitFor({ state: "hidden" });
   });
 });
+
+require("./sso.js");

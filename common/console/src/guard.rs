@@ -85,7 +85,7 @@ pub(crate) async fn require_session(
     let cookie = cookies.get(&login::cookie_name(&port.console.mode));
     let cookie = cookie.map_or("", |cookie| cookie.value());
     let Some(session) = port.console.sessions.find(cookie) else {
-        return without_session(&request);
+        return without_session(&port, &request);
     };
     let is_read = matches!(*request.method(), Method::GET | Method::HEAD);
     if is_read {
@@ -95,7 +95,7 @@ pub(crate) async fn require_session(
             None if !live::wants_events(request.headers()) => {
                 return layout::loader().into_response();
             }
-            _ => return without_session(&request),
+            _ => return without_session(&port, &request),
         }
     }
     let rest = LocalRestClient::new(&port.rest, &session.token, request.extensions());
@@ -103,7 +103,7 @@ pub(crate) async fn require_session(
         Ok(user) => Identity::user(user.name, user.groups),
         Err(error) if error.status == StatusCode::UNAUTHORIZED => {
             port.console.sessions.end(cookie);
-            return without_session(&request);
+            return without_session(&port, &request);
         }
         Err(error) => return (error.status, error.detail).into_response(),
     };
@@ -143,7 +143,7 @@ async fn csrf_token(body: Body) -> String {
     form.map(|form| form.0.csrf).unwrap_or_default()
 }
 
-fn without_session(request: &Request) -> Response {
+fn without_session(port: &Port, request: &Request) -> Response {
     let next = request
         .uri()
         .path_and_query()
@@ -163,6 +163,7 @@ fn without_session(request: &Request) -> Response {
             next,
             Some("Your session has ended. Nothing was changed."),
             false,
+            &port.console.providers,
         );
         (StatusCode::UNAUTHORIZED, form).into_response()
     }

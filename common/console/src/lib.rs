@@ -32,6 +32,7 @@ use futures::StreamExt as _;
 use futures::stream::BoxStream;
 use tokio::sync::watch;
 use tokio_stream::wrappers::WatchStream;
+use torii_api_types::login::LoginProvider;
 use torii_audit::{AuditLog, Via};
 use torii_resource::Mode;
 use tower_http::compression::CompressionLayer;
@@ -52,6 +53,7 @@ pub struct WebConsole {
     streams: Arc<StreamLimit>,
     status_changes: Vec<Subscribe>,
     audit_log: AuditLog,
+    providers: Arc<[LoginProvider]>,
 }
 
 /// The console and the REST router of one port.
@@ -70,6 +72,7 @@ impl WebConsole {
             streams: Arc::default(),
             status_changes: Vec::new(),
             audit_log: AuditLog::default(),
+            providers: Arc::default(),
         }
     }
 
@@ -77,6 +80,13 @@ impl WebConsole {
     #[must_use]
     pub fn with_audit_log(mut self, audit_log: AuditLog) -> Self {
         self.audit_log = audit_log;
+        self
+    }
+
+    /// Offers a login at each of these providers.
+    #[must_use]
+    pub fn with_providers(mut self, providers: Vec<LoginProvider>) -> Self {
+        self.providers = providers.into();
         self
     }
 
@@ -104,6 +114,7 @@ impl WebConsole {
             .route_layer(from_fn_with_state(port.clone(), guard::require_session));
         let public = Router::new()
             .route("/gui/login", get(login::form).post(login::log_in))
+            .route("/gui/login/callback", get(login::form))
             .route("/gui/links", post(login::issue_link))
             .layer(DefaultBodyLimit::max(MAX_LOGIN_BYTES))
             .route(

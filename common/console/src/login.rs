@@ -1,8 +1,11 @@
-//! Logging in with a token or a single-use link, and logging out.
+//! Logging in with a provider, a token or a single-use link, and logging out.
+//!
+//! The script starts a login at a provider, and keeps its secrets in `sessionStorage`. A cookie would
+//! be readable and writable from the other ports of the host.
 
 use axum::extract::{Query, State};
 use axum::http::header::AUTHORIZATION;
-use axum::http::{Extensions, HeaderMap, StatusCode};
+use axum::http::{Extensions, HeaderMap, Request, StatusCode};
 use axum::response::{IntoResponse as _, Redirect, Response};
 use axum::{Form, Json};
 use axum_extra::extract::CookieJar;
@@ -10,14 +13,16 @@ use axum_extra::extract::cookie::{Cookie, SameSite};
 use maud::Markup;
 use serde::Deserialize;
 use torii_api_types::console::LoginLink;
+use torii_api_types::login::LoginResponse;
 use torii_api_types::problem::ProblemDocument;
 use torii_audit::{EventKind, note};
 use torii_resource::Mode;
 use torii_resource::http_path::encode_segment;
 
 use crate::Port;
+use crate::page::{ConsoleError, PageRequest};
 use crate::rest::LocalRestClient;
-use crate::session::LINK_LIFETIME;
+use crate::session::{LINK_LIFETIME, SessionSecrets, TokenOwner};
 use crate::view::layout;
 
 #[derive(Default, Deserialize)]
@@ -27,6 +32,8 @@ pub(crate) struct LoginForm {
     code: String,
     /// The page to open after the login.
     next: String,
+    /// The JSON body of `POST /torii/login`, after a provider has redirected the browser.
+    grant: String,
 }
 
 /// Cookies ignore ports, so control planes that share a host need different names.
@@ -58,12 +65,21 @@ fn local_page(next: &str) -> &str {
     }
 }
 
-pub(crate) async fn form(headers: HeaderMap, Query(query): Query<LoginForm>) -> Markup {
+pub(crate) async fn form(
+    State(port): State<Port>,
+    headers: HeaderMap,
+    Query(query): Query<LoginForm>,
+) -> Markup {
     // A link from another site arrives without the cookie, so the page tries once more by itself.
     let retry = headers
         .get("sec-fetch-site")
         .is_some_and(|site| site == "cross-site");
-    layout::login(local_page(&query.next), None, retry)
+    layout::login(
+        local_page(&query.next),
+        None,
+        retry,
+        &port.console.providers,
+    )
 }
 
 pub(crate) async fn log_in(
@@ -73,34 +89,55 @@ pub(crate) async fn log_in(
     Form(form): Form<LoginForm>,
 ) -> Response {
     let next = local_page(&form.next);
-    let refuse =
-        |status, reason: &str| (status, layout::login(next, Some(reason), false)).into_response();
-    let token = match form.code.as_str() {
-        "" => Some(form.token.trim().to_owned()),
-        code => port.console.sessions.redeem(code),
-    };
-    let Some(token) = token else {
-        let reason = "This link was already used, has expired, or is for another node. Run `torii console` for a new one.";
-        note::reason("invalid login link");
-        return refuse(StatusCode::UNAUTHORIZED, reason);
-    };
-    match LocalRestClient::new(&port.rest, &token, &extensions)
-        .who_am_i()
-        .await
-    {
-        Ok(user) => {
-            note::kind(EventKind::Login);
+    match start_session(&port, &extensions, &form).await {
+        Ok(session) => {
             // The browser forgets its previous session, so it could no longer log out of it.
             end_session(&port, &cookies);
-            let session = port.console.sessions.start(&user.name, &token);
             (
                 cookies.add(cookie(&port.console.mode, session.id)),
                 layout::logged_in(&session.csrf, next),
             )
                 .into_response()
         }
-        Err(error) => refuse(error.status, &error.detail),
+        Err(error) => {
+            let form = layout::login(next, Some(&error.detail), false, &port.console.providers);
+            (error.status, form).into_response()
+        }
     }
+}
+
+async fn start_session(
+    port: &Port,
+    extensions: &Extensions,
+    form: &LoginForm,
+) -> Result<SessionSecrets, ConsoleError> {
+    let refused = |reason: &str| ConsoleError::new(StatusCode::UNAUTHORIZED, "", reason);
+    let (token, owner) = if !form.grant.is_empty() {
+        let rest = LocalRestClient::new(&port.rest, "", extensions);
+        match rest
+            .call(Request::post("/torii/login"), form.grant.clone())
+            .await?
+        {
+            (_, LoginResponse::Complete(login)) => (login.token, TokenOwner::Session),
+            _ => return Err(refused("The login is not complete.")),
+        }
+    } else if !form.code.is_empty() {
+        let reason = "This link was already used, has expired, or is for another node. Run `torii console` for a new one.";
+        let token = port.console.sessions.redeem(&form.code);
+        if token.is_none() {
+            note::reason("invalid login link");
+        }
+        (token.ok_or_else(|| refused(reason))?, TokenOwner::User)
+    } else {
+        (form.token.trim().to_owned(), TokenOwner::User)
+    };
+    let rest = LocalRestClient::new(&port.rest, &token, extensions);
+    let user = rest.who_am_i().await?;
+    // The REST API has recorded the login that issued a token.
+    if owner == TokenOwner::User {
+        note::kind(EventKind::Login);
+    }
+    Ok(port.console.sessions.start(&user.name, &token, owner))
 }
 
 fn end_session(port: &Port, cookies: &CookieJar) {
@@ -109,9 +146,21 @@ fn end_session(port: &Port, cookies: &CookieJar) {
     }
 }
 
-pub(crate) async fn log_out(State(port): State<Port>, cookies: CookieJar) -> Response {
-    note::kind(EventKind::Logout);
+pub(crate) async fn log_out(
+    State(port): State<Port>,
+    user: PageRequest,
+    cookies: CookieJar,
+) -> Response {
     end_session(&port, &cookies);
+    if user.session.owner == TokenOwner::Session {
+        // A failure is harmless, because only the session knew the token.
+        let _ = user
+            .rest
+            .send(Request::post("/torii/logout"), String::new())
+            .await;
+    } else {
+        note::kind(EventKind::Logout);
+    }
     let mode = &port.console.mode;
     (
         cookies.remove(cookie(mode, String::new())),

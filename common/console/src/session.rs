@@ -16,10 +16,20 @@ const SESSION_LIFETIME: Duration = Duration::from_secs(12 * 3600);
 /// user can end the sessions of another.
 const MAX_PER_USER: usize = 32;
 
+/// Who has the token of a session.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum TokenOwner {
+    /// The user brought it, and may use it elsewhere.
+    User,
+    /// It was issued for this session, so logging out revokes it.
+    Session,
+}
+
 /// A user's token, held for a browser.
 pub(crate) struct ConsoleSession {
     pub(crate) user: String,
     pub(crate) token: String,
+    pub(crate) owner: TokenOwner,
     /// The second secret of the session, which every request must have in addition to the cookie.
     pub(crate) csrf: String,
     expires: Instant,
@@ -55,7 +65,13 @@ impl Table {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn insert(&self, user: &str, token: &str, lifetime: Duration) -> SessionSecrets {
+    fn insert(
+        &self,
+        user: &str,
+        token: &str,
+        owner: TokenOwner,
+        lifetime: Duration,
+    ) -> SessionSecrets {
         let (now, secret, csrf) = (Instant::now(), random_secret(), random_secret());
         let mut entries = self.lock();
         entries.retain(|_, entry| entry.expires > now);
@@ -73,6 +89,7 @@ impl Table {
         let entry = ConsoleSession {
             user: user.to_owned(),
             token: token.to_owned(),
+            owner,
             csrf: csrf.clone(),
             expires: now + lifetime,
             ended: watch::Sender::new(false),
@@ -97,8 +114,8 @@ pub(crate) struct SessionStore {
 
 impl SessionStore {
     /// Starts a session for a verified token.
-    pub(crate) fn start(&self, user: &str, token: &str) -> SessionSecrets {
-        self.sessions.insert(user, token, SESSION_LIFETIME)
+    pub(crate) fn start(&self, user: &str, token: &str, owner: TokenOwner) -> SessionSecrets {
+        self.sessions.insert(user, token, owner, SESSION_LIFETIME)
     }
 
     pub(crate) fn find(&self, cookie: &str) -> Option<Arc<ConsoleSession>> {
@@ -116,7 +133,9 @@ impl SessionStore {
 
     /// Returns a code that [`Self::redeem`] exchanges for a verified token.
     pub(crate) fn issue_code(&self, user: &str, token: &str) -> String {
-        self.links.insert(user, token, LINK_LIFETIME).id
+        self.links
+            .insert(user, token, TokenOwner::User, LINK_LIFETIME)
+            .id
     }
 
     /// Returns the token of a code, once.
@@ -148,10 +167,13 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn new_sessions_replace_only_oldest_of_same_user() {
         let store = SessionStore::default();
-        let (other, oldest) = (store.start("kim", "t").id, store.start("jo", "t").id);
+        let (other, oldest) = (
+            store.start("kim", "t", TokenOwner::User).id,
+            store.start("jo", "t", TokenOwner::User).id,
+        );
         tokio::time::advance(Duration::from_secs(1)).await;
         let newer: Vec<_> = (0..MAX_PER_USER)
-            .map(|_| store.start("jo", "t").id)
+            .map(|_| store.start("jo", "t", TokenOwner::User).id)
             .collect();
         assert!(store.find(&oldest).is_none());
         assert!(newer.iter().all(|cookie| store.find(cookie).is_some()));

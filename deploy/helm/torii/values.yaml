@@ -74,6 +74,26 @@ controlPlane:
       # `controlPlane.kdsGlobalAddress`. The certificate of a global control plane that this chart installs always has
       # the default name. If empty, the certificate must be valid for the host.
       san: torii-global-zone-sync
+    apiServer:
+      # Name of a TLS Secret with a certificate for the REST API and the console, such as one from cert-manager. It is
+      # served for its DNS names that are not in `controlPlane.san`, and reloaded when it changes.
+      secretName: ""
+  oidc:
+    # OpenID Connect providers for `torii login`, the console and CI jobs, as in the file of `--oidc-config`. In `zone`
+    # mode, their logins are valid only in the zone.
+    providers: []
+    # Name of a Secret with the files that `clientSecretFile` and `caFile` of the providers name.
+    secretName: ""
+  apiService:
+    # Creates a Service that exposes the REST API and the console: those of the zone in `zone` mode, and otherwise those
+    # of the global control plane.
+    enabled: false
+    # Type of the API Service.
+    type: LoadBalancer
+    # Port of the API Service.
+    port: 5682
+    # Annotations for the API Service.
+    annotations: {}
 
   # Number of control plane pods. Must be 1 in `standalone` mode, and 1, 3 or 5 in `global` mode, where three nodes
   # tolerate the loss of one. In `zone` mode, one pod is active and the others are standbys. Zone failover also works

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use jiff::Timestamp;
 use tokio::sync::watch;
+use torii_auth::token::LoginId;
 use torii_auth::{Principal, Validity};
 use torii_proto::kuma::system::v1alpha1::DataSource;
 use torii_proto::kuma::system::v1alpha1::data_source::Type;
@@ -34,6 +35,11 @@ pub fn record_zone_token(zone: &str, token: &Validity) {
     let kind_name = CredentialKind::ZoneToken.as_str();
     let gauge = metrics::gauge!(METRIC, "kind" => kind_name, "zone" => zone.to_owned());
     gauge.set(token.until.as_second() as f64);
+}
+
+/// Sets the expiry gauge of `--api-cert-file`.
+pub(crate) fn record_rest_certificate(expires: Timestamp) {
+    metrics::gauge!(METRIC, "kind" => "REST certificate").set(expires.as_second() as f64);
 }
 
 /// Clears the expiry gauge of a disconnected zone, which may have reconnected to another node with
@@ -192,11 +198,14 @@ impl ExpiringCredential {
     }
 }
 
-/// Returns the expiry of the caller's token.
+/// Returns the expiry of the caller's token, unless it is from a login and so meant to expire soon.
 pub fn caller_token(principal: &Principal) -> Option<ExpiringCredential> {
+    let id = principal
+        .token_id()
+        .filter(|id| LoginId::parse(id).is_none())?;
     Some(ExpiringCredential {
         kind: CredentialKind::CallerToken,
-        owner: format!("User token {}", principal.token_id()?),
+        owner: format!("User token {id}"),
         validity: principal.validity()?,
         remedy: "issue a new token with `torii generate user-token` before this one expires"
             .to_owned(),

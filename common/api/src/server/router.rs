@@ -20,6 +20,7 @@ use crate::admin::{audit, index, maintenance};
 use crate::api::Api;
 use crate::authn::authn_layer::require_authentication;
 use crate::inspect::hostnames;
+use crate::login;
 use crate::resources::{batch, history, watch};
 use crate::server::openapi::{self, ServedDocument};
 use crate::server::problem::Problem;
@@ -43,8 +44,11 @@ pub fn router_with(api: Api, extra: Routes) -> Router {
         .into_router()
         .fallback(|| async { http_errors::not_found() })
         .with_state(api.clone());
-    let router = require_authentication(router, api.clone(), RejectionLog::new(server))
-        .layer(middleware::from_fn(index::anonymous_index));
+    let rejections = RejectionLog::new(server);
+    let router = require_authentication(router, api.clone(), rejections.clone());
+    // These two are the only exceptions to authentication.
+    let router = router.layer(middleware::from_fn(index::anonymous_index));
+    let router = login::with_login(router, &api, rejections);
     let audit_log = api.audit_log.clone();
     let router = router.layer(middleware::from_fn_with_state(api, enforce_timeout));
     let router = audit_log.layer(router, Via::Api);
@@ -66,6 +70,7 @@ fn system_routes() -> Routes {
             routes!(index::configuration)
         })
         .route(Action::ReadIndex, || routes!(index::who_am_i))
+        .route(Action::ReadIndex, || routes!(login::log_out))
         .route(Action::ReadIndex, || routes!(index::kinds))
         .route(Action::ReadIndex, || routes!(openapi::serve))
         .route(Action::GenerateDataplaneToken, || {

@@ -14,7 +14,7 @@ use torii_auth::{
     ZoneClaims, token,
 };
 use torii_resource::Mode;
-use torii_store::{Error as StoreError, Outcome, Proposal};
+use torii_store::{Error as StoreError, Proposal};
 
 use crate::authn::request::AuthenticatedRequest;
 use crate::resources::plan::require_mesh;
@@ -107,17 +107,7 @@ async fn issue<C: Claims>(
         by: request.identity.to_string(),
         revoked: false,
     };
-    let mut changes = token_records::garbage_collect(&request.api.store.view(), now);
-    let change = token_records::to_change(&record);
-    let key = change.key.clone();
-    changes.push(change);
-    let proposal = Proposal {
-        changes,
-        by: record.by,
-        ..Proposal::default()
-    };
-    request.api.store.propose(proposal).await?;
-    note::change(&key, Outcome::Created);
+    token_records::commit(&request.api.store, &record, now).await?;
     note::issued_token(&jwt);
     Ok(jwt)
 }

@@ -3,15 +3,17 @@
 use std::collections::BTreeMap;
 
 use axum::response::Response;
+use bytes::Bytes;
 use http::StatusCode;
 use jiff::Timestamp;
 use prost::Message as _;
 use torii_api_types::parameters::{ConsistencyParameter, RevisionParameter};
 pub use torii_api_types::tokens::{RevokeRequest, RotateRequest, RotateResponse, TokenList};
 use torii_auth::keys::{FIRST_ZONE_SERIAL, KeySecretRole};
+use torii_auth::token::LoginId;
 use torii_auth::{Action, TokenFamily};
 use torii_proto::kuma::system::v1alpha1::Secret;
-use torii_resource::{ParsedResource, ResourceKey, registry};
+use torii_resource::{ParsedResource, Resource, ResourceKey, registry};
 use torii_store::View;
 
 use crate::authn::request::AuthenticatedRequest;
@@ -23,7 +25,7 @@ use crate::tokens::token_records::{self, TokenRecord};
 use crate::{resources::read, server::json, tokens::sign};
 
 /// Number of times that a revocation is retried after a concurrent change to the revocation list.
-const MAX_CONFLICT_RETRIES: usize = 5;
+pub(crate) const MAX_CONFLICT_RETRIES: usize = 5;
 
 /// Lists the unexpired tokens that this control plane issued.
 #[utoipa::path(
@@ -165,10 +167,13 @@ fn select_tokens(
     Ok(selected)
 }
 
-/// Returns a write that adds `ids` to a revocation list, or `None` if the list already contains
-/// them.
-fn add_revocations(view: &View, key: &ResourceKey, ids: &[&str]) -> Option<WriteIntent> {
-    let stored = view.get(key);
+/// Returns the spec of a revocation list with `ids` added, or `None` if it already contains them.
+/// Drops the IDs of logins that have expired.
+pub(crate) fn with_revocations(
+    stored: Option<&Resource>,
+    ids: &[&str],
+    now: Timestamp,
+) -> Option<Bytes> {
     let data = stored
         .and_then(|stored| Secret::decode(stored.spec.clone()).ok()?.data)
         .unwrap_or_default();
@@ -187,9 +192,18 @@ fn add_revocations(view: &View, key: &ResourceKey, ids: &[&str]) -> Option<Write
     if list.len() == original_len {
         return None;
     }
+    list.retain(|id| !LoginId::parse(id).is_some_and(|id| id.is_obsolete(now)));
     let secret = Secret {
         data: Some(list.join(",").into_bytes()),
     };
+    Some(secret.encode_to_vec().into())
+}
+
+/// Returns a write that adds `ids` to a revocation list, or `None` if the list already contains
+/// them.
+fn add_revocations(view: &View, key: &ResourceKey, ids: &[&str]) -> Option<WriteIntent> {
+    let stored = view.get(key).map(|stored| &**stored);
+    let spec = with_revocations(stored, ids, Timestamp::now())?;
     Some(WriteIntent {
         op: WriteOp::Put(Box::new(ParsedResource {
             kind: registry::by_name(key.kind.as_str())?,
@@ -197,7 +211,7 @@ fn add_revocations(view: &View, key: &ResourceKey, ids: &[&str]) -> Option<Write
             labels: stored
                 .map(|stored| stored.labels.clone())
                 .unwrap_or_default(),
-            spec: secret.encode_to_vec().into(),
+            spec,
         })),
         // Guards against concurrent additions.
         precondition: stored.map_or(Precondition::Absent, |stored| {

@@ -8,9 +8,12 @@
 use bytes::Bytes;
 use jiff::Timestamp;
 pub use torii_api_types::tokens::TokenRecord;
+use torii_audit::note;
 use torii_auth::{KeyRing, TokenFamily};
 use torii_resource::ResourceKey;
-use torii_store::{Change, KeyPrecondition, Op, View};
+use torii_store::{
+    Change, Error as StoreError, KeyPrecondition, Op, Outcome, Proposal, Store, View,
+};
 
 /// Resource kind of the records.
 const KIND: &str = "Token";
@@ -54,6 +57,26 @@ pub fn to_change(record: &TokenRecord) -> Change {
     }
 }
 
+/// Stores the record of a new token, and deletes records that are no longer needed.
+pub(crate) async fn commit(
+    store: &Store,
+    record: &TokenRecord,
+    now: Timestamp,
+) -> Result<(), StoreError> {
+    let mut changes = garbage_collect(&store.view(), now);
+    let change = to_change(record);
+    let key = change.key.clone();
+    changes.push(change);
+    let proposal = Proposal {
+        changes,
+        by: record.by.clone(),
+        ..Proposal::default()
+    };
+    store.propose(proposal).await?;
+    note::change(&key, Outcome::Created);
+    Ok(())
+}
+
 /// Returns the keys of all records. A backup lacks the records created after it, but those tokens
 /// stay valid after a restore.
 pub fn record_keys(view: &View) -> impl Iterator<Item = ResourceKey> {
@@ -78,7 +101,7 @@ pub fn unexpired_tokens(view: &View, keys: &KeyRing, now: Timestamp) -> Vec<Toke
 /// Returns deletes for the records of expired tokens and, above the limit, of those that expire
 /// first. Dataplane tokens are evicted before user and zone tokens, because thousands of pods per
 /// day may each get a token.
-pub(crate) fn garbage_collect(view: &View, now: Timestamp) -> Vec<Change> {
+fn garbage_collect(view: &View, now: Timestamp) -> Vec<Change> {
     let eviction_order = |record: &Bytes| {
         let token = decode(record).filter(|token| token.expires > now);
         token.map(|token| {
@@ -111,7 +134,7 @@ fn decode(spec: &Bytes) -> Option<TokenRecord> {
 
 #[cfg(test)]
 mod tests {
-    use torii_store::{Proposal, Store, StoreConfig};
+    use torii_store::StoreConfig;
 
     use super::*;
 

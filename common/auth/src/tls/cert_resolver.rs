@@ -47,7 +47,7 @@ impl ReloadableCert {
         self.read(|current| Arc::clone(&current.info))
     }
 
-    fn certified(&self) -> Arc<CertifiedKey> {
+    pub(super) fn certified(&self) -> Arc<CertifiedKey> {
         self.read(|current| Arc::clone(&current.certified))
     }
 

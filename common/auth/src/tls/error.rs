@@ -1,5 +1,7 @@
 //! The error type for certificates and TLS configuration.
 
+use std::io;
+use std::path::PathBuf;
 use std::time::Duration;
 
 /// An error parsing or creating a certificate, key or TLS configuration.
@@ -8,6 +10,17 @@ pub enum TlsError {
     /// The PEM data does not contain the expected item.
     #[error("no {0} found in PEM data")]
     NoPem(&'static str),
+    /// A file cannot be read.
+    #[error("failed to read {}: {source}", .path.display())]
+    Read {
+        /// Path of the file.
+        path: PathBuf,
+        /// The I/O error.
+        source: io::Error,
+    },
+    /// A certificate that is selected by server name has no such name.
+    #[error("certificate `{0}` has no DNS name: add one as a subject alternative name")]
+    NoDnsName(String),
     /// The certificate cannot be parsed.
     #[error("failed to parse certificate: {0}")]
     Certificate(String),

@@ -59,6 +59,14 @@ impl TokenKind {
         }
     }
 
+    /// Returns the other way to get this kind of token, if there is one.
+    const fn login_hint(self) -> &'static str {
+        match self {
+            Self::User => ", or log in with `torii login`",
+            Self::Zone | Self::Dataplane | Self::Node => "",
+        }
+    }
+
     /// Returns the command that issues this kind of token.
     const fn issue_command(self) -> &'static str {
         match self {
@@ -74,7 +82,7 @@ impl TokenKind {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum TokenError {
     /// No token was sent.
-    #[error("missing {kind} token: generate one with `{}` and send it as `authorization`", .kind.issue_command())]
+    #[error("missing {kind} token: generate one with `{}` and send it as `authorization`{}", .kind.issue_command(), .kind.login_hint())]
     Missing {
         /// Kind of the token.
         kind: TokenKind,
@@ -112,7 +120,7 @@ pub enum TokenError {
         found: TokenKind,
     },
     /// The token has expired.
-    #[error("{kind} token expired at {at}: generate a new one with `{}`", .kind.issue_command())]
+    #[error("{kind} token expired at {at}: generate a new one with `{}`{}", .kind.issue_command(), .kind.login_hint())]
     Expired {
         /// Kind of the token.
         kind: TokenKind,
@@ -130,7 +138,7 @@ pub enum TokenError {
         from: Timestamp,
     },
     /// The token is on the revocation list.
-    #[error("{kind} token {id} is revoked: generate a new one with `{}`", .kind.issue_command())]
+    #[error("{kind} token {id} is revoked: generate a new one with `{}`{}", .kind.issue_command(), .kind.login_hint())]
     Revoked {
         /// Kind of the token.
         kind: TokenKind,

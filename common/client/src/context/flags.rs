@@ -109,7 +109,8 @@ impl ConnectionFlags {
     }
 
     /// Returns the flags without the overridden environment variables.
-    pub(super) fn effective(&self) -> Self {
+    #[must_use]
+    pub fn effective(&self) -> Self {
         let mut flags = self.clone();
         let OverriddenFlags {
             address,

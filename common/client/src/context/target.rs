@@ -1,6 +1,7 @@
 //! Resolves the context file and flags to a control plane's connection settings.
 
 use std::fs;
+use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 
 use http::Uri;
@@ -15,7 +16,7 @@ use super::{ConnectionFlags, Context, ContextError, ContextFile, RedactedString}
 pub struct ControlPlaneTarget {
     /// Node URLs in the order in which they are tried; never empty.
     pub addresses: Vec<Uri>,
-    /// PEM CA certificates; empty only if every address uses plain HTTP.
+    /// PEM CA certificates; if empty, the system's CAs are trusted.
     pub ca: String,
     /// User token.
     pub token: Option<RedactedString>,
@@ -91,7 +92,8 @@ impl ControlPlaneTarget {
     /// Returns the target for one URL, a PEM CA certificate and a token.
     ///
     /// # Errors
-    /// Fails if the URL is invalid or would expose the token, or HTTPS lacks a CA certificate.
+    /// Fails if the URL is invalid or would expose the token, or an HTTPS address without a DNS
+    /// name lacks a CA certificate.
     pub fn from_url(url: &str, ca: &str, token: &str) -> Result<Self, ContextError> {
         let context = Context {
             address: Some(url.to_owned()),
@@ -125,11 +127,9 @@ impl ControlPlaneTarget {
                     })?,
                 _ => ca,
             };
-        if ca.is_empty()
-            && addresses
-                .iter()
-                .any(|address| address.scheme_str() == Some("https"))
-        {
+        let needs_ca =
+            |address: &Uri| address.scheme_str() == Some("https") && !has_dns_name(address);
+        if ca.is_empty() && addresses.iter().any(needs_ca) {
             return Err(ContextError::Invalid {
                 field: "--ca-file".to_owned(),
                 reason: "a CA certificate is required to verify the control plane's certificate; \
@@ -178,6 +178,13 @@ fn resolve_addresses(flags: &ConnectionFlags, context: &Context) -> Result<Vec<U
         .iter()
         .map(|text| parse_address(field, text))
         .collect()
+}
+
+/// Returns whether the control plane can present an operator's certificate at this address, which the
+/// system may trust. It selects that certificate by DNS name.
+fn has_dns_name(address: &Uri) -> bool {
+    let host = address.host().unwrap_or_default();
+    !is_loopback(host) && host.trim_matches(['[', ']']).parse::<IpAddr>().is_err()
 }
 
 /// Parses an address, allowing plain HTTP only for loopback hosts.

@@ -163,7 +163,8 @@ impl ContextFile {
 }
 
 impl Context {
-    fn has_same_addresses(&self, other: &Self) -> bool {
+    /// Returns whether both contexts name the same nodes.
+    pub fn has_same_addresses(&self, other: &Self) -> bool {
         let addresses = |context: &Self| -> Vec<String> {
             context
                 .address

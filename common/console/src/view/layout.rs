@@ -1,6 +1,7 @@
 //! The frame around a page, and the login page.
 
 use maud::{DOCTYPE, Markup, html};
+use torii_api_types::login::LoginProvider;
 use torii_resource::Mode;
 
 use super::widgets::{Tone, callout, icon};
@@ -166,7 +167,12 @@ pub(crate) fn logged_in(csrf: &str, next: &str) -> Markup {
 }
 
 /// Renders the login form. With `retry`, the script first tries to open `next`.
-pub(crate) fn login(next: &str, error: Option<&str>, retry: bool) -> Markup {
+pub(crate) fn login(
+    next: &str,
+    error: Option<&str>,
+    retry: bool,
+    providers: &[LoginProvider],
+) -> Markup {
     html! {
         (DOCTYPE)
         html lang="en" {
@@ -176,12 +182,18 @@ pub(crate) fn login(next: &str, error: Option<&str>, retry: bool) -> Markup {
                     p.brand { (logo()) }
                     form #login.card method="post" action="/gui/login" data-retry[retry] {
                         h1 { "Log in" }
-                        @if let Some(error) = error { (callout(Tone::Bad, "Not logged in", &html! { p { (error) } })) }
+                        div #failure hidden[error.is_none()] {
+                            (callout(Tone::Bad, "Not logged in", &html! { p #reason { (error.unwrap_or_default()) } }))
+                        }
+                        @for provider in providers {
+                            button.primary type="button" data-provider=(provider.name) { "Log in with " (provider.display_name) }
+                        }
                         p.muted { "Run " code { "torii console" } " to get a login link, or paste a user token." }
                         input type="hidden" name="next" value=(next);
                         input type="hidden" name="code";
+                        input type="hidden" name="grant";
                         label { "User token" input type="password" name="token" autocomplete="off" required; }
-                        button.primary { "Log in" }
+                        button.primary[providers.is_empty()] { "Log in" }
                     }
                 }
             }

@@ -114,6 +114,27 @@ readinessProbe:
 {{- end }}
 {{- end }}
 
+{{/* Variables for single sign-on and the REST certificate. Takes GLOBAL or ZONE, the providers and the Secret's name. */}}
+{{- define "torii.apiEnv" -}}
+{{- if index . 1 }}
+- { name: TORII_{{ first . }}_OIDC_CONFIG, value: /var/run/secrets/torii.io/oidc/oidc.yaml }
+{{- end }}
+{{- if index . 2 }}
+- { name: TORII_{{ first . }}_API_CERT_FILE, value: /var/run/secrets/torii.io/api/tls.crt }
+- { name: TORII_{{ first . }}_API_KEY_FILE, value: /var/run/secrets/torii.io/api/tls.key }
+{{- end }}
+{{- end }}
+
+{{/* The mounts that `torii.apiEnv` refers to. Takes the providers and the Secret's name. */}}
+{{- define "torii.apiVolumeMounts" -}}
+{{- if first . }}
+- { name: oidc, mountPath: /var/run/secrets/torii.io/oidc, readOnly: true }
+{{- end }}
+{{- if last . }}
+- { name: api-certificate, mountPath: /var/run/secrets/torii.io/api, readOnly: true }
+{{- end }}
+{{- end }}
+
 {{/* Comma-separated subject alternative names for the control plane's certificate. */}}
 {{- define "torii.san" -}}
 {{- $service := include "torii.controlPlaneName" . -}}

@@ -26,6 +26,9 @@
 {{- end }}
 {{- $listenAddress := include "torii.listenAddress" . }}
 {{- $listenHost := contains ":" $listenAddress | ternary (printf "[%s]" $listenAddress) $listenAddress }}
+{{- /* These keys are missing after `helm upgrade --reuse-values` from an older chart. */}}
+{{- $providers := dig "oidc" "providers" list $controlPlane }}
+{{- $apiCertificate := dig "tls" "apiServer" "secretName" "" $controlPlane }}
 {{- $dataDir := printf "/data/.local/share/torii/zone-%v" $controlPlane.zone }}
 {{- $container := printf "image: %s\nimagePullPolicy: %s\nsecurityContext:\n%s\nenv:\n%s" (include "torii.image" .) .Values.image.pullPolicy (include "torii.containerSecurityContext" . | indent 2) (include "torii.env" . | indent 2) }}
 apiVersion: v1
@@ -35,6 +38,10 @@ metadata:
   namespace: {{ .Release.Namespace }}
   labels: {{- include "torii.labels" . | nindent 4 }}
 data:
+{{- with $providers }}
+  oidc.yaml: |
+    {{- dict "providers" . | toYaml | nindent 4 }}
+{{- end }}
 {{- if eq $mode "global" }}
   global.sh: |
     {{- .Files.Get "files/global.sh" | nindent 4 }}
@@ -72,6 +79,9 @@ spec:
         kuma.io/sidecar-injection: disabled
       annotations:
         torii.io/scripts: {{ print (.Files.Get "files/global.sh") (.Files.Get "files/kube.sh") (.Files.Get "files/zone.sh") | sha256sum | trunc 16 }}
+        {{- with $providers }}
+        torii.io/oidc-providers: {{ toJson . | sha256sum | trunc 16 | quote }}
+        {{- end }}
         {{- with $controlPlane.podAnnotations }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
@@ -114,6 +124,7 @@ spec:
       {{- if ne $mode "zone" }}
         - name: global
           {{- $container | nindent 10 }}
+            {{- include "torii.apiEnv" (list "GLOBAL" $providers $apiCertificate) | nindent 12 }}
           {{- if eq $mode "global" }}
             - name: SAN
               value: {{ include "torii.san" . }}
@@ -134,7 +145,11 @@ spec:
             - { name: peers, containerPort: 5686 }
             - { name: diagnostics, containerPort: 5680 }
           {{- else }}
-          # The API listens on loopback only. Use `kubectl exec` or `kubectl port-forward` to reach it.
+            {{- if dig "apiService" "enabled" false $controlPlane }}
+            - name: TORII_GLOBAL_LISTEN_ADDRESS
+              value: {{ $listenAddress | quote }}
+            {{- end }}
+          # Without controlPlane.apiService, the API listens on loopback only. Use `kubectl exec` or `kubectl port-forward`.
           command: [torii, global, run, --diagnostics-address, {{ $listenAddress | quote }}]
           # The zone shares this pod's volume, so withholding private keys from it would protect nothing.
           args: [{{ printf "--trusted-zone=%v" $controlPlane.zone | quote }}]
@@ -146,6 +161,7 @@ spec:
           volumeMounts:
             - { name: data, mountPath: /data }
             - { name: tmp, mountPath: /tmp }
+            {{- include "torii.apiVolumeMounts" (list $providers $apiCertificate) | nindent 12 }}
             {{- if eq $mode "global" }}
             - { name: scripts, mountPath: /scripts, readOnly: true }
             - { name: join-tokens, mountPath: /join-tokens, readOnly: true }
@@ -161,6 +177,7 @@ spec:
           {{- if eq $mode "zone" }}
             - name: TORII_ZONE_GLOBAL_ADDRESS
               value: {{ $controlPlane.kdsGlobalAddress }}
+            {{- include "torii.apiEnv" (list "ZONE" $providers $apiCertificate) | nindent 12 }}
           # Only the leader runs the zone control plane. The other pods are standbys.
           command: [torii-kube, failover]
           args:
@@ -200,6 +217,7 @@ spec:
             {{- if eq $mode "zone" }}
             - { name: zone-token, mountPath: /var/run/secrets/torii.io/zone, readOnly: true }
             - { name: global-ca, mountPath: /var/run/secrets/torii.io/global, readOnly: true }
+            {{- include "torii.apiVolumeMounts" (list $providers $apiCertificate) | nindent 12 }}
             {{- else }}
             - { name: scripts, mountPath: /scripts, readOnly: true }
             {{- end }}
@@ -266,6 +284,20 @@ spec:
       volumes:
         - name: tmp
           emptyDir: {}
+        {{- if $providers }}
+        # One directory, because the providers name their files by relative paths.
+        - name: oidc
+          projected:
+            sources:
+              - configMap: { name: {{ $name }}, items: [{ key: oidc.yaml, path: oidc.yaml }] }
+              {{- with $controlPlane.oidc.secretName }}
+              - secret: { name: {{ . | quote }} }
+              {{- end }}
+        {{- end }}
+        {{- with $apiCertificate }}
+        - name: api-certificate
+          secret: { secretName: {{ . | quote }} }
+        {{- end }}
         {{- if ne $mode "zone" }}
         - name: scripts
           configMap: { name: {{ $name }} }

@@ -79,3 +79,32 @@ spec:
 {{- end }}
 {{- end }}
 {{- end }}
+{{- with .Values.controlPlane.apiService }}
+{{- if .enabled }}
+---
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ include "torii.name" $ }}-api
+  namespace: {{ $.Release.Namespace }}
+  labels: {{- include "torii.labels" $ | nindent 4 }}
+  {{- with .annotations }}
+  annotations: {{- toYaml . | nindent 4 }}
+  {{- end }}
+spec:
+  type: {{ .type | default "LoadBalancer" }}
+  selector:
+    {{- include "torii.selectorLabels" $ | nindent 4 }}
+    {{- if eq $mode "zone" }}
+    torii.io/active: "yes"
+    {{- end }}
+  # A console session belongs to one pod.
+  sessionAffinity: ClientIP
+  {{- if ne (.type | default "") "ClusterIP" }}
+  # Preserves the client's address for the affinity, the audit log and the rate limit of logins.
+  externalTrafficPolicy: Local
+  {{- end }}
+  ports:
+    - { name: api, port: {{ .port | default 5682 }}, targetPort: {{ eq $mode "zone" | ternary 5692 5682 }} }
+{{- end }}
+{{- end }}

@@ -64,13 +64,27 @@ pub(crate) const PROXY_ADMIN: &str = "torii.status.v1.ProxyAdmin";
 /// The service on which agents report their traffic.
 pub(crate) const PROXY_TRAFFIC: &str = "torii.traffic.v1.ProxyTraffic";
 
-/// Routes outside the REST API: the bootstrap, which authenticates proxies, and the public
-/// diagnostics routes.
-pub(crate) const OTHER_ROUTES: &[&str] = &["/bootstrap", "/healthy", "/ready", "/metrics"];
+/// Routes that take no user token: the bootstrap, which authenticates proxies, the public diagnostics
+/// routes, and the login, which `make test-console` tests with a provider.
+pub(crate) const OTHER_ROUTES: &[&str] = &[
+    "/bootstrap",
+    "/healthy",
+    "/ready",
+    "/metrics",
+    "/torii/login",
+    "/torii/login/browser",
+    "/torii/login/device",
+];
 
 /// REST routes other than the per-kind routes, as (control planes, method, route, required action).
 pub(crate) const ROUTES: &[(ServedBy, Method, &str, Action)] = &[
     (ServedBy::Both, Method::GET, "/", Action::ReadIndex),
+    (
+        ServedBy::Both,
+        Method::POST,
+        "/torii/logout",
+        Action::ReadIndex,
+    ),
     (
         ServedBy::Both,
         Method::GET,

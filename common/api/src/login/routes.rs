@@ -1,0 +1,232 @@
+//! `/torii/login`: the only endpoints that take no user token. They exist only if a provider is
+//! configured.
+
+use std::net::{Ipv4Addr, SocketAddr};
+use std::sync::{Arc, Mutex, PoisonError};
+
+use axum::Router;
+use axum::body::{Body, Bytes};
+use axum::extract::{Request, State};
+use axum::middleware::{Next, from_fn_with_state};
+use axum::response::{IntoResponse as _, Response};
+use axum::routing::post;
+use http::{HeaderValue, StatusCode, header};
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+use tokio::time::Instant;
+use torii_api_types::login::{
+    BrowserLoginRequest, DeviceLoginRequest, LoginGrant, LoginRequest, LoginResponse,
+};
+use torii_audit::{EventKind, note};
+use torii_auth::UserClaims;
+use torii_runtime::{BodyReadError, PeerInfo, PreauthBodyReader, RejectionLog, untrusted};
+
+use super::config::Flow;
+use super::provider::{DevicePoll, Provider};
+use super::rate_limit::{RateLimit, WINDOW};
+use super::{LoginError, token};
+use crate::api::Api;
+use crate::server::json;
+use crate::server::problem::Problem;
+
+const MAX_CONCURRENT_REQUESTS: usize = 64;
+const MAX_BODY_BYTES: usize = 32 << 10;
+
+#[derive(Clone)]
+struct LoginState {
+    api: Api,
+    rejections: RejectionLog,
+    bodies: PreauthBodyReader,
+    rate_limit: Arc<Mutex<RateLimit>>,
+}
+
+/// Returns a router that serves the login endpoints and passes other requests to `authenticated`.
+pub(crate) fn with_login(authenticated: Router, api: &Api, rejections: RejectionLog) -> Router {
+    if api.oidc_providers.0.is_empty() {
+        return authenticated;
+    }
+    let state = LoginState {
+        api: api.clone(),
+        rejections,
+        bodies: PreauthBodyReader::new(MAX_CONCURRENT_REQUESTS, MAX_BODY_BYTES),
+        rate_limit: Arc::new(Mutex::new(RateLimit::new(Instant::now()))),
+    };
+    Router::new()
+        .route("/torii/login", post(log_in))
+        .route("/torii/login/browser", post(start_browser))
+        .route("/torii/login/device", post(start_device))
+        .route_layer(from_fn_with_state(state.clone(), limit))
+        .with_state(state)
+        .fallback_service(authenticated)
+}
+
+fn remote(request: &Request) -> Option<SocketAddr> {
+    let peer = request.extensions().get::<PeerInfo>();
+    peer.map(|peer| peer.remote)
+}
+
+/// Bounds the rate, number, size and duration of requests.
+async fn limit(State(state): State<LoginState>, request: Request, next: Next) -> Response {
+    let remote = remote(&request);
+    let source = remote.map_or_else(|| Ipv4Addr::UNSPECIFIED.into(), |remote| remote.ip());
+    let is_allowed = state
+        .rate_limit
+        .lock()
+        .unwrap_or_else(PoisonError::into_inner)
+        .allow(source, Instant::now());
+    if !is_allowed {
+        let reason = "too many login requests from this address; try again later";
+        state.rejections.record("too many logins", remote, reason);
+        let problem = Problem {
+            retry_after: WINDOW.as_secs().try_into().ok(),
+            ..Problem::new(StatusCode::TOO_MANY_REQUESTS, "Login failed", reason)
+        };
+        return problem.into_response();
+    }
+    let busy = || Problem::unavailable(BodyReadError::Busy.to_string()).into_response();
+    let (head, body) = request.into_parts();
+    let (body, permit) = match state.bodies.read(&head, body).await {
+        Ok(read) => read,
+        Err(BodyReadError::Busy) => return busy(),
+        Err(error) => return Problem::bad_request(error.to_string()).into_response(),
+    };
+    let mut response = tokio::select! {
+        response = next.run(Request::from_parts(head, Body::from(body))) => response,
+        _ = permit.evicted(state.api.timeout) => busy(),
+    };
+    let no_store = HeaderValue::from_static("no-store");
+    response
+        .headers_mut()
+        .insert(header::CACHE_CONTROL, no_store);
+    response
+}
+
+async fn start_browser(State(state): State<LoginState>, body: Bytes) -> Result<Response, Problem> {
+    let request: BrowserLoginRequest = parse_body(&body)?;
+    let provider = state.select(request.provider.as_deref())?;
+    let started = provider.start_browser(request.redirect_uri).await?;
+    Ok(json::response(StatusCode::OK, &started))
+}
+
+async fn start_device(State(state): State<LoginState>, body: Bytes) -> Result<Response, Problem> {
+    let request: DeviceLoginRequest = parse_body(&body)?;
+    let provider = state.select(request.provider.as_deref())?;
+    let started = Box::pin(provider.start_device()).await?;
+    Ok(json::response(StatusCode::OK, &started))
+}
+
+async fn log_in(
+    State(state): State<LoginState>,
+    extensions: http::Extensions,
+    body: Bytes,
+) -> Result<Response, Problem> {
+    let remote = extensions.get::<PeerInfo>().map(|peer| peer.remote);
+    let response = Box::pin(state.log_in(parse_body(&body)?)).await;
+    if let Err(problem) = &response {
+        note::kind(EventKind::AuthenticationFailed);
+        note::reason(&problem.detail);
+        state
+            .rejections
+            .record("login failed", remote, &problem.detail);
+    }
+    Ok(json::response(StatusCode::OK, &response?))
+}
+
+fn parse_body<T: DeserializeOwned>(body: &[u8]) -> Result<T, Problem> {
+    serde_json::from_slice(body).map_err(|error| Problem::bad_request(error.to_string()))
+}
+
+fn user(provider: &Provider, claims: &Value) -> Result<UserClaims, LoginError> {
+    provider.config.rules.user(claims).map_err(|reason| {
+        let subject = untrusted(claims["sub"].as_str().unwrap_or_default());
+        let name = &provider.config.name;
+        LoginError::Rejected(format!(
+            "{subject} of provider {name} may not log in: {reason}"
+        ))
+    })
+}
+
+impl LoginState {
+    /// Returns the provider for people that has this name, or the only one.
+    fn select(&self, name: Option<&str>) -> Result<&Provider, LoginError> {
+        let providers = &self.api.oidc_providers;
+        let mut named = providers
+            .interactive()
+            .filter(|provider| has_name(provider, name));
+        if let (Some(provider), None) = (named.next(), named.next()) {
+            return Ok(provider);
+        }
+        let names = Vec::from_iter(
+            providers
+                .interactive()
+                .map(|provider| &*provider.config.name),
+        );
+        Err(LoginError::Request(match names.as_slice() {
+            [] => "only CI jobs can log in here, with `torii login --id-token-file`".to_owned(),
+            names => format!("select one of these with --provider: {}", names.join(", ")),
+        }))
+    }
+
+    async fn log_in(&self, request: LoginRequest) -> Result<LoginResponse, Problem> {
+        let name = request.provider.as_deref();
+        let (provider, user) = match request.grant {
+            LoginGrant::AuthorizationCode(grant) => {
+                let provider = self.select(name)?;
+                (
+                    provider,
+                    user(provider, &provider.redeem_code(grant).await?)?,
+                )
+            }
+            LoginGrant::DeviceCode(code) => {
+                let provider = self.select(name)?;
+                match provider.poll_device(code).await? {
+                    DevicePoll::Confirmed(claims) => (provider, user(provider, &claims)?),
+                    DevicePoll::Pending => return Ok(LoginResponse::Pending),
+                    DevicePoll::SlowDown => return Ok(LoginResponse::SlowDown),
+                }
+            }
+            LoginGrant::IdToken(id_token) => self.accept_id_token(name, &id_token).await?,
+        };
+        let login = token::issue(&self.api, &provider.config, user).await?;
+        Ok(LoginResponse::Complete(login))
+    }
+
+    /// Returns the first provider for CI jobs that accepts the token. The providers for people accept
+    /// none, because other applications see their ID tokens too.
+    async fn accept_id_token(
+        &self,
+        name: Option<&str>,
+        id_token: &str,
+    ) -> Result<(&Provider, UserClaims), LoginError> {
+        let claims = torii_auth::token::raw_claims(id_token).unwrap_or_default();
+        let Some(issuer) = claims.get("iss").and_then(Value::as_str) else {
+            let reason = "invalid ID token: not a JWT with an issuer";
+            return Err(LoginError::Rejected(reason.to_owned()));
+        };
+        let mut reasons = Vec::new();
+        for provider in &*self.api.oidc_providers.0 {
+            let config = &provider.config;
+            let is_for_jobs = matches!(config.flow, Flow::IdToken);
+            if !is_for_jobs || config.issuer.as_str() != issuer || !has_name(provider, name) {
+                continue;
+            }
+            let claims = provider.verify(id_token, None).await;
+            match claims.and_then(|claims| user(provider, &claims)) {
+                Ok(user) => return Ok((provider, user)),
+                Err(LoginError::Rejected(reason)) => reasons.push(reason),
+                Err(error) => return Err(error),
+            }
+        }
+        if reasons.is_empty() {
+            reasons.push(format!(
+                "no provider accepts ID tokens of issuer {}; check --provider, and the issuer and audience in --oidc-config",
+                untrusted(issuer)
+            ));
+        }
+        Err(LoginError::Rejected(reasons.join("; ")))
+    }
+}
+
+fn has_name(provider: &Provider, name: Option<&str>) -> bool {
+    name.is_none_or(|name| name == provider.config.name)
+}

@@ -1,0 +1,188 @@
+//! Issues the token of a login, and revokes it on logout.
+
+use axum::response::Response;
+use http::StatusCode;
+use jiff::Timestamp;
+use torii_api_types::login::{Login, LogoutResponse};
+use torii_audit::{EventKind, note};
+use torii_auth::token::{self, LoginId};
+use torii_auth::{TokenFamily, TokenKind, UserClaims};
+use torii_store::{Change, Error as StoreError, KeyPrecondition, Op, Proposal};
+
+use super::config::ProviderConfig;
+use crate::api::Api;
+use crate::authn::request::AuthenticatedRequest;
+use crate::server::json;
+use crate::server::problem::Problem;
+use crate::tokens::token_lifecycle::{MAX_CONFLICT_RETRIES, with_revocations};
+use crate::tokens::token_records::{self, TokenRecord};
+
+/// Maximum number of unexpired logins of one user. Further ones are refused, because evicting a record
+/// would hide its token from `torii tokens revoke --name`.
+const MAX_LOGINS_PER_USER: usize = 250;
+/// Maximum number of unexpired logins of one provider, so that CI jobs cannot lock people out.
+const MAX_LOGINS_PER_PROVIDER: usize = 2500;
+
+/// Issues a user token, and returns it after its record is committed.
+pub(super) async fn issue(
+    api: &Api,
+    provider: &ProviderConfig,
+    user: UserClaims,
+) -> Result<Login, Problem> {
+    let (now, keys) = (Timestamp::now(), api.keys.load());
+    let records = token_records::unexpired_tokens(&api.store.view(), &keys, now);
+    check_quota(&records, &provider.rules.prefix, &user.name)?;
+    let id = LoginId::generate(now + provider.session_duration);
+    let jwt = keys.issue_login(&user, id, now);
+    let jwt = jwt.map_err(|error| Problem::unavailable(error.to_string()))?;
+    let record = TokenRecord {
+        id: id.to_string(),
+        kind: TokenKind::User.to_string(),
+        name: user.name.clone(),
+        mesh: String::new(),
+        permissions: user.groups.clone(),
+        expires: id.expires(),
+        key: token::serial(&jwt),
+        by: format!("login at provider {}", provider.name),
+        revoked: false,
+    };
+    token_records::commit(&api.store, &record, now).await?;
+    note::caller(&user.clone().identity());
+    note::issued_token(&jwt);
+    note::kind(EventKind::Login);
+    Ok(Login {
+        token: jwt,
+        name: user.name,
+        groups: user.groups,
+        expires: id.expires(),
+    })
+}
+
+fn check_quota(records: &[TokenRecord], prefix: &str, user: &str) -> Result<(), Problem> {
+    let of_provider = records
+        .iter()
+        .filter(|record| record.name.starts_with(prefix));
+    let of_user = of_provider.clone().filter(|record| record.name == user);
+    let (owner, limit) = if of_user.count() >= MAX_LOGINS_PER_USER {
+        (user, MAX_LOGINS_PER_USER)
+    } else if of_provider.count() >= MAX_LOGINS_PER_PROVIDER {
+        ("the provider", MAX_LOGINS_PER_PROVIDER)
+    } else {
+        return Ok(());
+    };
+    let detail = format!(
+        "{owner} has {limit} logins that have not expired; try again later, or shorten sessionDuration"
+    );
+    Err(Problem::new(
+        StatusCode::TOO_MANY_REQUESTS,
+        "Login failed",
+        detail,
+    ))
+}
+
+/// Revokes the caller's token if it is from a login.
+///
+/// A zone revokes a token of the global control plane only for itself.
+#[utoipa::path(
+    post, path = "/torii/logout", operation_id = "logOut", tag = "Tokens",
+    responses(
+        (status = 200, description = "Whether the token was revoked.", body = LogoutResponse),
+        (status = 409),
+    ),
+)]
+pub(crate) async fn log_out(request: AuthenticatedRequest) -> Result<Response, Problem> {
+    let id = request.principal.token_id();
+    let id = id.filter(|id| LoginId::parse(id).is_some());
+    if let Some(id) = id {
+        note::kind(EventKind::Logout);
+        let mut retries = 0..MAX_CONFLICT_RETRIES;
+        loop {
+            match revoke(&request, id).await {
+                Err(StoreError::Conflict { .. }) if retries.next().is_some() => {}
+                result => break result?,
+            }
+        }
+    }
+    let revoked = id.is_some();
+    Ok(json::response(StatusCode::OK, &LogoutResponse { revoked }))
+}
+
+/// Bypasses the write path, because the caller need not be allowed to write the revocation list.
+async fn revoke(request: &AuthenticatedRequest, id: &str) -> Result<(), StoreError> {
+    let key = TokenFamily::User.revocations_for_mode(&request.api.mode);
+    let view = request.api.store.linearizable().await?;
+    let stored = view.get(&key).map(|stored| &**stored);
+    let Some(spec) = with_revocations(stored, &[id], Timestamp::now()) else {
+        return Ok(());
+    };
+    let change = Change {
+        expect: stored.map_or(KeyPrecondition::Absent, |stored| {
+            KeyPrecondition::Modified(stored.modified.revision)
+        }),
+        op: Op::Put {
+            labels: stored
+                .map(|stored| stored.labels.clone())
+                .unwrap_or_default(),
+            spec,
+            created: None,
+        },
+        key,
+    };
+    let proposal = Proposal {
+        changes: vec![change],
+        by: request.identity.to_string(),
+        ..Proposal::default()
+    };
+    request.api.store.propose(proposal).await.map(drop)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn records(names: impl Iterator<Item = String>) -> Vec<TokenRecord> {
+        let record = |name| TokenRecord {
+            id: String::new(),
+            kind: TokenKind::User.to_string(),
+            name,
+            mesh: String::new(),
+            permissions: Vec::new(),
+            expires: Timestamp::MAX,
+            key: None,
+            by: String::new(),
+            revoked: false,
+        };
+        names.map(record).collect()
+    }
+
+    #[test]
+    fn full_quota_affects_only_its_user_or_provider() {
+        let of_user = records((0..MAX_LOGINS_PER_USER).map(|_| "oidc:ci:a".to_owned()));
+        assert!(check_quota(&of_user, "oidc:ci:", "oidc:ci:a").is_err());
+        assert!(check_quota(&of_user, "oidc:ci:", "oidc:ci:b").is_ok());
+        let jobs = records((0..MAX_LOGINS_PER_PROVIDER).map(|job| format!("oidc:ci:{job}")));
+        assert!(check_quota(&jobs, "oidc:ci:", "oidc:ci:a").is_err());
+        assert!(check_quota(&jobs, "oidc:corp:", "oidc:corp:a").is_ok());
+    }
+
+    #[test]
+    fn revocation_list_drops_only_logins_that_expired_long_ago() {
+        let now = Timestamp::now();
+        let hours = |hours| now + jiff::SignedDuration::from_hours(hours);
+        let [old, just_expired, valid] =
+            [-2, 0, 1].map(|offset| LoginId::generate(hours(offset)).to_string());
+        let list = |spec| torii_resource::Resource {
+            key: TokenFamily::User.revocations(),
+            labels: [].into(),
+            spec,
+            created: torii_resource::Stamp::default(),
+            modified: torii_resource::Stamp::default(),
+        };
+        let first = with_revocations(None, &[&old, &just_expired, "other"], hours(-3));
+        let second = with_revocations(Some(&list(first.unwrap())), &[&valid], now);
+        let keys = torii_auth::KeyRing::from_resources([&list(second.unwrap())]);
+        let is_revoked = |id: &str| keys.is_revoked(&TokenFamily::User, id);
+        assert!(is_revoked(&valid) && is_revoked(&just_expired) && is_revoked("other"));
+        assert!(!is_revoked(&old));
+    }
+}

@@ -1,0 +1,114 @@
+//! A certificate that an operator provides in files, served next to the control plane's own.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use rustls::ServerConfig;
+use rustls::client::verify_server_name;
+use rustls::pki_types::ServerName;
+use rustls::server::{ClientHello, ParsedCertificate, ResolvesServerCert};
+use rustls::sign::CertifiedKey;
+
+use super::cert_resolver::ReloadableCert;
+use super::certificate::CertificateInfo;
+use super::error::TlsError;
+use super::identity::TlsIdentity;
+
+/// A certificate chain and its key in two PEM files.
+#[derive(Debug)]
+pub struct CertificateFiles {
+    cert_file: PathBuf,
+    key_file: PathBuf,
+    certificate: ReloadableCert,
+}
+
+impl CertificateFiles {
+    /// Reads the files.
+    ///
+    /// # Errors
+    /// Fails if a file cannot be read, the key does not match, or the certificate has no DNS name.
+    pub fn load(cert_file: &Path, key_file: &Path) -> Result<Self, TlsError> {
+        Ok(Self {
+            certificate: ReloadableCert::new(read_identity(cert_file, key_file)?)?,
+            cert_file: cert_file.to_owned(),
+            key_file: key_file.to_owned(),
+        })
+    }
+
+    /// Reads the files again, and returns whether the chain has changed.
+    ///
+    /// # Errors
+    /// Fails in the same cases as [`Self::load`], and keeps the current certificate.
+    pub fn reload(&self) -> Result<bool, TlsError> {
+        let identity = read_identity(&self.cert_file, &self.key_file)?;
+        if identity.chain == self.certificate.certified().cert {
+            return Ok(false);
+        }
+        self.certificate.replace(identity).map(|()| true)
+    }
+
+    /// Returns the fields of the current certificate.
+    pub fn info(&self) -> Arc<CertificateInfo> {
+        self.certificate.info()
+    }
+
+    /// Returns whether the current certificate is valid for a hostname.
+    pub fn is_valid_for(&self, name: &str) -> bool {
+        is_valid_for(&self.certificate.certified(), name)
+    }
+
+    /// Returns a copy of `config` that presents this certificate for the server names (SNI) that only
+    /// it is valid for. A client that trusts the CA of `config` therefore works as before.
+    pub fn add_to(&self, config: &ServerConfig) -> Arc<ServerConfig> {
+        let mut config = config.clone();
+        config.cert_resolver = Arc::new(ByServerName {
+            own: config.cert_resolver,
+            provided: self.certificate.clone(),
+        });
+        Arc::new(config)
+    }
+}
+
+fn read_identity(cert_file: &Path, key_file: &Path) -> Result<TlsIdentity, TlsError> {
+    let read = |path: &Path| {
+        fs::read(path).map_err(|source| TlsError::Read {
+            path: path.to_owned(),
+            source,
+        })
+    };
+    let identity = TlsIdentity::from_pem(&read(cert_file)?, &read(key_file)?)?;
+    let leaf = identity.chain.first();
+    let info = CertificateInfo::parse(leaf.ok_or(TlsError::NoPem("certificate"))?)?;
+    if info.dns_names.is_empty() {
+        return Err(TlsError::NoDnsName(info.common_name));
+    }
+    Ok(identity)
+}
+
+fn is_valid_for(certificate: &CertifiedKey, name: &str) -> bool {
+    let leaf = certificate.cert.first().map(ParsedCertificate::try_from);
+    let (Some(Ok(leaf)), Ok(name)) = (leaf, ServerName::try_from(name)) else {
+        return false;
+    };
+    verify_server_name(&leaf, &name).is_ok()
+}
+
+#[derive(Debug)]
+struct ByServerName {
+    own: Arc<dyn ResolvesServerCert>,
+    provided: ReloadableCert,
+}
+
+impl ResolvesServerCert for ByServerName {
+    fn resolve(&self, hello: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
+        let name = hello.server_name().map(str::to_owned);
+        let (own, provided) = (self.own.resolve(hello)?, self.provided.certified());
+        match name {
+            Some(name) if is_valid_for(&provided, &name) && !is_valid_for(&own, &name) => {
+                Some(provided)
+            }
+            _ => Some(own),
+        }
+    }
+}

@@ -1,0 +1,55 @@
+//! The IDs of the user tokens that logins issue.
+//!
+//! Each logout adds an ID to the revocation list. These IDs contain the token's expiry, so the list
+//! can drop them afterward and does not grow without bound.
+
+use std::fmt;
+use std::time::Duration;
+
+use jiff::Timestamp;
+use uuid::Uuid;
+
+const PREFIX: &str = "login-";
+/// How long an ID stays revoked after its token has expired, for hosts whose clocks are behind.
+const REVOCATION_MARGIN: Duration = Duration::from_secs(3600);
+
+/// The ID of a token from a login, displayed as `login-EXPIRY-RANDOM`. The expiry is in Unix seconds.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct LoginId {
+    expires: Timestamp,
+    random: Uuid,
+}
+
+impl LoginId {
+    /// Generates the ID of a token that expires at `expires`.
+    pub fn generate(expires: Timestamp) -> Self {
+        let random = Uuid::new_v4();
+        Self { expires, random }
+    }
+
+    /// Returns `None` for the ID of any other token.
+    pub fn parse(id: &str) -> Option<Self> {
+        let (expires, random) = id.strip_prefix(PREFIX)?.split_once('-')?;
+        Some(Self {
+            expires: Timestamp::from_second(expires.parse().ok()?).ok()?,
+            random: random.parse().ok()?,
+        })
+    }
+
+    /// Returns when the token expires.
+    pub fn expires(self) -> Timestamp {
+        self.expires
+    }
+
+    /// Returns whether the token expired so long ago that a revocation list can drop its ID.
+    pub fn is_obsolete(self, now: Timestamp) -> bool {
+        self.expires < now - REVOCATION_MARGIN
+    }
+}
+
+impl fmt::Display for LoginId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (expires, random) = (self.expires.as_second(), self.random.simple());
+        write!(f, "{PREFIX}{expires}-{random}")
+    }
+}
