@@ -52,7 +52,9 @@ async fn all_clients_work_through_gateway() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "run by `make test-clients`"]
 async fn all_clients_work_through_gateway_with_scoped_routes() {
-    run_cases(&crate::scoped_routes::many_hosts(), CASES.iter().collect()).await;
+    // `apply --wait` fails unless each host has a certificate and the backend has endpoints.
+    let filler = crate::scoped_routes::many_hosts_in("example.com", "shop");
+    run_cases(&filler, CASES.iter().collect()).await;
 }
 
 async fn run_client(client: Client) {

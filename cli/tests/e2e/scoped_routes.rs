@@ -32,12 +32,17 @@ conf:
 "#;
 /// The marker for requests that match no route.
 const NO_ROUTE: &str = "404";
+const DEMO_SERVICE: &str = "demo-app_kuma-demo_svc_5000";
 
 /// Returns a route for `hostnames` that sets `marker` in a response header.
 ///
 /// A route for a single host matches only `/`. If two routes matched the same paths, the older one
 /// would win, even with a wildcard hostname.
 fn route(name: &str, hostnames: &str, marker: &str) -> String {
+    route_to(DEMO_SERVICE, name, hostnames, marker)
+}
+
+fn route_to(service: &str, name: &str, hostnames: &str, marker: &str) -> String {
     let kind = if hostnames.contains(['*', ',']) {
         "PREFIX"
     } else {
@@ -47,14 +52,19 @@ fn route(name: &str, hostnames: &str, marker: &str) -> String {
         "{{type: MeshGatewayRoute, mesh: default, name: {name}, selectors: [{{match: {{kuma.io/service: edge-gateway}}}}], conf: \
          {{http: {{hostnames: [{hostnames}], rules: [{{matches: [{{path: {{match: {kind}, value: /}}}}], filters: [{{responseHeader: \
          {{set: [{{name: x-mark, value: {marker}}}]}}}}], backends: [{{destination: {{kuma.io/service: \
-         demo-app_kuma-demo_svc_5000}}}}]}}]}}}}}}\n---\n"
+         {service}}}}}]}}]}}}}}}\n---\n"
     )
 }
 
 /// Returns a route that adds enough hosts for a listener without a hostname to use scoped routes.
 pub(crate) fn many_hosts() -> String {
-    let hostnames: Vec<_> = (0..50).map(|n| format!("host-{n}.test")).collect();
-    route("many-hosts", &hostnames.join(", "), "filler")
+    many_hosts_in("test", DEMO_SERVICE)
+}
+
+/// Like [`many_hosts`], with hosts in `domain` that `service` serves.
+pub(crate) fn many_hosts_in(domain: &str, service: &str) -> String {
+    let hostnames: Vec<_> = (0..50).map(|n| format!("host-{n}.{domain}")).collect();
+    route_to(service, "many-hosts", &hostnames.join(", "), "filler")
 }
 
 /// Returns the marker in the response for `host`, or the status code if it is not 200.
