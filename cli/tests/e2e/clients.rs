@@ -7,7 +7,6 @@
 mod browser;
 mod cases;
 mod client;
-mod delay_proxy;
 mod fixture;
 mod services;
 

@@ -5,18 +5,21 @@ use std::fs;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::Path;
 use std::process::Command;
+use std::time::Duration;
 
 use tempfile::TempDir;
 use torii_local::LocalDeployment;
+use torii_testing::delay_relay::DelayRelay;
 
 use super::client::tools_dir;
-use super::delay_proxy;
 use super::services::{self, WebService};
 use crate::{wait_for_port, with_envoy};
 
 const NGINX_PORT: u16 = 8180;
-/// Forwards to gateway port 8080 through the delay proxy.
+/// Forwards to gateway port 8080 with a delay.
 const DELAYED_PORT: u16 = 8181;
+/// The round-trip time of a distant client or backend.
+const ROUND_TRIP: Duration = Duration::from_millis(100);
 /// Directory of this source file.
 const CLIENTS_DIR: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/e2e/clients");
 
@@ -27,6 +30,7 @@ pub(super) struct ClientFixture {
     pub(super) shop: WebService,
     home: TempDir,
     nginx: Option<tokio::process::Child>,
+    _relays: Vec<DelayRelay>,
 }
 
 impl ClientFixture {
@@ -49,10 +53,15 @@ impl ClientFixture {
         services::start_events(socket_address(7010)).await;
         services::start_upload_rejecter(socket_address(7012)).await;
         services::start_byte_counter(socket_address(7013)).await;
-        delay_proxy::start(socket_address(7011), socket_address(7001)).await;
-        delay_proxy::start(socket_address(DELAYED_PORT), socket_address(8080)).await;
+        let mut relays = Vec::new();
+        for (listen, target) in [(7011, 7001), (DELAYED_PORT, 8080)] {
+            let relay =
+                DelayRelay::start(socket_address(listen), socket_address(target), ROUND_TRIP);
+            relays.push(relay.await.unwrap());
+        }
         let fixture = Self {
             nginx: None,
+            _relays: relays,
             home: tempfile::tempdir().unwrap(),
             shop,
             deployment,
