@@ -62,6 +62,18 @@ async fn restore_reaches_gateways_and_secrets_are_encrypted_at_rest() {
         torii(&verify).await.is_err(),
         "verifying an encrypted backup must require its key"
     );
+    let plain = dir.path().join("plain.backup");
+    let plain = plain.to_str().unwrap();
+    torii(&["global", "snapshot", "save", plain]).await.unwrap();
+    for command in [&["verify"][..], &["restore", "--yes"]] {
+        let substituted = [
+            &["global", "snapshot"],
+            command,
+            &[plain, "--key-file", keys],
+        ];
+        let error = torii(&substituted.concat()).await.unwrap_err().to_string();
+        assert!(error.contains("not encrypted"), "{error}");
+    }
     torii(&["global", "keys", "--rotate"]).await.unwrap();
 
     apply_change(&deployment, "after").await;

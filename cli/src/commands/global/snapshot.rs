@@ -92,7 +92,7 @@ struct Verify {
     #[arg(value_name = "FILE")]
     file: PathBuf,
 
-    /// Key file that the backup was encrypted with
+    /// Key file that the backup was encrypted with; any other backup is rejected
     #[arg(long, value_name = "FILE")]
     key_file: Option<PathBuf>,
 }
@@ -103,7 +103,7 @@ struct Restore {
     #[arg(value_name = "FILE")]
     file: PathBuf,
 
-    /// Key file that the backup was encrypted with
+    /// Key file that the backup was encrypted with; any other backup is rejected
     #[arg(long, value_name = "FILE")]
     key_file: Option<PathBuf>,
 
@@ -307,7 +307,14 @@ fn read_backup(path: &Path, key_file: Option<&Path>) -> Result<Backup, Failure> 
         path: path.to_owned(),
         source,
     })?;
-    Backup::read(BufReader::new(file), keys.as_ref()).map_err(|error| file_error(path, &error))
+    let backup = Backup::read(BufReader::new(file), keys.as_ref());
+    let backup = backup.map_err(|error| file_error(path, &error))?;
+    // Only decryption proves who wrote the file, so the file must not be able to opt out of it.
+    if keys.is_some() && !backup.header.encrypted {
+        let reason = "the backup is not encrypted, so --key-file cannot prove that it is authentic. If it was saved with this key file, it has been replaced; do not restore it. If it was saved without one, omit --key-file";
+        return Err(file_error(path, &reason));
+    }
+    Ok(backup)
 }
 
 fn load_keys(
