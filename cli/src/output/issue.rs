@@ -7,14 +7,15 @@ use torii_resource::{Kind as _, ResourceKey};
 
 use super::terminal::TextStyle;
 
-/// Formats a problem as one line that starts with `error:` or `warning:`, without a newline.
+/// Formats a problem as a line that starts with `error:` or `warning:`, without a final newline.
 pub(crate) fn line(problem: &ReportedProblem, color: bool) -> String {
     let style = match problem.severity {
         Severity::Error => TextStyle::Bad,
         Severity::Warning => TextStyle::Warning,
     };
     let label = style.apply(&format!("{}:", problem.severity.as_str()), color);
-    format!("{label} {problem}")
+    // The reason can come from a proxy. Indenting it keeps it from imitating other lines.
+    format!("{label} {problem}").replace('\n', "\n    ")
 }
 
 /// Lists the problems of one resource without repeating its name. For a zone, this lists all

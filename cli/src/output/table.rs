@@ -20,7 +20,12 @@ impl TextTable {
         table
             .load_style(presets::NOTHING)
             .set_content_arrangement(ContentArrangement::Disabled)
-            .set_header(Row::from(headers.iter().map(Cell::new).collect::<Vec<_>>()));
+            .set_header(Row::from(
+                headers
+                    .iter()
+                    .map(|header| Cell::new(sanitize::single_line(header)))
+                    .collect::<Vec<_>>(),
+            ));
         if color {
             table.enforce_styling();
         } else {
@@ -78,7 +83,8 @@ impl TextTable {
             text.push_str(line.trim_end());
             text.push('\n');
         }
-        text
+        // The cells are escaped, so the remaining sequences are the table's colors.
+        sanitize::trust_sequences(&text)
     }
 }
 
@@ -101,8 +107,10 @@ mod tests {
     fn styles_apply_only_with_color() {
         for color in [false, true] {
             let mut table = TextTable::new(&["STATE"], color);
-            table.row([("rejected", Some(TextStyle::Bad))]);
-            assert_eq!(table.render().contains('\u{1b}'), color);
+            table.row([("rejected\u{1b}[32m", Some(TextStyle::Bad))]);
+            let printed = sanitize::lines(&table.render()).into_owned();
+            assert_eq!(printed.contains('\u{1b}'), color);
+            assert!(printed.contains("rejected\\u001b[32m"), "{printed}");
         }
     }
 }

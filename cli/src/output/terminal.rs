@@ -3,6 +3,8 @@
 use std::env;
 use std::io::{self, IsTerminal as _};
 
+use super::sanitize;
+
 /// Whether to use color and animation on each output stream.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Terminal {
@@ -60,7 +62,8 @@ impl TextStyle {
             Self::Bad => "31",
             Self::Faint => "2",
         };
-        format!("\u{1b}[{code}m{text}\u{1b}[0m")
+        let escape = sanitize::trust_sequences("\u{1b}");
+        format!("{escape}[{code}m{text}{escape}[0m")
     }
 }
 
@@ -85,6 +88,7 @@ mod tests {
     #[test]
     fn style_without_color_adds_no_escapes() {
         assert_eq!(TextStyle::Bad.apply("no", false), "no");
-        assert_eq!(TextStyle::Bad.apply("no", true), "\u{1b}[31mno\u{1b}[0m");
+        let styled = TextStyle::Bad.apply("no\u{1b}[0m", true);
+        assert_eq!(sanitize::lines(&styled), "\u{1b}[31mno\\u001b[0m\u{1b}[0m");
     }
 }

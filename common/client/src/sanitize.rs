@@ -2,29 +2,33 @@
 //! cursor, hide earlier lines or reverse the text direction.
 
 use std::borrow::Cow;
+use std::hash::{BuildHasher as _, RandomState};
+use std::sync::LazyLock;
 
-/// Color sequences that the `torii` command line emits itself, for styled text and tables.
-const ALLOWED_SEQUENCES: [&str; 10] = [
-    "\u{1b}[0m",
-    "\u{1b}[2m",
-    "\u{1b}[31m",
-    "\u{1b}[32m",
-    "\u{1b}[33m",
-    "\u{1b}[39m",
-    "\u{1b}[38;5;1m",
-    "\u{1b}[38;5;2m",
-    "\u{1b}[38;5;3m",
-    "\u{1b}[38;5;8m",
-];
+/// Stands for ESC in the CLI's own color sequences until they are printed. It is random, so that no
+/// text from a server can contain it.
+static OWN_ESCAPE: LazyLock<String> =
+    LazyLock::new(|| format!("<esc-{:016x}>", RandomState::new().hash_one(0)));
 
-/// Escapes control characters other than tab and newline as `\u001b`, as in JSON. The CLI's own
-/// color sequences are kept.
-pub fn lines(text: &str) -> Cow<'_, str> {
-    escape(text, |ch| matches!(ch, '\n' | '\t'))
+/// Marks the escape sequences in `text` as the CLI's own, which [`lines`] keeps. Any part of `text`
+/// that comes from elsewhere must have passed [`single_line`].
+pub fn trust_sequences(text: &str) -> String {
+    text.replace('\u{1b}', &OWN_ESCAPE)
 }
 
-/// Like [`lines`], but also escapes tabs and newlines. Use it for single-line text such as table
-/// cells.
+/// Prepares text for printing. Escapes control characters other than tab and newline as `\u001b`, as
+/// in JSON. Only the sequences that passed [`trust_sequences`] reach the terminal.
+pub fn lines(text: &str) -> Cow<'_, str> {
+    let escaped = escape(text, |ch| matches!(ch, '\n' | '\t'));
+    if escaped.contains(&*OWN_ESCAPE) {
+        Cow::Owned(escaped.replace(&*OWN_ESCAPE, "\u{1b}"))
+    } else {
+        escaped
+    }
+}
+
+/// Escapes all control characters, including tabs and newlines. Use it for single-line text such as
+/// table cells.
 pub fn single_line(text: &str) -> Cow<'_, str> {
     escape(text, |_| false)
 }
@@ -35,19 +39,12 @@ fn escape(text: &str, keep: impl Fn(char) -> bool) -> Cow<'_, str> {
         return Cow::Borrowed(text);
     }
     let mut output = String::with_capacity(text.len() + 8);
-    let mut rest = text;
-    while let Some(ch) = rest.chars().next() {
-        let allowed = ALLOWED_SEQUENCES
-            .iter()
-            .find(|sequence| rest.starts_with(**sequence));
-        let length = allowed.map_or_else(|| ch.len_utf8(), |sequence| sequence.len());
-        let (token, after) = rest.split_at(length);
-        if allowed.is_none() && needs_escape(ch) {
+    for ch in text.chars() {
+        if needs_escape(ch) {
             output.push_str(&format!("\\u{:04x}", u32::from(ch)));
         } else {
-            output.push_str(token);
+            output.push(ch);
         }
-        rest = after;
     }
     Cow::Owned(output)
 }
@@ -55,7 +52,7 @@ fn escape(text: &str, keep: impl Fn(char) -> bool) -> Cow<'_, str> {
 /// Returns whether `ch` is a control, bidirectional or invisible character.
 fn is_unsafe(ch: char) -> bool {
     ch.is_control()
-        || matches!(ch, '\u{200b}'..='\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2060}'..='\u{206f}' | '\u{feff}')
+        || matches!(ch, '\u{61c}' | '\u{200b}'..='\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2060}'..='\u{206f}' | '\u{feff}')
 }
 
 #[cfg(test)]
@@ -73,16 +70,12 @@ mod tests {
     }
 
     #[test]
-    fn plain_text_and_own_colors_are_kept() {
-        for text in [
-            "zone ost: größer\n\tünïcode 漢字\n",
-            "\u{1b}[31mrejected\u{1b}[0m\n",
-        ] {
-            assert!(
-                matches!(lines(text), Cow::Borrowed(_)) || lines(text) == text,
-                "{text:?}"
-            );
-        }
-        assert_eq!(lines("\u{1b}[8mhidden"), "\\u001b[8mhidden");
+    fn plain_text_and_only_own_colors_are_kept() {
+        let plain = "zone ost: größer\n\tünïcode 漢字\n";
+        assert!(matches!(lines(plain), Cow::Borrowed(_)));
+        let red = "\u{1b}[31m";
+        let text = format!("{}{red}", trust_sequences(red));
+        assert_eq!(lines(&text), "\u{1b}[31m\\u001b[31m");
+        assert_eq!(single_line(red), "\\u001b[31m");
     }
 }

@@ -133,6 +133,11 @@ fn empty_sections_are_omitted() {
 
 #[test]
 fn color_is_used_only_when_enabled() {
-    assert!(!render(&status(), false).contains('\u{1b}'));
-    assert!(render(&status(), true).contains('\u{1b}'));
+    for color in [false, true] {
+        let text = render(&status(), color);
+        assert_eq!(
+            crate::output::sanitize::lines(&text).contains('\u{1b}'),
+            color
+        );
+    }
 }
