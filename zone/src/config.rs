@@ -144,7 +144,8 @@ pub struct ZoneFlags {
     #[arg(long, env = "TORII_ZONE_LOAD_REPORT_INTERVAL", value_name = "DURATION")]
     pub load_report_interval: Option<DurationArg>,
     /// Maximum number of combinations of gateway, listener, route and backend whose requests are
-    /// counted apart. Further ones are counted as route `(other)` [default: 5000]
+    /// counted apart. Each gateway is entitled to an equal share. Further ones are counted as route
+    /// `(other)` [default: 5000]
     #[arg(long, env = "TORII_ZONE_MAX_TRAFFIC_SERIES", value_name = "COUNT")]
     pub max_traffic_series: Option<u16>,
     /// CIDR for this zone's virtual IPs, such as 10.240.0.0/16, if 240.0.0.0/8 is in use or

@@ -2,6 +2,7 @@
 //! publishes them to REST, Prometheus and the global control plane (decision 025).
 
 pub(crate) mod prometheus;
+mod report;
 mod service;
 mod table;
 

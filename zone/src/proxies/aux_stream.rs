@@ -1,6 +1,7 @@
 //! Shared handling of Envoy's streams other than ADS (LRS and HDS): authentication, continued
 //! authorization, and the final status. Each service handles its own messages.
 
+use std::error::Error as _;
 use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
@@ -53,9 +54,10 @@ impl<T> AuxStream<T> {
     /// Returns the next message, or `None` if the client disconnected. Cancel safe.
     ///
     /// # Errors
-    /// Fails if the Dataplane was deleted or no longer matches the token.
+    /// Fails if the message is malformed or too large, or if the Dataplane was deleted or no longer
+    /// matches the token.
     pub(crate) async fn next(&mut self) -> Result<Option<T>, Status> {
-        let Some(message) = self.next_even_if_deleted().await else {
+        let Some(message) = self.next_even_if_deleted().await? else {
             return Ok(None);
         };
         self.current_dataplane()?;
@@ -63,8 +65,12 @@ impl<T> AuxStream<T> {
     }
 
     /// Like [`next`](Self::next), but does not require that the Dataplane still exists.
-    pub(crate) async fn next_even_if_deleted(&mut self) -> Option<T> {
-        self.inbound.message().await.ok()?
+    pub(crate) async fn next_even_if_deleted(&mut self) -> Result<Option<T>, Status> {
+        match self.inbound.message().await {
+            // Only an error of the connection has a source.
+            Err(status) if status.source().is_some() => Ok(None),
+            result => result,
+        }
     }
 
     /// Returns the proxy's current Dataplane.

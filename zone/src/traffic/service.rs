@@ -6,8 +6,11 @@ use tonic::{Request, Status, Streaming};
 use torii_index::{Index, ProxyId};
 use torii_proto::torii::traffic::v1::proxy_traffic_server::{ProxyTraffic, ProxyTrafficServer};
 use torii_proto::torii::traffic::v1::{ProxyTrafficReport, TrafficAck};
+use torii_runtime::blocking_pool;
+use torii_translate::Translator;
 
 use super::TrafficCounters;
+use super::report::{ServedNames, check_counts};
 use super::table::CountedGateway;
 use crate::proxies::admin_stream::decode_node;
 use crate::proxies::admission::ProxyAdmission;
@@ -43,18 +46,41 @@ impl ProxyTrafficService {
     ) -> Result<(), Status> {
         let id = stream.id().clone();
         let mut gateway = self.gateway_of(&id).await;
+        let mut served = ServedNames::default();
+        self.refresh(&mut served, &id).await;
         while acks.send(Ok(TrafficAck {})).await.is_ok() {
             // A proxy deregisters before it drains. Its requests still count for its last gateway.
-            let Some(report) = stream.next_even_if_deleted().await else {
+            let Some(mut report) = stream.next_even_if_deleted().await? else {
                 break;
             };
+            check_counts(&report).map_err(Status::invalid_argument)?;
             gateway = self.gateway_of(&id).await.or(gateway);
             let gateway = gateway
                 .as_ref()
                 .ok_or_else(|| Status::failed_precondition(format!("{id} serves no gateway")))?;
+            self.refresh(&mut served, &id).await;
+            // A series is checked only once. It keeps counting requests that outlast its route.
+            let new = self.counters.lock().new_series(gateway, &mut report);
+            served.replace_unserved(new);
             self.counters.lock().record(gateway, report);
         }
         Ok(())
+    }
+
+    async fn refresh(&self, served: &mut ServedNames, id: &ProxyId) {
+        let gateway = match self.admission.engine.gateway(id.clone()).await {
+            Some((_, Some(rendered))) => Some(rendered),
+            // After a restart of the zone, an agent can report before its Envoy has reconnected.
+            Some((view, None)) if served.is_empty() => {
+                let translate = move || Translator::default().translate(&view).gateway;
+                let translated = blocking_pool::run(blocking_pool::MAX_INLINE_BYTES + 1, translate);
+                translated.await.ok()
+            }
+            _ => None,
+        };
+        if let Some(gateway) = gateway {
+            served.update(gateway);
+        }
     }
 
     /// Looks up the gateway instead of trusting the proxy, so that it cannot report for another.

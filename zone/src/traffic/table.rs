@@ -10,10 +10,8 @@ use torii_proto::torii::traffic::v1::{
 
 /// Number of steps without a request after which a series is removed: one hour.
 const RETENTION_STEPS: usize = 720;
-/// Number of further series for the ports whose routes exceed the limit.
-const MAX_OTHER_SERIES: usize = 1000;
-/// Longer than any name that Torii gives to a route or cluster.
-const MAX_NAME_BYTES: usize = 1024;
+/// Number of ports for which a gateway counts the routes beyond its share apart.
+const MAX_OTHER_SERIES: usize = 64;
 
 /// The gateway resource that a proxy serves.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -31,11 +29,35 @@ pub(super) struct SeriesKey {
     pub(super) backend: String,
 }
 
-/// The counters of all gateways.
+impl SeriesKey {
+    fn of(series: &ProxySeries) -> Self {
+        Self {
+            port: series.port,
+            route: series.route.clone(),
+            backend: service_of_cluster(&series.cluster).to_owned(),
+        }
+    }
+
+    fn other(port: u32) -> Self {
+        Self {
+            port,
+            route: OTHER_SERIES.to_owned(),
+            backend: OTHER_SERIES.to_owned(),
+        }
+    }
+
+    fn is_other(&self) -> bool {
+        self.route == OTHER_SERIES && self.backend == OTHER_SERIES
+    }
+}
+
+/// The counters of all gateways. Each gateway is entitled to an equal share of the series, and may
+/// use more while the others do not need theirs.
 #[derive(Debug)]
 pub(super) struct TrafficTable {
     gateways: BTreeMap<CountedGateway, GatewayCounters>,
-    series_count: usize,
+    /// Sum of [`GatewayCounters::named_count`].
+    named_count: usize,
     max_series: usize,
 }
 
@@ -43,6 +65,8 @@ pub(super) struct TrafficTable {
 struct GatewayCounters {
     all: StepCounter,
     series: BTreeMap<SeriesKey, StepCounter>,
+    /// Number of series that are not `(other)`. Only these count toward the limit.
+    named_count: usize,
 }
 
 /// A total, and its increase in recent steps.
@@ -80,50 +104,73 @@ impl TrafficTable {
     pub(super) fn new(max_series: usize) -> Self {
         Self {
             gateways: BTreeMap::new(),
-            series_count: 0,
+            named_count: 0,
             max_series,
         }
+    }
+
+    /// Returns the series of a report that are not counted yet.
+    pub(super) fn new_series<'a>(
+        &self,
+        gateway: &CountedGateway,
+        report: &'a mut ProxyTrafficReport,
+    ) -> Vec<&'a mut ProxySeries> {
+        let known = self.gateways.get(gateway).map(|counters| &counters.series);
+        let series = report.series.iter_mut();
+        series
+            .filter(|series| !known.is_some_and(|known| known.contains_key(&SeriesKey::of(series))))
+            .collect()
     }
 
     /// Adds a proxy's report. One that was held up adds only to the totals, because it would appear
     /// as a burst that never happened.
     pub(super) fn record(&mut self, gateway: &CountedGateway, report: ProxyTrafficReport) {
         let is_recent = u128::from(report.age_ms) <= STEP.as_millis();
-        let counters = self.gateways.entry(gateway.clone()).or_default();
+        // Taken out of the table, so that the other gateways can be changed meanwhile.
+        let mut counters = self.gateways.remove(gateway).unwrap_or_default();
+        let share = (self.max_series / (self.gateways.len() + 1)).max(1);
         for series in report.series {
-            let ProxySeries {
-                port,
-                route,
-                cluster,
-                counts,
-            } = series;
-            let other = |port| SeriesKey {
-                port,
-                route: OTHER_SERIES.to_owned(),
-                backend: OTHER_SERIES.to_owned(),
-            };
-            let has_room = |key: &SeriesKey, limit: usize| {
-                self.series_count < limit || counters.series.contains_key(key)
-            };
-            let mut key = SeriesKey {
-                port,
-                route,
-                backend: service_of_cluster(&cluster).to_owned(),
-            };
-            let is_too_long = key.route.len().max(key.backend.len()) > MAX_NAME_BYTES;
-            if is_too_long || !has_room(&key, self.max_series) {
-                key = other(port);
-                if !has_room(&key, self.max_series + MAX_OTHER_SERIES) {
-                    key = other(0);
+            let mut key = SeriesKey::of(&series);
+            if !key.is_other() && !counters.series.contains_key(&key) {
+                if self.named_count >= self.max_series && counters.named_count < share {
+                    self.evict_one_above(share);
+                }
+                if self.named_count < self.max_series {
+                    self.named_count += 1;
+                    counters.named_count += 1;
+                } else {
+                    key = SeriesKey::other(key.port);
                 }
             }
-            let counts = counts.unwrap_or_default();
+            let other_count = counters.series.len().saturating_sub(counters.named_count);
+            if key.is_other()
+                && other_count >= MAX_OTHER_SERIES
+                && !counters.series.contains_key(&key)
+            {
+                key = SeriesKey::other(0);
+            }
+            let counts = series.counts.unwrap_or_default();
             counters.all.add(&counts, is_recent);
-            let counter = counters.series.entry(key).or_insert_with(|| {
-                self.series_count += 1;
-                StepCounter::default()
-            });
+            let counter = counters.series.entry(key).or_default();
             counter.add(&counts, is_recent);
+        }
+        self.gateways.insert(gateway.clone(), counters);
+    }
+
+    /// Removes the series that has been idle the longest from the gateway that has the most, if that
+    /// one has more than `share`.
+    fn evict_one_above(&mut self, share: usize) {
+        let gateways = self.gateways.values_mut();
+        let largest = gateways.max_by_key(|gateway| gateway.named_count);
+        let Some(largest) = largest.filter(|gateway| gateway.named_count > share) else {
+            return;
+        };
+        let named = largest.series.iter().filter(|(key, _)| !key.is_other());
+        let idlest = named.max_by_key(|(_, counter)| counter.idle_steps);
+        if let Some(key) = idlest.map(|(key, _)| key.clone()) {
+            largest.series.remove(&key);
+            largest.named_count -= 1;
+            self.named_count -= 1;
         }
     }
 
@@ -132,12 +179,13 @@ impl TrafficTable {
         self.gateways.retain(|_, gateway| {
             let series = &mut gateway.series;
             series.retain(|_, counter| counter.finish_step(WINDOW_STEPS));
+            gateway.named_count = series.keys().filter(|key| !key.is_other()).count();
             gateway.all.finish_step(HISTORY_STEPS)
         });
-        self.series_count = self
+        self.named_count = self
             .gateways
             .values()
-            .map(|gateway| gateway.series.len())
+            .map(|gateway| gateway.named_count)
             .sum();
         let gateways = self.gateways.iter().map(|(id, gateway)| {
             let series = gateway
@@ -188,10 +236,14 @@ mod tests {
     use super::*;
 
     fn record(table: &mut TrafficTable, port: u32, route: &str, age_ms: u64) {
+        record_for(table, "edge", port, route, age_ms);
+    }
+
+    fn record_for(table: &mut TrafficTable, name: &str, port: u32, route: &str, age_ms: u64) {
         let gateway = CountedGateway {
             kind: "MeshGateway",
             mesh: "default".to_owned(),
-            name: "edge".to_owned(),
+            name: name.to_owned(),
         };
         let series = vec![ProxySeries {
             port,
@@ -243,11 +295,10 @@ mod tests {
     #[test]
     fn series_are_bounded_and_no_request_is_lost() {
         let mut table = TrafficTable::new(10);
-        record(&mut table, 80, &"x".repeat(2000), 0);
         for number in 0..100 {
             record(&mut table, 80, &format!("route-{number}"), 0);
         }
-        assert_eq!(table.totals().count(), 10);
+        assert_eq!(table.totals().count(), 10 + 1);
         for port in 0..5000 {
             record(&mut table, port + 1, "shop", 0);
         }
@@ -258,6 +309,21 @@ mod tests {
             .iter()
             .map(|series| requests(&series.total))
             .sum();
-        assert_eq!((sum, requests(&gateway.total)), (5101, 5101));
+        assert_eq!((sum, requests(&gateway.total)), (5100, 5100));
+    }
+
+    #[test]
+    fn gateway_gets_its_share_after_another_has_filled_table() {
+        let mut table = TrafficTable::new(10);
+        for name in ["greedy", "edge", "greedy"] {
+            for number in 0..100 {
+                record_for(&mut table, name, 80, &format!("route-{number}"), 0);
+            }
+        }
+        for name in ["greedy", "edge"] {
+            let totals = table.totals();
+            let named = totals.filter(|(gateway, key, _)| gateway.name == name && !key.is_other());
+            assert_eq!(named.count(), 5, "{name}");
+        }
     }
 }

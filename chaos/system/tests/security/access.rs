@@ -10,6 +10,7 @@ mod requests;
 mod revocation;
 mod secrets;
 mod sources;
+mod traffic;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{Ipv4Addr, SocketAddr};
