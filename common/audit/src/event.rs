@@ -24,6 +24,8 @@ pub enum EventKind {
     Login,
     /// A user logged out.
     Logout,
+    /// A zone or proxy opened the stream on which it receives its configuration and keys.
+    Connected,
     /// A client sent no credentials, or invalid ones.
     AuthenticationFailed,
     /// An authenticated client was not allowed to do something.

@@ -9,7 +9,7 @@ use crate::event::{AuditEvent, Caller, EventKind};
 
 /// The limits apply to this period.
 pub(crate) const WINDOW: Duration = Duration::from_secs(60);
-/// Maximum number of events per anonymous address.
+/// Maximum number of events per anonymous address, and per token without an actor.
 const MAX_ANONYMOUS_EVENTS: u64 = 20;
 /// Maximum number of events per authenticated caller and kind.
 const MAX_CALLER_EVENTS: u64 = 1000;
@@ -20,7 +20,7 @@ const MAX_ANONYMOUS_ADDRESSES: usize = 100;
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Client {
     Actor(String),
-    /// The ID of an expired or revoked token.
+    /// The ID of a proxy's token, or of an expired or revoked one.
     Token(String),
     Address(IpAddr),
     OtherAddresses,

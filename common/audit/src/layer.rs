@@ -18,6 +18,11 @@ use crate::note::{self, Notes, SharedNotes};
 /// The query parameters that are recorded. Others may hold a secret, as an OIDC callback does.
 const RECORDED_PARAMETERS: [&str; 4] = ["before", "dryRun", "revision", "zone"];
 
+/// Request extension with which the console refreshes an open page. The secrets in the response get
+/// no event, because opening the page had one and they do not leave the process.
+#[derive(Clone, Copy, Debug)]
+pub struct RepeatedRead;
+
 impl AuditLog {
     /// Records the requests to `router`. Add it outside of authentication and timeouts.
     pub fn layer(&self, router: Router, via: Via) -> Router {
@@ -38,11 +43,15 @@ impl Drop for PendingRequest {
     fn drop(&mut self) {
         let notes = std::mem::take(&mut *self.notes.lock());
         if let (Some(event), Some(kind)) = (self.event.take(), notes.kind) {
-            self.log.submit(AuditEvent {
-                kind,
-                reason: "the client left before the response, so the outcome is unknown".to_owned(),
-                ..with_notes(event, notes)
-            });
+            submit(
+                &self.log,
+                AuditEvent {
+                    kind,
+                    reason: "the client left before the response, so the outcome is unknown"
+                        .to_owned(),
+                    ..with_notes(event, notes)
+                },
+            );
         }
     }
 }
@@ -53,6 +62,7 @@ async fn audit(
     next: Next,
 ) -> Response {
     let request_event = describe_request(&request, via);
+    let is_repeated = request.extensions().get::<RepeatedRead>().is_some();
     let mut pending = PendingRequest {
         log: log.clone(),
         notes: SharedNotes::default(),
@@ -80,16 +90,17 @@ async fn audit(
     if !is_rejection(status) && !status.is_server_error() {
         event.reason.clear();
     }
+    let log = if is_repeated && status.is_success() {
+        AuditLog::default()
+    } else {
+        log
+    };
     let Some(kind) = kind else {
         return audit_stream(log, event, response);
     };
     event.kind = kind;
-    if status.is_client_error() || status.is_server_error() {
-        log.submit_limited(event);
-        return response;
-    }
-    if !kind.discloses_secret() {
-        log.submit(event);
+    if !kind.discloses_secret() || status.is_client_error() || status.is_server_error() {
+        submit(&log, event);
         return response;
     }
     match log.record(event.clone()).await {
@@ -102,6 +113,17 @@ async fn audit(
             });
             unavailable(error)
         }
+    }
+}
+
+/// Queues the event of a request. Any client can repeat a request that changes no resource, so
+/// those events are limited.
+fn submit(log: &AuditLog, event: AuditEvent) {
+    let mut resources = event.resources.iter();
+    if resources.any(|resource| resource.outcome.is_some()) {
+        log.submit(event);
+    } else {
+        log.submit_limited(event);
     }
 }
 

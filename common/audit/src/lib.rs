@@ -19,5 +19,6 @@ pub mod note;
 mod output;
 
 pub use event::{AuditEvent, AuditedResource, Caller, EventKind, Via};
+pub use layer::RepeatedRead;
 pub use log::{AuditLog, AuditUnavailable};
 pub use output::AuditConfig;

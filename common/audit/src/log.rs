@@ -15,7 +15,7 @@ use torii_runtime::clock;
 
 use crate::event::{AuditEvent, EventKind};
 use crate::flood::{self, FloodLimit};
-use crate::metrics::{DROPPED, FAILING, WRITTEN};
+use crate::metrics;
 use crate::output::{AuditConfig, Output};
 
 /// Maximum size of the queued lines in bytes.
@@ -34,8 +34,7 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 )]
 pub struct AuditUnavailable;
 
-/// The audit log of one process. Clones are cheap and share it. The default discards all events,
-/// which is for tests.
+/// The audit log of one process. Clones are cheap and share it. The default discards all events.
 #[derive(Clone, Debug, Default)]
 pub struct AuditLog(Option<Arc<Queue>>);
 
@@ -82,8 +81,8 @@ impl AuditLog {
             failure: Mutex::default(),
             dropped: AtomicU64::default(),
         });
-        metrics::gauge!(FAILING).set(0);
-        metrics::counter!(DROPPED).increment(0);
+        metrics::set_failing(false);
+        metrics::record_dropped(0);
         let writer_state = Arc::clone(&state);
         let thread = std::thread::Builder::new().name("audit-log".to_owned());
         let write = move || write_entries(&receiver, Output::new(config), &writer_state);
@@ -124,7 +123,7 @@ impl AuditLog {
             && queue.push(event, None).is_err()
         {
             queue.state.dropped.fetch_add(1, Ordering::Relaxed);
-            metrics::counter!(DROPPED).increment(1);
+            metrics::record_dropped(1);
         }
     }
 
@@ -205,7 +204,7 @@ impl State {
             (Some(_), None) => tracing::info!(destination, "audit log is being written again"),
             (Some(_), Some(_)) => {}
         }
-        metrics::gauge!(FAILING).set(u8::from(cause.is_some()));
+        metrics::set_failing(cause.is_some());
         *failure = cause;
     }
 
@@ -250,7 +249,7 @@ fn write_pending(
         if !waiter.is_some_and(oneshot::Sender::is_closed) {
             output.write(&entry.lines, waiter.is_some())?;
             state.set_failure(None);
-            metrics::counter!(WRITTEN).increment(1);
+            metrics::record_written();
         }
         if let Some(written) = pending.pop_front().and_then(|entry| entry.written) {
             let _ = written.send(());

@@ -2,9 +2,9 @@
 
 use torii_telemetry::metrics::{Description, Type};
 
-pub(crate) const WRITTEN: &str = "torii_audit_events_total";
-pub(crate) const DROPPED: &str = "torii_audit_dropped_events_total";
-pub(crate) const FAILING: &str = "torii_audit_log_failing";
+const WRITTEN: &str = "torii_audit_events_total";
+const DROPPED: &str = "torii_audit_dropped_events_total";
+const FAILING: &str = "torii_audit_log_failing";
 
 const DESCRIPTIONS: &[Description] = &[
     Description::new(WRITTEN, Type::Counter, "Audit events that were written."),
@@ -23,4 +23,16 @@ const DESCRIPTIONS: &[Description] = &[
 /// Registers the descriptions of this crate's metrics.
 pub fn describe() {
     torii_telemetry::metrics::describe(DESCRIPTIONS);
+}
+
+pub(crate) fn record_written() {
+    metrics::counter!(WRITTEN).increment(1);
+}
+
+pub(crate) fn record_dropped(count: u64) {
+    metrics::counter!(DROPPED).increment(count);
+}
+
+pub(crate) fn set_failing(is_failing: bool) {
+    metrics::gauge!(FAILING).set(u8::from(is_failing));
 }

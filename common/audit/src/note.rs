@@ -72,6 +72,11 @@ pub fn rejected_token(token: Option<&str>, error: &TokenError) {
     }
 }
 
+/// Notes the ID of a verified token whose owner is not known yet, as for a proxy.
+pub fn verified_token(token: &str) {
+    with(|notes| notes.caller.token_id = torii_auth::token::id(token));
+}
+
 /// Notes why the request fails. The text must not contain a secret. The last call wins.
 pub fn reason(reason: &str) {
     with(|notes| reason.clone_into(&mut notes.reason));

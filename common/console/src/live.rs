@@ -50,7 +50,9 @@ pub(crate) async fn serve_page(user: PageRequest, request: Request, next: Next) 
     }
 }
 
-async fn open_stream(user: PageRequest, request: Request, next: Next) -> Response {
+async fn open_stream(mut user: PageRequest, mut request: Request, next: Next) -> Response {
+    user.rest.is_refresh = true;
+    request.extensions_mut().insert(user.clone());
     let Some(permit) = user.console.streams.acquire(&user.session.user) else {
         return (StatusCode::SERVICE_UNAVAILABLE, "too many open pages").into_response();
     };

@@ -22,6 +22,8 @@ pub(crate) struct LocalRestClient {
     token: String,
     /// The browser's connection, which authentication marks or counts as rejected.
     peer: Option<PeerInfo>,
+    /// Whether the requests refresh a page that is already open.
+    pub(crate) is_refresh: bool,
 }
 
 impl LocalRestClient {
@@ -30,6 +32,7 @@ impl LocalRestClient {
             router: router.clone(),
             token: token.to_owned(),
             peer: extensions.get().cloned(),
+            is_refresh: false,
         }
     }
 
@@ -48,6 +51,9 @@ impl LocalRestClient {
         }
         if let Some(peer) = &self.peer {
             request = request.extension(peer.clone());
+        }
+        if self.is_refresh {
+            request = request.extension(torii_audit::RepeatedRead);
         }
         let request = request.extension(torii_audit::Via::Console);
         let request = request.body(Body::from(body));

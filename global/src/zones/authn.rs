@@ -9,6 +9,7 @@ use tonic::Status;
 use tonic::metadata::{AsciiMetadataValue, MetadataMap};
 
 use torii_api::authn::authn_layer::{Authenticator, AuthnRejection};
+use torii_audit::{EventKind, note};
 use torii_auth::rbac::{Action, check};
 use torii_auth::token::{TokenError, TokenKind, ZoneClaims};
 use torii_auth::{KeyRing, Principal, bearer_or_raw, token};
@@ -67,6 +68,12 @@ impl Authenticator for KdsServerState {
         let from = from.map(|peer| peer.remote.ip());
         let now = clock::now();
         let zone_auth = authenticate_zone(&metadata, from, &self.allowlist, &keys, now);
+        if let Ok(zone) = &zone_auth {
+            note::caller(&zone.principal);
+            if head.uri.path().ends_with("/GlobalToZoneSync") {
+                note::kind(EventKind::Connected);
+            }
+        }
         zone_auth.map_err(|rejection| {
             if let Some(zone) = zone_of_expired_or_revoked_token(&metadata, &rejection) {
                 self.shared.record_rejection(&zone, &rejection.to_string());
@@ -127,6 +134,7 @@ fn verify_credentials(
         .map(bearer_or_raw)
         .map_err(|_| malformed("the `authorization` header is not valid ASCII"))?;
     Principal::zone(token, zone, keys, now)
+        .inspect_err(|error| note::rejected_token(Some(token), error))
 }
 
 impl ZoneAuthError {

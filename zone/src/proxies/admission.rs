@@ -15,6 +15,7 @@ use torii_ads::{Admission, FirstRequest, ProxyStatusTable, ProxyStream};
 use torii_api::authn::authn_layer::{Authenticator, AuthnRejection};
 use torii_api::resources::write::{WriteRequest, write};
 use torii_api::{Api, Precondition, Problem, ReauthError, TokenKeys};
+use torii_audit::{EventKind, note};
 use torii_auth::{DataplaneClaims, ProxyToken, TokenError, TokenKind, bearer_or_raw, token};
 use torii_index::ProxyId;
 use torii_proto::envoy::google::protobuf::Struct;
@@ -108,7 +109,14 @@ impl Authenticator for ProxyAdmission {
         } else {
             self.verify(token)
         };
+        if verified.is_ok() {
+            note::verified_token(token);
+            if head.uri.path().ends_with("AggregatedResources") {
+                note::kind(EventKind::Connected);
+            }
+        }
         verified.map_err(|error| {
+            note::rejected_token(Some(token), &error);
             if let (TokenError::Expired { .. }, Some(id)) = (&error, token_subject(token)) {
                 self.record_rejection(&id, &error.to_string());
             }

@@ -16,7 +16,7 @@ use base64::engine::general_purpose::STANDARD;
 use prost::Message as _;
 use serde_json::json;
 
-use torii_audit::{EventKind, note};
+use torii_audit::note;
 use torii_auth::tls::{CertificateInfo, certificates_from_pem};
 use torii_auth::{DataplaneToken, ProxyToken, TokenError};
 use torii_proto::kuma::mesh::v1alpha1::dataplane::networking::gateway::GatewayType;
@@ -97,7 +97,6 @@ impl IntoResponse for BootstrapRejection {
     fn into_response(self) -> Response {
         match &self {
             Self::Unauthenticated(error) => {
-                note::kind(EventKind::AuthenticationFailed);
                 note::reason(&error.to_string());
             }
             Self::Forbidden(text) => note::reason(text),
@@ -133,10 +132,12 @@ async fn handle(
     let caller = BootstrapCaller::parse(&body).map_err(|_| BootstrapRejection::Malformed)?;
     let token = bootstrap.authenticate(&caller).inspect_err(|rejection| {
         if let BootstrapRejection::Unauthenticated(error) = rejection {
+            note::rejected_token(Some(&caller.token), error);
             let remote = peer.map(|peer| peer.remote);
             rejections.record(error.reason(), remote, &error.to_string());
         }
     })?;
+    note::verified_token(&caller.token);
     drop(permit);
     if let Some(peer) = peer {
         peer.mark_authenticated();

@@ -104,6 +104,9 @@ fn child(parent: u32) -> u32 {
 /// Returns the space that the files in a directory occupy. Files may disappear meanwhile.
 fn disk_bytes(dir: &Path) -> u64 {
     let entries = fs::read_dir(dir).into_iter().flatten().flatten();
+    // The audit file grows by design, until it is rotated.
+    let entries =
+        entries.filter(|entry| !entry.file_name().to_string_lossy().starts_with("audit.log"));
     let sizes = entries.map(|entry| match entry.metadata() {
         Ok(metadata) if metadata.is_dir() => disk_bytes(&entry.path()),
         Ok(metadata) => metadata.blocks() * 512,
