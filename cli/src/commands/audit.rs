@@ -1,5 +1,9 @@
 //! `torii audit`.
 
+mod events;
+
+use std::path::PathBuf;
+
 use clap::Args;
 use jiff::Timestamp;
 use torii_resource::{ResourceKey, Revision};
@@ -20,14 +24,19 @@ Every change is recorded with its revision, time, actor and affected resources. 
 earlier records, so tampering is detectable. This command always verifies the hash chain and exits with code 1 if it is
 broken. Store the latest hash elsewhere, and pass it to --verify-hash later to check that history was not rewritten.
 
+Logins, denials, backups and reads of secrets are audit events, which each control plane process writes to a file of its
+own, with the token ID and the source address. The default is audit.log in its data directory. --events reads such files.
+
 Examples:
   torii audit                                 show the latest changes
   torii audit meshgateway edge-gateway        for one resource; `torii get … --revision N` shows an earlier version
   torii audit --actor 'user ann' --since 2h
   torii audit -o json > audit.json            export all retained records
-  torii audit --verify-hash 5f0c…             check that the chain contains this hash";
+  torii audit --verify-hash 5f0c…             check that the chain contains this hash
+  torii audit secret tls --events audit.log   who read or changed a Secret
+  kubectl logs POD -c zone | torii audit --events - --since 1h";
 
-/// Show who changed what, and verify the audit log's integrity
+/// Show who changed or read what, and verify the audit log's integrity
 #[derive(Args, Debug)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct Audit {
@@ -45,6 +54,10 @@ pub(crate) struct Audit {
     /// Show only changes by this actor, e.g. 'user ann' or 'zone east'
     #[arg(long, value_name = "ACTOR")]
     actor: Option<String>,
+
+    /// Show the audit events in these files instead, merged by time. `-` is standard input
+    #[arg(long, value_name = "FILE", num_args = 1.., conflicts_with_all = ["after", "verify_hash", "stale"])]
+    events: Vec<PathBuf>,
 
     /// Show only changes after this revision
     #[arg(long, value_name = "REVISION", default_value_t = 0)]
@@ -84,14 +97,17 @@ const INDENT: &str = "    ";
 impl Audit {
     pub(crate) async fn run(self, terminal: Terminal) -> Result<Exit, Failure> {
         let filter = self.filter()?;
-        let client = connect(&self.connection, terminal)?.stale(self.stale);
-        let log = AuditLog::read(&client, Revision(self.after)).await?;
-        let verified = audit::verify(log.previous_hash, &log.records);
         let limit = match (self.limit, self.output) {
             (Some(limit), _) => limit,
             (None, OutputFormat::Table) => DEFAULT_LIMIT,
             (None, _) => usize::MAX,
         };
+        if !self.events.is_empty() {
+            return events::show(&self.events, &filter, limit, self.output, terminal);
+        }
+        let client = connect(&self.connection, terminal)?.stale(self.stale);
+        let log = AuditLog::read(&client, Revision(self.after)).await?;
+        let verified = audit::verify(log.previous_hash, &log.records);
         let records: Vec<&AuditRecord> = log
             .records
             .iter()
@@ -154,13 +170,16 @@ struct AuditFilter {
 impl AuditFilter {
     fn matches(&self, record: &AuditRecord) -> bool {
         let actor = self.actor.as_ref().is_none_or(|actor| *actor == record.by);
-        let kind = self.kind.is_none_or(|kind| {
-            record.affects(|changed| match &self.key {
-                Some(key) => changed == key,
-                None => changed.kind.as_str() == kind,
-            })
-        });
+        let kind = self.kind.is_none() || record.affects(|changed| self.selects(changed));
         actor && kind && self.not_before.is_none_or(|from| record.time >= from)
+    }
+
+    /// Returns whether `key` is of the selected kind or, if there is one, the selected resource.
+    fn selects(&self, key: &ResourceKey) -> bool {
+        match &self.key {
+            Some(selected) => key == selected,
+            None => Some(key.kind.as_str()) == self.kind,
+        }
     }
 }
 
