@@ -12,3 +12,9 @@ address: 127.0.0.1
 
 # OpenID Connect providers for `torii login`, the console and CI jobs.
 # oidc-config: /etc/torii/oidc.yaml
+
+# Audit events go to audit.log in the data directory. To keep more of them, and apart from the data, use the service's
+# log directory. The file is rotated at this size in MiB. Use 0 to leave that to logrotate.
+# audit-log: /var/log/torii/global-audit.log
+# audit-log-max-size: 100
+# audit-log-max-backups: 9

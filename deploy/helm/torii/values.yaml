@@ -151,6 +151,14 @@ controlPlane:
     requests:
       cpu: 20m
       memory: 64Mi
+  auditLog:
+    # Destination of audit events. With `stdout`, the cluster's log collector gets them from the `global` and `zone`
+    # containers. With `file`, they are written to `audit.log` in the data directory.
+    output: stdout
+    # Size in MiB at which the file is rotated.
+    maxSize: 20
+    # Number of rotated files to keep.
+    maxBackups: 4
   # Additional environment variables for the control plane containers. `TORII_GLOBAL_*` and `TORII_ZONE_*` variables set
   # the flags of `torii global run` and `torii zone run`.
   envVars: {}

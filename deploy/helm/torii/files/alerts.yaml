@@ -91,6 +91,12 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: 'A {{ $labels.role }} control plane is rejecting writes because its disk is full'
+      - alert: ToriiAuditLogFailing
+        expr: torii_audit_log_failing == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: 'A {{ $labels.role }} control plane cannot write its audit log, and refuses logins, tokens, backups and reads of secrets'
       - alert: ToriiStoreInconsistent
         expr: torii_store_inconsistent_nodes > 0
         labels: {severity: critical}

@@ -107,8 +107,18 @@ readinessProbe:
   value: {{ . | quote }}
 {{- end }}
 {{- /* Transparent huge pages would multiply idle memory use. */}}
-{{- $allocator := dict "MIMALLOC_ALLOW_THP" "0" }}
-{{- range $name, $value := mergeOverwrite $allocator (.Values.controlPlane.envVars | default dict) }}
+{{- $defaults := dict "MIMALLOC_ALLOW_THP" "0" }}
+{{- /* `helm upgrade --reuse-values` from an earlier chart has no auditLog. */}}
+{{- $auditLog := .Values.controlPlane.auditLog | default dict }}
+{{- range $flag := list "TORII_GLOBAL_AUDIT_LOG" "TORII_ZONE_AUDIT_LOG" }}
+{{- if eq ($auditLog.output | default "stdout") "file" }}
+{{- $_ := set $defaults (print $flag "_MAX_SIZE") (dig "maxSize" 20 $auditLog) }}
+{{- $_ := set $defaults (print $flag "_MAX_BACKUPS") (dig "maxBackups" 4 $auditLog) }}
+{{- else }}
+{{- $_ := set $defaults $flag "-" }}
+{{- end }}
+{{- end }}
+{{- range $name, $value := mergeOverwrite $defaults (.Values.controlPlane.envVars | default dict) }}
 - name: {{ $name }}
   value: {{ $value | quote }}
 {{- end }}
