@@ -3,7 +3,9 @@
 //! The tests fail if the product has an endpoint that is missing from the [table](endpoints). A
 //! rejected call must not change any state, and its response must not reveal which resources exist.
 
+mod audit;
 mod callers;
+mod client;
 mod endpoints;
 mod expectations;
 mod requests;
