@@ -48,8 +48,8 @@ enum SelectionRule {
     Security(Tags),
     /// A Gateway API object, with its Gateways as `NAMESPACE/NAME` if its spec names all of them.
     GatewayApi(Option<Vec<String>>),
-    /// A targetRef policy that names a Gateway, as `NAMESPACE/NAME`.
-    GatewayPolicy(String),
+    /// A targetRef policy that names a Gateway, as `NAMESPACE/NAME`, or a route of any Gateway.
+    GatewayPolicy(Option<String>),
     /// All proxies of the mesh.
     Mesh,
     /// The resource does not say which proxies use it.
@@ -87,12 +87,14 @@ fn selected_tags(resource: &Resource) -> Option<Tags> {
     (!policy.is_shadow()).then_some(tags)
 }
 
-/// Returns the Gateway that the top-level reference of a policy names, if the policy is in effect.
-fn named_gateway(resource: &Resource) -> Option<String> {
+/// Returns the rule of a policy that names a Gateway or a route of Gateway API, if it is in effect.
+fn gateway_policy(resource: &Resource) -> Option<SelectionRule> {
     let kind = registry::by_name(resource.key.kind.as_str())?;
     let policy = kind.decode_target_ref_policy(resource)?;
-    let is_named = policy.target.kind == TargetKind::Gateway && !policy.is_shadow();
-    is_named.then(|| policy.target.object_name().to_string())
+    let target = &policy.target;
+    let gateway = (target.kind == TargetKind::Gateway).then(|| target.object_name().to_string());
+    let is_named = gateway.is_some() || target.kind.is_api_route();
+    (is_named && !policy.is_shadow()).then_some(SelectionRule::GatewayPolicy(gateway))
 }
 
 /// Returns the Gateways of a Gateway, or of a route whose parents are all Gateways.
@@ -145,7 +147,7 @@ impl ResourceScope {
             kind => registry::by_name(kind)
                 .and_then(|kind| kind.policy?.decode(resource).ok())
                 .map(SelectionRule::Policy)
-                .or_else(|| named_gateway(resource).map(SelectionRule::GatewayPolicy))
+                .or_else(|| gateway_policy(resource))
                 .unwrap_or(SelectionRule::Unknown),
         };
         let is_from_zone = resource.label(label::ORIGIN) == Some("zone");
@@ -248,8 +250,11 @@ impl ResourceScope {
                     })
             }
             SelectionRule::GatewayPolicy(gateway) => {
-                let mut tags = proxy.tags.iter();
-                tags.any(|tags| tags.get(GATEWAY_TAG) == Some(gateway))
+                let mut served = proxy.tags.iter().filter_map(|tags| tags.get(GATEWAY_TAG));
+                served.any(|served| match gateway {
+                    Some(gateway) => gateway == served,
+                    None => proxy.state != ProxyState::Disconnected,
+                })
             }
             SelectionRule::Mesh => true,
             SelectionRule::Security(_) | SelectionRule::Unknown => {
