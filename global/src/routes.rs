@@ -22,7 +22,7 @@ use torii_api::inspect::{self, InsightSnapshot};
 use torii_api::{AuthenticatedRequest, Problem, Routes, UrlPath, inspect::proxy_query};
 use torii_api_types::status as document;
 use torii_api_types::status::{PropagationStatus, SecretPlacement, Status};
-use torii_auth::rbac::Action;
+use torii_auth::rbac::{AccessVerb, Action, Target};
 use torii_reconcile::ReconcileStatus;
 use torii_resource::kinds::{Zone, ZoneIngress};
 use torii_resource::meta::label;
@@ -104,7 +104,14 @@ async fn list_secret_placements(
     Extension(state): Extension<Arc<GlobalRouteState>>,
     request: AuthenticatedRequest,
 ) -> Result<Response, Problem> {
-    request.require(Action::ReadResource(Access::Admin))?;
+    let permissions = request.permissions();
+    for kind in ["Secret", "TLSSecret"] {
+        permissions.require(
+            AccessVerb::Read,
+            &Target::all(kind),
+            "list where secrets are",
+        )?;
+    }
     let view = state.store.view();
     let placements = blocking_pool::run(blocking_pool::MAX_INLINE_BYTES + 1, move || {
         zones::secret_placements(&view)

@@ -2,7 +2,7 @@
 
 use clap::Args;
 use serde_json::Value;
-use torii_resource::{Scope, gateway_api, registry, schema};
+use torii_resource::{Scope, registry, schema};
 
 use crate::error::{Exit, Failure};
 use crate::output::print;
@@ -59,7 +59,7 @@ fn render_kinds() -> String {
             (true, false) => "global",
             (false, _) => "zone",
         };
-        let effect = if kind.is_json() && !gateway_api::is_kind(kind.name) {
+        let effect = if kind.is_json() && !registry::is_torii_only(kind.name) {
             "none"
         } else {
             "applied"

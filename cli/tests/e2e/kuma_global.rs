@@ -170,7 +170,7 @@ fn assert_kuma_compatible(state: &State, recording: &[Value]) {
         .collect();
     let extra_types: Vec<_> = types
         .difference(&kuma_types)
-        .filter(|name| !torii_resource::gateway_api::is_kind(name))
+        .filter(|name| !torii_resource::registry::is_torii_only(name))
         .collect();
     assert_eq!(
         extra_types,

@@ -10,9 +10,11 @@ use futures::future::BoxFuture;
 use tokio_util::sync::CancellationToken;
 
 use torii_audit::AuditLog;
+use torii_auth::{Identity, Permissions};
 use torii_resource::{Mode, Resource, ResourceKey, Revision};
 use torii_store::{Change, Store, View};
 
+use crate::authn::authz::AccessPolicyCache;
 use crate::login::OidcProviders;
 use crate::resources::projected_state::ProjectedState;
 use crate::resources::watch::WatchEventCache;
@@ -127,6 +129,8 @@ pub struct Api {
     pub mode: Arc<Mode>,
     /// Keys for signing and verifying tokens.
     pub keys: TokenKeys,
+    /// The roles and bindings in `store`.
+    pub(crate) access: Arc<AccessPolicyCache>,
     /// Mode-specific admission hooks.
     pub admission_hooks: Arc<dyn AdmissionHooks>,
     /// Waits for a second replica of each write. `None` if the store itself is replicated.
@@ -158,6 +162,7 @@ impl Api {
     /// Creates the state of an HTTPS API with no admission hooks and a 30 s request timeout.
     pub fn new(store: Store, mode: Mode, keys: TokenKeys, server_info: ServerInfo) -> Self {
         Self {
+            access: Arc::new(AccessPolicyCache::new(&store)),
             store,
             mode: Arc::new(mode),
             keys,
@@ -173,6 +178,11 @@ impl Api {
             audit_log: AuditLog::default(),
             watch_cache: Arc::default(),
         }
+    }
+
+    /// Returns what a caller may do according to this node's latest state.
+    pub fn permissions(&self, identity: &Identity) -> Permissions {
+        self.access.permissions(identity)
     }
 
     /// Sets the token that is canceled on shutdown.

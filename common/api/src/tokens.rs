@@ -12,10 +12,11 @@ use std::time::Duration;
 
 use axum::response::{IntoResponse, Response};
 use http::{HeaderValue, StatusCode, header};
+use jiff::Timestamp;
 use serde::de::DeserializeOwned;
 use torii_api_types::tokens::{DataplaneTokenRequest, UserTokenRequest, ZoneTokenRequest};
 use torii_auth::token::TEN_YEARS;
-use torii_auth::{Action, DataplaneRole, duration};
+use torii_auth::{DataplaneRole, duration};
 use torii_resource::Violations;
 
 use crate::authn::authz;
@@ -41,7 +42,6 @@ const REASON_UNPRINTABLE: &str =
 )]
 pub(crate) async fn issue_dataplane_token(request: AuthenticatedRequest) -> Response {
     respond(&request, async {
-        authz::check(&request.identity, Action::GenerateDataplaneToken)?;
         let Some(body) = parse_body::<DataplaneTokenRequest>(&request)? else {
             return Ok(None);
         };
@@ -62,6 +62,7 @@ pub(crate) async fn issue_dataplane_token(request: AuthenticatedRequest) -> Resp
         check_printable("name", names.into_iter().chain(tags), &mut violations);
         let lifetime = parse_lifetime(&body.valid_for, Some(TEN_YEARS), &mut violations);
         reject_violations(violations)?;
+        authz::tokens::check_dataplane(&request.permissions(), &request.api.mode, &body)?;
         sign::dataplane_token(&request, body, lifetime)
             .await
             .map(Some)
@@ -82,7 +83,6 @@ pub(crate) async fn issue_dataplane_token(request: AuthenticatedRequest) -> Resp
 )]
 pub(crate) async fn issue_zone_token(request: AuthenticatedRequest) -> Response {
     respond(&request, async {
-        authz::check(&request.identity, Action::GenerateZoneToken)?;
         let Some(body) = parse_body::<ZoneTokenRequest>(&request)? else {
             return Ok(None);
         };
@@ -97,6 +97,7 @@ pub(crate) async fn issue_zone_token(request: AuthenticatedRequest) -> Response 
         check_printable("zone", scopes.chain([&body.zone]), &mut violations);
         let lifetime = parse_lifetime(&body.valid_for, Some(TEN_YEARS), &mut violations);
         reject_violations(violations)?;
+        authz::tokens::check_zone(&request.permissions(), &body)?;
         sign::zone_token(&request, body, lifetime).await.map(Some)
     })
     .await
@@ -115,7 +116,6 @@ pub(crate) async fn issue_zone_token(request: AuthenticatedRequest) -> Response 
 )]
 pub(crate) async fn issue_user_token(request: AuthenticatedRequest) -> Response {
     respond(&request, async {
-        authz::check(&request.identity, Action::GenerateUserToken)?;
         let Some(body) = parse_body::<UserTokenRequest>(&request)? else {
             return Ok(None);
         };
@@ -131,6 +131,11 @@ pub(crate) async fn issue_user_token(request: AuthenticatedRequest) -> Response 
         check_printable("groups", body.groups.iter().flatten(), &mut violations);
         let lifetime = parse_lifetime(&body.valid_for, None, &mut violations);
         reject_violations(violations)?;
+        let policy = request.api.access.at(&request.api.store.view());
+        let expires = Timestamp::now()
+            .saturating_add(lifetime)
+            .unwrap_or(Timestamp::MAX);
+        authz::tokens::check_user(&policy, &request.principal, &body, expires)?;
         sign::user_token(&request, body, lifetime).await.map(Some)
     })
     .await

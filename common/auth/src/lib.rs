@@ -19,7 +19,9 @@ pub mod validity;
 pub use keyring::{KeyRing, NoSigningKey};
 pub use keys::{KeyError, PublicKey, SigningKey, TokenFamily};
 pub use principal::{DataplaneToken, Principal, ProxyToken, ZoneProxyToken};
-pub use rbac::{Action, Identity, PermissionDenied, check};
+pub use rbac::{
+    AccessPolicy, AccessVerb, Action, Identity, PermissionDenied, Permissions, Target, check,
+};
 pub use token::{
     Claims, DataplaneClaims, DataplaneRole, IssueError, NodeClaims, TokenError, TokenKind,
     UserClaims, ZoneClaims, ZoneScope, bearer, bearer_or_raw,

@@ -2,6 +2,16 @@
 //! [`Identity`].
 //!
 //! Access is denied by default. Anonymous callers have no permissions, even on loopback.
+//!
+//! What a user may do comes from the roles and bindings in an [`AccessPolicy`] (decision 032).
+//! [`Permissions::check`] admits a request to a route, and [`Permissions::decide`] judges each
+//! [`Target`] that the request then acts on.
+
+mod grant;
+mod permissions;
+mod policy;
+mod qualifier;
+mod target;
 
 use std::fmt;
 use std::net::IpAddr;
@@ -9,11 +19,19 @@ use std::net::IpAddr;
 use torii_resource::Access;
 
 use crate::token::ZoneScope;
+pub use grant::Grant;
+pub use permissions::Permissions;
+pub use policy::AccessPolicy;
+pub use target::Target;
+use target::{KindSet, kind_set};
+pub use torii_resource::kinds::access_role::{AUTHENTICATED_GROUP as AUTHENTICATED, AccessVerb};
 
-/// Name and group of the admin user (control-plane-api §8.1).
+/// Name and group of the admin user (control-plane-api §8.1). The group may do everything, whatever
+/// the bindings are.
 pub const ADMIN: &str = "mesh-system:admin";
-/// The group that contains every user with a valid token.
-pub const AUTHENTICATED: &str = "mesh-system:authenticated";
+
+const ADMIN_HINT: &str = "requires a rule that allows access ADMINISTER, as the role `admin` has, or the group `mesh-system:admin`";
+const INTERNAL_HINT: &str = "internal resources are not exposed by the API";
 
 /// The identity of a caller.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -67,8 +85,9 @@ impl Identity {
         Self::User { name, groups }
     }
 
-    /// Returns whether this is a user in the admin group.
-    pub fn is_admin(&self) -> bool {
+    /// Returns whether this is a user in the group [`ADMIN`]. Bindings can make other users admins
+    /// too: see [`Permissions::is_admin`].
+    pub fn is_in_admin_group(&self) -> bool {
         matches!(self, Self::User { groups, .. } if groups.iter().any(|group| group == ADMIN))
     }
 }
@@ -92,15 +111,19 @@ impl fmt::Display for Identity {
 pub enum Action {
     /// Discovery endpoints such as `GET /`, `/policies` and `/_resources`.
     ReadIndex,
-    /// GET of a resource or list whose kind has this access level.
+    /// Reading some resources of a kind with this access level. The handler must check each one.
     ReadResource(Access),
-    /// PUT or DELETE of a resource whose kind has this access level.
+    /// Writing some resources of a kind with this access level. The write path checks each one.
     WriteResource(Access),
-    /// GET of status, overviews and insights.
+    /// GET of overviews, insights and other reports that can describe any resource.
     ReadStatus,
-    /// Reading a proxy's Envoy configuration (`…/xds`, `…/_config`), and explaining how it routes a
-    /// request.
+    /// GET of status, counters or explanations. The handler must leave out the resources that the
+    /// caller may not read.
+    ReadScopedStatus,
+    /// Reading the Envoy configuration or statistics of some proxies. The handler must check each one.
     ReadProxyConfig,
+    /// `PUT /torii/gateway-api/deployments`: `torii-kube` reports the addresses of Gateways.
+    ReportDeployments,
     /// `GET /config`: the control plane's configuration.
     ReadControlPlaneConfig,
     /// `POST /tokens/user`.
@@ -109,6 +132,8 @@ pub enum Action {
     GenerateZoneToken,
     /// `POST /tokens/dataplane`.
     GenerateDataplaneToken,
+    /// Revoking tokens and rotating their signing keys.
+    ManageTokens,
     /// `torii zone accept-global`: resets the cluster ID and revision that a zone has recorded for
     /// its global control plane.
     AcceptGlobal,
@@ -135,11 +160,18 @@ pub enum Action {
     Peer,
 }
 
-/// The callers that are allowed to perform an action. `AllUsers` includes admins.
+/// The callers that are allowed to perform an action. Every class of users includes the admins.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Role {
+enum Callers {
     Admins,
     AllUsers,
+    /// Users with a rule, however limited, for one of these actions on a kind of this access level.
+    /// [`Access::Open`] stands for any kind.
+    WithAny(&'static [AccessVerb], Access),
+    /// Users with an unlimited rule for this action.
+    With(AccessVerb),
+    /// Users who may read everything but secrets.
+    Viewers,
     Zones,
     Proxies,
     Nodes,
@@ -148,31 +180,43 @@ enum Role {
 }
 
 /// The permission table. The match is exhaustive, so every new action needs an entry.
-const fn required_role(action: Action) -> Role {
+const fn required_callers(action: Action) -> Callers {
+    use AccessVerb as Verb;
+    const fn with_any(verbs: &'static [AccessVerb]) -> Callers {
+        Callers::WithAny(verbs, Access::Open)
+    }
     match action {
-        Action::ReadIndex => Role::AllUsers,
-        Action::ReadResource(Access::Open) => Role::AllUsers,
-        Action::ReadResource(Access::Admin) => Role::Admins,
-        Action::ReadResource(Access::Internal) => Role::DenyAll,
-        Action::WriteResource(Access::Open | Access::Admin) => Role::Admins,
-        Action::WriteResource(Access::Internal) => Role::DenyAll,
-        Action::ReadStatus => Role::AllUsers,
-        Action::ReadProxyConfig => Role::AllUsers,
-        Action::ReadControlPlaneConfig => Role::AllUsers,
-        Action::GenerateUserToken => Role::Admins,
-        Action::GenerateZoneToken => Role::Admins,
-        Action::GenerateDataplaneToken => Role::Admins,
-        Action::AcceptGlobal => Role::Admins,
-        Action::AcceptZone => Role::Admins,
-        Action::ManageMembers => Role::Admins,
-        Action::Join => Role::JoiningNodes,
-        Action::ReadAudit => Role::Admins,
-        Action::ManageStore => Role::Admins,
-        Action::Kds => Role::Zones,
-        Action::Bootstrap => Role::Proxies,
-        Action::Ads => Role::Proxies,
-        Action::Register => Role::Proxies,
-        Action::Peer => Role::Nodes,
+        Action::ReadIndex => Callers::AllUsers,
+        Action::ReadResource(Access::Internal) => Callers::DenyAll,
+        Action::ReadResource(access) => Callers::WithAny(&[Verb::Read], access),
+        Action::WriteResource(Access::Internal) => Callers::DenyAll,
+        Action::WriteResource(access) => {
+            Callers::WithAny(&[Verb::Create, Verb::Update, Verb::Delete], access)
+        }
+        Action::ReadStatus => Callers::Viewers,
+        Action::ReadScopedStatus => with_any(&[Verb::Read]),
+        Action::ReadProxyConfig => {
+            with_any(&[Verb::ViewConfigDump, Verb::ViewStats, Verb::ViewClusters])
+        }
+        Action::ReportDeployments => Callers::Admins,
+        Action::ReadControlPlaneConfig => Callers::AllUsers,
+        Action::GenerateUserToken => with_any(&[Verb::GenerateUserToken]),
+        Action::GenerateZoneToken => {
+            with_any(&[Verb::GenerateZoneToken, Verb::GenerateZoneCpToken])
+        }
+        Action::GenerateDataplaneToken => with_any(&[Verb::GenerateDataplaneToken]),
+        Action::ManageTokens => Callers::Admins,
+        Action::AcceptGlobal => Callers::Admins,
+        Action::AcceptZone => Callers::Admins,
+        Action::ManageMembers => Callers::Admins,
+        Action::Join => Callers::JoiningNodes,
+        Action::ReadAudit => Callers::With(Verb::ViewAuditLog),
+        Action::ManageStore => Callers::Admins,
+        Action::Kds => Callers::Zones,
+        Action::Bootstrap => Callers::Proxies,
+        Action::Ads => Callers::Proxies,
+        Action::Register => Callers::Proxies,
+        Action::Peer => Callers::Nodes,
     }
 }
 
@@ -183,36 +227,51 @@ pub struct PermissionDenied {
     /// The caller's identity.
     pub identity: String,
     /// The denied action.
-    pub action: &'static str,
-    hint: &'static str,
+    pub action: String,
+    hint: String,
     /// Whether the caller is unauthenticated, which maps to HTTP 401 instead of 403.
     pub anonymous: bool,
 }
 
-/// Checks that `identity` is allowed to perform `action`.
+/// Checks that `identity` is allowed to perform `action` without any binding, as on the ports that
+/// serve no users.
 ///
 /// # Errors
 /// Returns [`PermissionDenied`], which names the required credential.
 pub fn check(identity: &Identity, action: Action) -> Result<(), PermissionDenied> {
-    let role = required_role(action);
-    let allowed = match (role, identity) {
-        (Role::AllUsers, Identity::User { .. }) => true,
-        (Role::Admins, Identity::User { .. }) => identity.is_admin(),
-        (Role::Zones, Identity::Zone { .. }) => true,
-        (Role::Proxies, Identity::Dataplane { .. } | Identity::ZoneProxy { .. }) => true,
-        (Role::Nodes, Identity::Node) => true,
-        (Role::JoiningNodes, Identity::JoiningNode { .. }) => true,
-        _ => false,
-    };
-    if allowed {
-        return Ok(());
+    Permissions::new(identity, Vec::new()).check(action)
+}
+
+impl Permissions {
+    /// Checks that the caller is allowed to perform `action`.
+    ///
+    /// # Errors
+    /// Returns [`PermissionDenied`], which names the required rule or credential.
+    pub fn check(&self, action: Action) -> Result<(), PermissionDenied> {
+        let callers = required_callers(action);
+        let allowed = match (callers, &self.identity) {
+            (Callers::AllUsers, Identity::User { .. }) => true,
+            (Callers::Admins, _) => self.is_admin(),
+            (Callers::WithAny(verbs, access), _) => {
+                let kinds = match access {
+                    Access::Open => KindSet::MAX,
+                    _ => kind_set(|kind| kind.descriptor.access == access),
+                };
+                self.is_admin() || verbs.iter().any(|verb| self.has_any(*verb, kinds))
+            }
+            (Callers::With(verb), _) => self.allows(verb, &Target::other()),
+            (Callers::Viewers, _) => self.can_read_everything(),
+            (Callers::Zones, Identity::Zone { .. }) => true,
+            (Callers::Proxies, Identity::Dataplane { .. } | Identity::ZoneProxy { .. }) => true,
+            (Callers::Nodes, Identity::Node) => true,
+            (Callers::JoiningNodes, Identity::JoiningNode { .. }) => true,
+            _ => false,
+        };
+        if allowed {
+            return Ok(());
+        }
+        Err(self.denied(action.describe(), callers.hint()))
     }
-    Err(PermissionDenied {
-        identity: identity.to_string(),
-        action: action.describe(),
-        hint: role.hint(),
-        anonymous: *identity == Identity::Anonymous,
-    })
 }
 
 impl Action {
@@ -221,7 +280,10 @@ impl Action {
             Self::ReadIndex => "read the index",
             Self::ReadResource(_) => "read resources of this kind",
             Self::WriteResource(_) => "write resources of this kind",
-            Self::ReadStatus => "read status",
+            Self::ReadStatus => "read reports about all resources",
+            Self::ReadScopedStatus => "read status",
+            Self::ReportDeployments => "report the deployments of Gateways",
+            Self::ManageTokens => "revoke tokens or rotate their keys",
             Self::ReadProxyConfig => "read proxy configuration",
             Self::ReadControlPlaneConfig => "read the control plane configuration",
             Self::GenerateUserToken => "generate user tokens",
@@ -242,13 +304,29 @@ impl Action {
     }
 }
 
-impl Role {
-    const fn hint(self) -> &'static str {
-        match self {
+impl Callers {
+    fn hint(self) -> String {
+        let text = match self {
             Self::AllUsers => {
                 "send a user token as `Authorization: Bearer …` (`torii generate user-token`)"
             }
-            Self::Admins => "requires a user token with the group `mesh-system:admin`",
+            Self::Admins => ADMIN_HINT,
+            Self::WithAny(verbs, access) => {
+                let verbs: Vec<_> = verbs.iter().map(AccessVerb::to_string).collect();
+                let types = if access == Access::Admin {
+                    ", and that lists the secret's type"
+                } else {
+                    ""
+                };
+                return format!(
+                    "requires a rule that allows access {}{types}",
+                    verbs.join(" or ")
+                );
+            }
+            Self::With(verb) => return format!("requires a rule that allows access {verb}"),
+            Self::Viewers => {
+                "requires a rule that allows access READ without limits, as the role `viewer` has"
+            }
             Self::Zones => {
                 "requires a token for this zone with the scope `cp` (`torii generate zone-token`)"
             }
@@ -257,8 +335,9 @@ impl Role {
             }
             Self::Nodes => "requires a certificate issued by the cluster CA",
             Self::JoiningNodes => "requires a join token (`torii global members add`)",
-            Self::DenyAll => "internal resources are not exposed by the API",
-        }
+            Self::DenyAll => INTERNAL_HINT,
+        };
+        text.to_owned()
     }
 }
 
@@ -275,7 +354,10 @@ mod tests {
         Action::WriteResource(Access::Admin),
         Action::WriteResource(Access::Internal),
         Action::ReadStatus,
+        Action::ReadScopedStatus,
         Action::ReadProxyConfig,
+        Action::ReportDeployments,
+        Action::ManageTokens,
         Action::ReadControlPlaneConfig,
         Action::GenerateUserToken,
         Action::GenerateZoneToken,
@@ -294,10 +376,11 @@ mod tests {
     ];
 
     fn allowed(identity: &Identity) -> Vec<Action> {
+        let permissions = AccessPolicy::new([]).permissions(identity);
         ACTIONS
             .iter()
             .copied()
-            .filter(|action| check(identity, *action).is_ok())
+            .filter(|action| permissions.check(*action).is_ok())
             .collect()
     }
 
@@ -320,6 +403,7 @@ mod tests {
                 Action::ReadIndex,
                 Action::ReadResource(Access::Open),
                 Action::ReadStatus,
+                Action::ReadScopedStatus,
                 Action::ReadProxyConfig,
                 Action::ReadControlPlaneConfig,
             ]
@@ -328,7 +412,7 @@ mod tests {
         assert!(!denied.anonymous);
         assert_eq!(
             denied.to_string(),
-            "user jo is not allowed to write resources of this kind: requires a user token with the group `mesh-system:admin`"
+            "user jo is not allowed to write resources of this kind: requires a rule that allows access CREATE or UPDATE or DELETE"
         );
     }
 
@@ -356,7 +440,7 @@ mod tests {
 
     #[test]
     fn admin_name_without_admin_group_is_not_admin() {
-        assert!(!Identity::user(ADMIN.to_owned(), Vec::new()).is_admin());
+        assert!(!Identity::user(ADMIN.to_owned(), Vec::new()).is_in_admin_group());
     }
 
     #[test]

@@ -346,7 +346,7 @@ fn is_supported_by_variant(resource: &Resource, variant: Variant) -> bool {
     }
 
     // A Kuma zone could subscribe to these kinds only by lying, and a TLSSecret holds a private key.
-    if gateway_api::is_kind(resource.key.kind.as_str()) {
+    if registry::is_torii_only(resource.key.kind.as_str()) {
         return variant.is_torii();
     }
     if !variant.is_torii() && names_kubernetes_object(resource) {

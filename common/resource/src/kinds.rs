@@ -1,5 +1,6 @@
 //! The resource kinds, one module each. The modules of JSON kinds also have the types of their specs.
 
+pub mod access_role;
 mod circuit_breaker;
 pub mod collector_address;
 mod config;
@@ -55,6 +56,7 @@ mod zone;
 mod zone_egress;
 mod zone_ingress;
 
+pub use access_role::{AccessRole, AccessRoleBinding};
 pub use circuit_breaker::CircuitBreaker;
 pub use config::{Config, TRUST_BUNDLE_CONFIG, VIP_CONFIG_PREFIX};
 pub use dataplane::Dataplane;

@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use std::str::FromStr;
 
 use crate::kind::{ComputedLabels, Descriptor, Mode, Scope};
-use crate::kinds::{Dataplane, ExternalService};
+use crate::kinds::{Dataplane, ExternalService, access_role};
 use crate::meta::{ResourceKey, label};
 use crate::registry::KindEntry;
 use crate::violation::Violations;
@@ -104,6 +104,10 @@ pub fn check(
         && let Err(reason) = zone_scope::check(descriptor, mode, value)
     {
         violations.add(label_path(label::ZONES), reason);
+    }
+    if access_role::is_kind(descriptor.name) && user_labels.contains_key(label::KDS_SYNC) {
+        let reason = "is not allowed on this kind, because zones must allow the same as the global control plane";
+        violations.add(label_path(label::KDS_SYNC), reason);
     }
     for (label, reason) in tunnel::check(descriptor, user_labels, mode) {
         violations.add(label_path(label), reason);

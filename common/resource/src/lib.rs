@@ -24,6 +24,7 @@ pub mod redact;
 pub mod registry;
 pub mod schema;
 pub mod secret_refs;
+pub mod served_hostnames;
 pub mod service_state;
 pub mod targetref;
 pub mod tunnel;

@@ -11,8 +11,8 @@ use crate::kind::Scope;
 use crate::kinds::mesh_multi_zone_service::MeshMultiZoneServiceSpec;
 use crate::kinds::mesh_service::MeshServiceSpec;
 use crate::kinds::{MeshMultiZoneService, MeshService};
-use crate::labels::{ENV_KUBERNETES, ORIGIN_GLOBAL};
-use crate::meta::{Resource, label};
+use crate::labels::{ENV_KUBERNETES, Labels, ORIGIN_GLOBAL};
+use crate::meta::{Resource, ResourceKey, label};
 use crate::registry;
 use crate::registry::KindEntry;
 use crate::targetref::{PolicyRole, TargetKind, TargetRef};
@@ -36,6 +36,31 @@ fn application_namespace(resource: &Resource) -> Option<String> {
     let namespace = resource.label(label::NAMESPACE);
     let namespace = namespace.filter(|_| resource.name_in_zone() != resource.display_name());
     namespace.map(str::to_owned)
+}
+
+/// Returns the namespace to which a resource is confined. The Universal format lets an author set any
+/// label, so this requires the name and all labels that the namespace would have given it.
+pub fn confining_namespace<'a>(
+    kind: &KindEntry,
+    key: &'a ResourceKey,
+    labels: &Labels,
+    spec: &[u8],
+) -> Option<&'a str> {
+    let (name, namespace) = key.name.rsplit_once('.')?;
+    if !kind.descriptor.is_json() || labels.get(label::NAMESPACE) != Some(namespace) {
+        return None;
+    }
+    let given = BTreeMap::from(labels);
+    let (mut expected, mut violations) = (given.clone(), Violations::new());
+    set_labels(
+        kind,
+        name,
+        Some(namespace),
+        spec,
+        &mut expected,
+        &mut violations,
+    );
+    (violations.is_empty() && expected == given).then_some(namespace)
 }
 
 /// Decodes a MeshService. One in an application namespace selects only the Dataplanes there.

@@ -17,6 +17,8 @@ use crate::{gateway_api, json_kind, kinds};
 /// Every kind that this build supports, sorted by name.
 // Not a `const`, because each crate that used it would compile every decoder again.
 pub static KINDS: &[KindEntry] = &[
+    KindEntry::json::<kinds::AccessRole>(),
+    KindEntry::json::<kinds::AccessRoleBinding>(),
     KindEntry::json::<gateway_api::BackendService>(),
     KindEntry::json::<gateway_api::BackendTLSPolicy>(),
     KindEntry::json::<gateway_api::CABundle>(),
@@ -82,12 +84,17 @@ pub static KINDS: &[KindEntry] = &[
     KindEntry::new::<kinds::ZoneIngress>(),
 ];
 
-/// Returns the kinds without those of Gateway API, which have no `kuma.io` CRD and which Kuma's
-/// control planes and tools do not know.
+/// Returns the kinds for which [`is_torii_only`] is false.
 pub fn kuma_kinds() -> impl Iterator<Item = &'static KindEntry> {
     KINDS
         .iter()
-        .filter(|kind| !gateway_api::is_kind(kind.descriptor.name))
+        .filter(|kind| !is_torii_only(kind.descriptor.name))
+}
+
+/// Returns whether a kind has no `kuma.io` CRD and is unknown to Kuma's control planes and tools:
+/// those of Gateway API, and roles and their bindings.
+pub fn is_torii_only(kind: &str) -> bool {
+    gateway_api::is_kind(kind) || kinds::access_role::is_kind(kind)
 }
 
 /// Looks up a kind by its type name. Case-sensitive, as in YAML and on the wire.
@@ -237,6 +244,11 @@ impl KindEntry {
         )
     }
 
+    /// Returns whether the Universal format has the kind's fields under `spec`, not at the top level.
+    pub fn has_spec_field(&self) -> bool {
+        self.descriptor.is_json() && !kinds::access_role::is_kind(self.descriptor.name)
+    }
+
     /// Returns whether Torii only stores the kind and syncs it to Kuma zones.
     pub fn is_stored_only(&self) -> bool {
         self.stored_only
@@ -275,7 +287,14 @@ impl KindEntry {
     ) -> Result<ValidatedSpec, prost::DecodeError> {
         match self.validator {
             Validator::Message { validate, .. } => validate(spec, context),
-            Validator::Json { validate, .. } => Ok(validate(spec, self.json_schema(), context)),
+            Validator::Json { validate, .. } => {
+                let validated = validate(spec, self.json_schema(), context);
+                Ok(ValidatedSpec {
+                    violations: self.universal_paths(validated.violations),
+                    strict_violations: self.universal_paths(validated.strict_violations),
+                    ..validated
+                })
+            }
         }
     }
 
@@ -286,8 +305,26 @@ impl KindEntry {
     pub fn warnings(&self, spec: &[u8]) -> Result<Violations, prost::DecodeError> {
         match self.validator {
             Validator::Message { warnings, .. } => warnings(spec),
-            Validator::Json { warnings, .. } => Ok(warnings(spec, self.json_schema())),
+            Validator::Json { warnings, .. } => {
+                Ok(self.universal_paths(warnings(spec, self.json_schema())))
+            }
         }
+    }
+
+    /// Removes `spec.` from the field paths of a JSON kind that has no such field.
+    fn universal_paths(&self, violations: Violations) -> Violations {
+        if self.has_spec_field() {
+            return violations;
+        }
+        let mut renamed = Violations::new();
+        for violation in violations {
+            let field = &violation.field;
+            renamed.add(
+                field.strip_prefix("spec.").unwrap_or(field),
+                violation.reason,
+            );
+        }
+        renamed
     }
 
     /// Returns the canonical encoding of a spec: maps are sorted, and default values and unknown

@@ -56,7 +56,7 @@ pub fn universal(kind: &KindEntry) -> Value {
         properties["mesh"] = json!({"readOnly": true, "description": "Ignored."});
     }
     let spec = spec(kind, SchemaDialect::JsonSchema);
-    let (mut document, required) = if kind.descriptor.is_json() {
+    let (mut document, required) = if kind.has_spec_field() {
         let document = json!({
             "type": "object",
             "properties": {"spec": spec},

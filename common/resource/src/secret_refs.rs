@@ -8,8 +8,10 @@ use torii_proto::kuma::mesh::v1alpha1 as kuma;
 use torii_proto::kuma::system::v1alpha1::DataSource;
 use torii_proto::kuma::system::v1alpha1::data_source::Type;
 
+use crate::gateway_api::{self, TLSSecret};
+use crate::json_kind::JsonKind as _;
 use crate::kind::Kind as _;
-use crate::kinds::{ExternalService, Mesh, MeshGateway};
+use crate::kinds::{ExternalService, Mesh, MeshGateway, Secret};
 use crate::meta::ResourceKey;
 use crate::tags::{self, Tags, match_rank};
 use crate::{mesh_ca, registry};
@@ -64,7 +66,7 @@ pub fn may_reference_secrets(kind: &str) -> bool {
 }
 
 fn is_kuma_json_kind(kind: &str) -> bool {
-    !crate::gateway_api::is_kind(kind)
+    !registry::is_torii_only(kind)
         && registry::by_name(kind).is_some_and(|kind| kind.descriptor.is_json())
 }
 
@@ -72,6 +74,11 @@ fn is_kuma_json_kind(kind: &str) -> bool {
 /// references it.
 pub fn is_token_secret(name: &str) -> bool {
     name.starts_with(TOKEN_SECRET_PREFIX)
+}
+
+/// Returns whether this is the certificate or key of a mesh's builtin CA.
+pub fn is_builtin_ca_secret(name: &str) -> bool {
+    name.contains(".ca-builtin-")
 }
 
 /// Returns the Secrets in its mesh that a resource references, each with the proxies that need it
@@ -102,6 +109,85 @@ pub fn referenced_by(key: &ResourceKey, spec: &[u8]) -> BTreeMap<String, SecretC
             with_consumers(strings, SecretConsumers::AnyProxy)
         }
         _ => BTreeMap::new(),
+    }
+}
+
+/// A secret, or several, that a resource puts to use.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum SecretUse {
+    /// A Secret of the resource's mesh, or a TLSSecret.
+    One(ResourceKey),
+    /// Every TLSSecret of the resource's namespace.
+    WholeNamespace,
+}
+
+/// Returns the secrets that a resource of any kind uses, or lets others use. Unlike
+/// [`referenced_by`], it returns only what the spec marks as a reference. `namespace` is that of a
+/// Gateway API object.
+pub fn used_by(key: &ResourceKey, namespace: &str, spec: &[u8]) -> Vec<SecretUse> {
+    let kind = key.kind.as_str();
+    let in_mesh = |name: &str| {
+        let mesh = if kind == Mesh::DESCRIPTOR.name {
+            &key.name
+        } else {
+            &key.mesh
+        };
+        SecretUse::One(ResourceKey::of::<Secret>(mesh, name))
+    };
+    if registry::by_name(kind).is_none_or(|kind| !kind.descriptor.is_json()) {
+        return referenced_by(key, spec)
+            .keys()
+            .map(|name| in_mesh(name))
+            .collect();
+    }
+    // Most specs refer to no secret. Parsing has removed the escapes of letters.
+    let text = String::from_utf8_lossy(spec);
+    if !text.contains("ecret") && !text.contains("ertificateRef") {
+        return Vec::new();
+    }
+    let tls_secret = |name: &str, other: Option<&str>| {
+        let name = format!("{name}.{}", other.unwrap_or(namespace));
+        SecretUse::One(ResourceKey::new(TLSSecret::DESCRIPTOR.name, "", &name))
+    };
+    let certificate = |reference: &Value| {
+        Some(tls_secret(
+            reference["name"].as_str()?,
+            reference["namespace"].as_str(),
+        ))
+    };
+    let is_gateway_api = gateway_api::is_kind(kind);
+    let mut found = Vec::new();
+    let spec: Value = serde_json::from_slice(spec).unwrap_or_default();
+    visit_fields(&spec, &mut |field, value| {
+        let items = value.as_array().into_iter().flatten();
+        match (is_gateway_api, field) {
+            (false, "secret") => found.extend(value.as_str().map(in_mesh)),
+            (false, "secretRef") => found.extend(value["name"].as_str().map(in_mesh)),
+            (true, "certificateRefs") => found.extend(items.filter_map(certificate)),
+            (true, "clientCertificateRef") => found.extend(certificate(value)),
+            (true, "to") => {
+                let grants = items.filter(|item| item["kind"] == "Secret");
+                found.extend(grants.map(|item| match item["name"].as_str() {
+                    None | Some("") => SecretUse::WholeNamespace,
+                    Some(name) => tls_secret(name, None),
+                }));
+            }
+            _ => {}
+        }
+    });
+    found
+}
+
+fn visit_fields(value: &Value, visit: &mut impl FnMut(&str, &Value)) {
+    match value {
+        Value::Array(items) => items.iter().for_each(|item| visit_fields(item, visit)),
+        Value::Object(fields) => {
+            for (name, field) in fields {
+                visit(name, field);
+                visit_fields(field, visit);
+            }
+        }
+        _ => {}
     }
 }
 

@@ -192,7 +192,7 @@ fn ca_status(
         CaRotationPhase::Complete => Vec::new(),
         _ => plan::pending_nodes(view, &applied, members.names().iter().map(String::as_str)),
     };
-    let pending_clients = if phase == CaRotationPhase::Trust && request.identity.is_admin() {
+    let pending_clients = if phase == CaRotationPhase::Trust && request.permissions().is_admin() {
         let zones = shared.all_zones(view);
         let keys = request.api.keys.load();
         let mut tokens = unexpired_tokens(view, &keys, clock::now());

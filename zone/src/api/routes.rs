@@ -24,7 +24,7 @@ use torii_auth::Validity;
 use torii_auth::rbac::Action;
 use torii_reconcile::ReconcileStatus;
 use torii_resource::meta::label;
-use torii_resource::{Access, Mode, Revision};
+use torii_resource::{Mode, Revision};
 use torii_runtime::{Shutdown, ShutdownReason, clock};
 use torii_store::{Outcome, Store};
 use utoipa_axum::routes;
@@ -73,7 +73,7 @@ pub(crate) fn zone_routes() -> Routes {
         .route(Action::ManageStore, || routes!(get_standby_snapshot))
         .route(Action::ManageStore, || routes!(record_standby_revision))
         .route(Action::ManageStore, || routes!(hand_over))
-        .route(Action::WriteResource(Access::Open), || {
+        .route(Action::ReportDeployments, || {
             routes!(put_gateway_deployments)
         })
         .merge(torii_api::gateway_api_status::routes())
@@ -110,7 +110,7 @@ async fn put_gateway_deployments(
     Extension(state): Extension<Arc<ZoneRouteState>>,
     request: AuthenticatedRequest,
 ) -> Result<Response, Problem> {
-    request.require(Action::WriteResource(Access::Open))?;
+    request.require(Action::ReportDeployments)?;
     let list: Vec<GatewayDeployment> = serde_json::from_slice(&request.body)
         .map_err(|error| Problem::bad_request(format!("invalid list of deployments: {error}")))?;
     state.gateway_api.set_deployments(&list).await?;

@@ -23,7 +23,7 @@ const MAX_PAGE_SIZE: usize = 1000;
 pub(crate) fn note_route(route: &RestRoute) {
     match (&route.method, route.action) {
         // Explaining a request is a POST that only reads.
-        (&Method::GET, _) | (_, Action::ReadProxyConfig) => {}
+        (&Method::GET, _) | (_, Action::ReadProxyConfig | Action::ReadScopedStatus) => {}
         (_, Action::WriteResource(_)) => note::kind(EventKind::Write),
         _ => note::kind(EventKind::Admin),
     }

@@ -1,39 +1,54 @@
-//! Maps API operations to the permissions that they require. The permission table is in
-//! `torii_auth`.
+//! Maps API operations to the permissions that they require. The permission table and the decision
+//! function are in `torii_auth::rbac`.
 
-use torii_auth::{Action, Identity};
+mod cache;
+pub(crate) mod tokens;
+pub(crate) mod write;
+
+use torii_auth::{AccessVerb, Permissions, Target};
 use torii_resource::redact::RedactionMode;
-use torii_resource::{Access, Descriptor};
+use torii_resource::{Descriptor, Resource, ResourceKey};
 
 use crate::server::problem::Problem;
+pub(crate) use cache::AccessPolicyCache;
 
-/// Checks a permission. Fails with 401 for anonymous callers and 403 otherwise.
-pub(crate) fn check(identity: &Identity, action: Action) -> Result<(), Problem> {
-    torii_auth::check(identity, action).map_err(Problem::from)
+/// Checks that the caller may read at least some resources of a kind.
+pub(crate) fn check_list(permissions: &Permissions, kind: &Descriptor) -> Result<(), Problem> {
+    if permissions.allows_some(AccessVerb::Read, kind.name) {
+        return Ok(());
+    }
+    let mut target = Target::all(kind.name);
+    (target.name, target.mesh) = (None, None);
+    let action = format!("read resources of type {}", kind.name);
+    Err(permissions.missing_rule("READ", &target, &action).into())
 }
 
-/// Checks that the caller may read resources of a kind.
-pub(crate) fn check_read(identity: &Identity, kind: &Descriptor) -> Result<(), Problem> {
-    check(identity, Action::ReadResource(kind.access)).map_err(|problem| with_kind(problem, kind))
-}
-
-/// Checks that the caller may write resources of a kind.
-pub(crate) fn check_write(identity: &Identity, kind: &Descriptor) -> Result<(), Problem> {
-    check(identity, Action::WriteResource(kind.access)).map_err(|problem| with_kind(problem, kind))
+/// Checks that the caller may read `stored`, or learn that nothing has this key. The error is the
+/// same in both cases.
+pub(crate) fn check_get(
+    permissions: &Permissions,
+    key: &ResourceKey,
+    stored: Option<&Resource>,
+) -> Result<(), Problem> {
+    let target = Target::key(key);
+    let is_allowed = match stored {
+        Some(stored) => permissions.can_read(stored),
+        None => permissions.can_see_absence(&target),
+    };
+    if is_allowed {
+        return Ok(());
+    }
+    Err(permissions
+        .missing_rule("READ", &target, &format!("read {key}"))
+        .into())
 }
 
 /// Returns the caller's redaction mode. Inline private keys are visible only to callers who may
-/// read Secrets.
-pub(crate) fn redaction_mode(identity: &Identity) -> RedactionMode {
-    match torii_auth::check(identity, Action::ReadResource(Access::Admin)) {
-        Ok(()) => RedactionMode::Shown,
-        Err(_) => RedactionMode::Masked,
-    }
-}
-
-fn with_kind(problem: Problem, kind: &Descriptor) -> Problem {
-    Problem {
-        detail: format!("{} (type {:?})", problem.detail, kind.name),
-        ..problem
+/// read every Secret.
+pub(crate) fn redaction_mode(permissions: &Permissions) -> RedactionMode {
+    if permissions.allows(AccessVerb::Read, &Target::all("Secret")) {
+        RedactionMode::Shown
+    } else {
+        RedactionMode::Masked
     }
 }

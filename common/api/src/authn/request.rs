@@ -8,13 +8,12 @@ use futures::{Stream, StreamExt as _};
 use http::{HeaderMap, Method, Uri};
 use http_body_util::{BodyExt as _, LengthLimitError, Limited};
 use jiff::Timestamp;
-use torii_auth::{Action, Identity, Principal};
+use torii_auth::{Action, Identity, Permissions, Principal};
 use torii_resource::ResourceKey;
 use torii_store::{AdminOperation, Outcome};
 
 use crate::api::Api;
 use crate::authn::authenticate::token_rejection;
-use crate::authn::authz;
 use crate::authn::reauth::wait_until_invalid;
 use crate::resources::write::CommittedWrite;
 use crate::server::problem::Problem;
@@ -52,12 +51,29 @@ impl AuthenticatedRequest {
     /// # Errors
     /// Returns 403 if permission is denied, or 401 if the caller is anonymous.
     pub fn require(&self, action: Action) -> Result<(), Problem> {
-        authz::check(&self.identity, action)
+        Ok(self.permissions().check(action)?)
     }
 
-    /// Terminates a long-lived response when the caller's token expires or is revoked, or on
-    /// shutdown.
+    /// Returns what the caller may do now.
+    pub fn permissions(&self) -> Permissions {
+        self.api.permissions(&self.identity)
+    }
+
+    /// Terminates a long-lived response when the caller's token expires or is revoked, on shutdown,
+    /// or in place of the first item after the caller has lost a permission.
     pub fn while_authorized<S: Stream>(&self, stream: S) -> impl Stream<Item = S::Item> + use<S> {
+        let (api, identity) = (self.api.clone(), self.identity.clone());
+        let initial = self.permissions();
+        let stream = stream
+            .take_while(move |_| std::future::ready(api.permissions(&identity).includes(&initial)));
+        self.while_authenticated(stream)
+    }
+
+    /// Like [`Self::while_authorized`], for a stream that follows the caller's permissions itself.
+    pub(crate) fn while_authenticated<S: Stream>(
+        &self,
+        stream: S,
+    ) -> impl Stream<Item = S::Item> + use<S> {
         let ended = Box::pin(wait_until_invalid(
             self.principal.clone(),
             self.api.keys.clone(),

@@ -14,7 +14,7 @@ use torii_auth::Action;
 use torii_proto::kuma::mesh::v1alpha1::mesh::mesh_services::Mode as ServicesMode;
 use torii_resource::kinds::{Dataplane, ExternalService, Mesh, MeshGateway, VirtualOutbound};
 use torii_resource::tags::SERVICE;
-use torii_resource::{Access, Kind, ParsedResource, ResourceKey};
+use torii_resource::{Kind, ParsedResource, ResourceKey};
 use torii_runtime::blocking_pool;
 use torii_store::View;
 use torii_vip::{ConflictReason, HostnameConflict, HostnameProvider, HostnameSources, validation};
@@ -36,7 +36,7 @@ use crate::server::problem::Problem;
     ),
 )]
 pub(crate) async fn read(request: AuthenticatedRequest) -> Result<Response, Problem> {
-    request.require(Action::ReadResource(Access::Open))?;
+    request.require(Action::ReadStatus)?;
     let view = requested_view(&request).await?;
     let revision = view.revision();
     let mode = request.api.mode.clone();
@@ -59,7 +59,8 @@ pub(crate) async fn conflict_warnings(
     intents: &[WriteIntent],
 ) -> Vec<String> {
     let needs_scan = |intent: &WriteIntent| matches!(&intent.op, WriteOp::Put(resource) if may_conflict(resource));
-    if !intents.iter().any(needs_scan) {
+    // The warnings name the other resources that want a hostname.
+    if !intents.iter().any(needs_scan) || !request.permissions().can_read_everything() {
         return Vec::new();
     }
     let written = intents.iter().map(|intent| intent.key().clone()).collect();

@@ -11,7 +11,7 @@ use torii_api_types::inspect::policies::{
 };
 use torii_api_types::parameters::ConsistencyParameter;
 use torii_api_types::resources::ResourceList;
-use torii_auth::Action;
+use torii_auth::{AccessVerb, Action, Target};
 use torii_resource::kinds::{Dataplane, MeshGateway};
 use torii_resource::{Resource, ResourceKey, Scope, registry};
 use torii_runtime::blocking_pool;
@@ -140,10 +140,14 @@ async fn find_policy(
 ) -> Result<(View, ResourceKey), Problem> {
     let kind = registry::by_plural(plural).filter(|kind| kind.descriptor.scope == Scope::Mesh);
     let kind = kind.ok_or_else(|| Problem::not_found(title::RETRIEVE))?;
-    authz::check_read(&request.identity, &kind.descriptor)?;
     let view = current_view(request).await?;
-    require_mesh(&view, mesh)?;
     let key = ResourceKey::new(kind.descriptor.name, mesh, name);
+    authz::check_get(
+        &request.permissions(),
+        &key,
+        view.get(&key).map(Arc::as_ref),
+    )?;
+    require_mesh(&view, mesh)?;
     if view.get(&key).is_none() {
         return Err(Problem::not_found(title::RETRIEVE));
     }
@@ -166,7 +170,12 @@ async fn policy_values(
     UrlPath((mesh, name)): UrlPath<(String, String)>,
     request: AuthenticatedRequest,
 ) -> Result<Response, Problem> {
-    request.require(Action::ReadProxyConfig)?;
+    let target = Target::other().in_mesh(&mesh);
+    request.permissions().require(
+        AccessVerb::ViewConfigDump,
+        &target,
+        "read the policies of a proxy",
+    )?;
     let (view, zone) = (current_view(&request).await?, local_zone(&request));
     let dataplane = find_dataplane(&view, &mesh, &name)?;
     scan_mesh(move || Policies::for_mesh(&view, &mesh, &zone).values(&dataplane)).await

@@ -15,8 +15,9 @@ use torii_api_types::gateway_routes::{GatewayRouteList, RouteListParameters};
 use torii_api_types::parameters::{ConfigDumpParameter, ZoneParameter};
 use torii_api_types::proxy_config::{EnvoyConfigDump, ProxyConfig, ProxyConfigByType};
 use torii_audit::{EventKind, note};
-use torii_auth::Action;
+use torii_auth::{AccessVerb, Action, PermissionDenied, Permissions, Target};
 use torii_proto::torii::status::v1::query::Subject;
+use torii_proto::torii::status::v1::{AdminPage, AdminRequest};
 use torii_proto::torii::status::v1::{ConfigForm, ConfigQuery, RoutesQuery};
 use torii_resource::Kind as _;
 use torii_resource::kinds::{ZoneEgress, ZoneIngress};
@@ -292,11 +293,27 @@ pub(super) async fn run_query(
     subject: Subject,
     request: &AuthenticatedRequest,
 ) -> Result<Response, Problem> {
-    request.require(Action::ReadProxyConfig)?;
+    authorize(&request.permissions(), &subject)?;
     if matches!(subject, Subject::Config(_)) {
         note::kind(EventKind::ProxyConfigRead);
     }
     queries.0(subject, request.parameter("zone").map(str::to_owned)).await
+}
+
+fn authorize(permissions: &Permissions, subject: &Subject) -> Result<(), PermissionDenied> {
+    let (verb, mesh) = match subject {
+        Subject::Config(query) => (AccessVerb::ViewConfigDump, Some(&query.mesh)),
+        Subject::Routes(query) => (AccessVerb::ViewConfigDump, Some(&query.mesh)),
+        Subject::Admin(query) => match query.request.as_ref().map(AdminRequest::page) {
+            Some(AdminPage::Stats) => (AccessVerb::ViewStats, Some(&query.mesh)),
+            Some(AdminPage::Clusters) => (AccessVerb::ViewClusters, Some(&query.mesh)),
+            _ => (AccessVerb::ViewConfigDump, Some(&query.mesh)),
+        },
+        _ => (AccessVerb::ViewConfigDump, None),
+    };
+    let mut target = Target::other();
+    target.mesh = Some(mesh.map_or("*", String::as_str));
+    permissions.require(verb, &target, "inspect this proxy")
 }
 
 fn limited_body(request: &AuthenticatedRequest) -> Result<Vec<u8>, Problem> {

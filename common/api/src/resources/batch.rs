@@ -8,13 +8,12 @@ use axum::response::Response;
 use http::StatusCode;
 pub use torii_api_types::batch::{AppliedBatch, AppliedDocument};
 use torii_api_types::parameters::{DryRunParameter, OwnerParameters, WriteHeaders};
-use torii_auth::Action;
 use torii_resource::format::ParsedDocument;
 use torii_resource::kinds::TrafficPermission;
 use torii_resource::labels::OWNER;
 use torii_resource::violation::MAX_LISTED;
 use torii_resource::{
-    Access, Kind as _, Outcome, ParsedResource, Resource, ResourceKey, Revision, defaults,
+    Kind as _, Outcome, ParsedResource, Resource, ResourceKey, Revision, defaults,
 };
 use torii_store::View;
 
@@ -50,9 +49,6 @@ const TITLE: &str = "Could not process the resources";
 )]
 pub(crate) async fn apply(request: AuthenticatedRequest) -> Result<Response, RequestRejection> {
     http_errors::require_yaml_or_json(&request.headers)?;
-    // Reject read-only clients before parsing. Per-kind permissions are checked once the kinds are
-    // known.
-    authz::check(&request.identity, Action::WriteResource(Access::Open))?;
     let owner = parse_owner(&request)?;
     let batch = decode::parse_on_blocking_pool(&request.body, |body| {
         decode::decode_documents(body).map(|entries| ParsedBatch::from_documents(entries, owner))
@@ -82,7 +78,7 @@ pub(crate) async fn execute(
             WriteOp::Put(written) => {
                 key_usage::replacement_warning(&request.api, written, &batch.intents).await
             }
-            WriteOp::Delete(key) => key_usage::check_delete(&request.api, key).await?,
+            WriteOp::Delete(key) => key_usage::check_delete(request, key).await?,
         };
         let warning = warning.map(|warning| format!("{}: {warning}", intent.key()));
         batch.warnings.extend(warning);
@@ -150,9 +146,9 @@ fn default_permission_warnings(
     let removed = superseded.filter(|(key, spec)| {
         key.kind.as_str() == TrafficPermission::DESCRIPTOR.name
             && !written.contains(key)
-            && view
-                .get(key)
-                .is_some_and(|stored| defaults::is_unmodified(stored, spec))
+            && view.get(key).is_some_and(|stored| {
+                defaults::is_unmodified(stored, spec) && request.permissions().can_read(stored)
+            })
     });
     let warnings = removed.map(|(key, _)| {
         format!("{key}: this default no longer applies, as in Kuma. With mTLS, a service now accepts only the clients that a MeshTrafficPermission allows")
@@ -221,13 +217,19 @@ fn dry_run_response(
     batch: &ParsedBatch,
     results: Vec<DryRunResult>,
 ) -> Response {
-    let redaction = authz::redaction_mode(&request.identity);
-    let to_json = |resource: &Resource| redact::universal(resource, redaction);
+    let permissions = request.permissions();
+    let redaction = authz::redaction_mode(&permissions);
+    // A caller may be allowed to write a secret without reading it.
+    let to_json = |resource: &Resource| {
+        permissions
+            .can_read(resource)
+            .then(|| redact::universal(resource, redaction))
+    };
     let documents = batch.result_indexes().zip(results);
     let documents = documents.map(|(index, result)| {
         let (before, after) = (
-            result.before.as_deref().map(to_json),
-            result.after.as_ref().map(to_json),
+            result.before.as_deref().and_then(to_json),
+            result.after.as_ref().and_then(to_json),
         );
         AppliedDocument::new(index, &result.key, result.outcome).with_contents(before, after)
     });
@@ -349,7 +351,7 @@ impl ParsedBatch {
         let scope = PruneScope {
             mode: &request.api.mode,
             view: before,
-            caller: &request.identity,
+            caller: &request.permissions(),
         };
         let kept = owner.map(|owner| owner.kept_warnings(scope, &self.intents));
         let mut warnings = kept.unwrap_or_default();
@@ -367,8 +369,7 @@ impl ParsedBatch {
     }
 
     async fn add_gateway_warnings(&mut self, request: &AuthenticatedRequest) {
-        let view = request.api.store.view();
-        let mut warnings = gateway_warnings::for_intents(view, &self.intents).await;
+        let mut warnings = gateway_warnings::for_intents(request, &self.intents).await;
         truncate_list(&mut warnings, |omitted| format!("and {omitted} more"));
         self.warnings.extend(warnings);
     }

@@ -8,11 +8,17 @@ use torii_resource::{Resource, ResourceKey, Revision, Stamp};
 use torii_runtime::blocking_pool;
 use torii_store::View;
 
+use crate::authn::request::AuthenticatedRequest;
 use crate::resources::plan::{WriteIntent, WriteOp};
 
-/// Returns the warnings that involve the resources that `intents` write. `view` may be from before
-/// or after the write.
-pub(crate) async fn for_intents(view: View, intents: &[WriteIntent]) -> Vec<String> {
+/// Returns the warnings that involve the resources that `intents` write. Call it before or after
+/// the write. Resources that the caller may not read are not considered.
+pub(crate) async fn for_intents(
+    request: &AuthenticatedRequest,
+    intents: &[WriteIntent],
+) -> Vec<String> {
+    let (view, permissions) = (request.api.store.view(), request.permissions());
+    let reads_all = permissions.can_read_everything();
     let changes: BTreeMap<ResourceKey, Option<Arc<Resource>>> = intents
         .iter()
         .filter(|intent| KINDS.contains(&intent.key().kind.as_str()))
@@ -25,6 +31,7 @@ pub(crate) async fn for_intents(view: View, intents: &[WriteIntent]) -> Vec<Stri
     let mut resources: Vec<Arc<Resource>> = stored
         .flatten()
         .filter(|stored| !changes.contains_key(&stored.key))
+        .filter(|stored| reads_all || permissions.can_read(stored))
         .chain(changes.values().flatten())
         .cloned()
         .collect();

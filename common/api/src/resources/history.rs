@@ -8,13 +8,13 @@ use std::sync::Arc;
 use axum::response::Response;
 use http::StatusCode;
 use torii_api_types::parameters::{DryRunParameter, WriteHeaders};
-use torii_auth::{Action, TokenFamily};
+use torii_auth::{Permissions, TokenFamily};
 use torii_resource::kinds::{Config, GlobalSecret, Mesh};
 use torii_resource::labels::OWNER;
 use torii_resource::meta::label;
 use torii_resource::violation::Violations;
 use torii_resource::{
-    Access, Kind as _, Mode, ParsedResource, Resource, ResourceKey, Revision, Scope, registry,
+    Kind as _, Mode, ParsedResource, Resource, ResourceKey, Revision, Scope, registry,
 };
 use torii_store::{Outcome, ResourceChange, View};
 
@@ -50,11 +50,11 @@ pub(crate) async fn changes(
     request: AuthenticatedRequest,
 ) -> Result<Response, Problem> {
     let changes = net_changes(&request, &revisions).await?;
-    let redaction = authz::redaction_mode(&request.identity);
-    let readable = changes.iter().filter(|change| {
-        let kind = registry::by_name(change.key.kind.as_str());
-        kind.is_some_and(|kind| authz::check_read(&request.identity, &kind.descriptor).is_ok())
-    });
+    let permissions = request.permissions();
+    let redaction = authz::redaction_mode(&permissions);
+    let readable = changes
+        .iter()
+        .filter(|change| can_read(&permissions, change));
     let documents = readable.enumerate().map(|(index, change)| {
         let to_json = |resource: &Option<Arc<Resource>>| {
             resource
@@ -96,7 +96,6 @@ pub(crate) async fn undo(
     UrlPath(revisions): UrlPath<String>,
     request: AuthenticatedRequest,
 ) -> Result<Response, Problem> {
-    request.require(Action::WriteResource(Access::Open))?;
     let mut changes = net_changes(&request, &revisions).await?;
     let view = current_view(&request).await?;
     changes.retain(|change| {
@@ -107,6 +106,21 @@ pub(crate) async fn undo(
             "nothing to undo: revision {revisions} has no user changes on this control plane other than to credentials, which are never undone"
         );
         return Err(Problem::new(StatusCode::CONFLICT, UNDO_TITLE, detail));
+    }
+    // Every later response can name the resources.
+    let permissions = request.permissions();
+    let can_read_current = |key| {
+        view.get(key)
+            .is_none_or(|current| permissions.can_read(current))
+    };
+    if !changes
+        .iter()
+        .all(|change| can_read(&permissions, change) && can_read_current(&change.key))
+    {
+        let hint = "requires a rule that allows access READ for every resource that it changed";
+        return Err(permissions
+            .denied(&format!("undo revision {revisions}"), hint)
+            .into());
     }
     let mut intents = Vec::new();
     let mut conflicts = Vec::new();
@@ -131,6 +145,12 @@ pub(crate) async fn undo(
         });
     }
     batch::execute(&request, ParsedBatch::from_intents(intents)).await
+}
+
+/// Returns whether the caller may read both sides of a change.
+fn can_read(permissions: &Permissions, change: &ResourceChange) -> bool {
+    let mut versions = change.before.iter().chain(&change.after);
+    versions.all(|resource| permissions.can_read(resource))
 }
 
 /// Returns whether a user made the change on this control plane. Self-registered proxies and

@@ -14,9 +14,7 @@ use crate::resources::write::{self, CommittedWrite, MetadataUpdates, WriteReques
 use crate::resources::{batch, gateway_warnings, owner_label};
 use crate::server::http_errors::{self, RequestRejection};
 use crate::tokens::key_usage;
-use crate::{
-    authn::authz, resources::decode, resources::ownership, resources::probe_warning, server::json,
-};
+use crate::{resources::decode, resources::ownership, resources::probe_warning, server::json};
 
 /// Creates or replaces a resource.
 pub(crate) async fn put(
@@ -26,7 +24,6 @@ pub(crate) async fn put(
     request: &AuthenticatedRequest,
 ) -> Result<Response, RequestRejection> {
     http_errors::require_json(&request.headers)?;
-    authz::check_write(&request.identity, kind)?;
     ownership::check_kind(&request.api.mode, kind)?;
     let precondition = Precondition::from_headers(&request.headers)?;
     let key = ResourceKey::new(kind.name, mesh, name);
@@ -56,7 +53,7 @@ pub(crate) async fn put(
         Some(&labels),
         written.outcome,
     ));
-    let related = gateway_warnings::for_intents(request.api.store.view(), &intents).await;
+    let related = gateway_warnings::for_intents(request, &intents).await;
     warnings.extend(related.into_iter().take(MAX_LISTED));
     warnings.extend(
         request
@@ -83,8 +80,7 @@ pub(crate) async fn delete(
 ) -> Result<Response, RequestRejection> {
     let precondition = Precondition::from_headers(&request.headers)?;
     let key = ResourceKey::new(kind.name, mesh, name);
-    authz::check_write(&request.identity, kind)?;
-    let key_warning = key_usage::check_delete(&request.api, &key).await?;
+    let key_warning = key_usage::check_delete(request, &key).await?;
     let before = request.api.store.view().get(&key).cloned();
     let written = write::delete(
         &request.api,

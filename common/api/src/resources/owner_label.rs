@@ -9,19 +9,19 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use jiff::Timestamp;
-use torii_auth::{Identity, TokenFamily};
+use torii_auth::{Permissions, TokenFamily};
 use torii_resource::format::{DocumentLocation, gateway_api as manifest};
-use torii_resource::kinds::{GlobalSecret, Mesh, Zone};
+use torii_resource::kinds::access_role::DEFAULT_BINDING;
+use torii_resource::kinds::{AccessRoleBinding, GlobalSecret, Mesh, Zone};
 use torii_resource::labels::{
     Labels, MANAGED_BY_GENERATOR, MANAGED_BY_KUBERNETES, OWNER, OwnerName,
 };
 use torii_resource::meta::label;
 use torii_resource::{
-    Access, Kind as _, Mode, Outcome, Resource, ResourceKey, gateway_api, registry,
+    Access, JsonKind as _, Kind as _, Mode, Outcome, Resource, ResourceKey, gateway_api, registry,
 };
 use torii_store::{Change, KeyPrecondition, Op, View};
 
-use crate::authn::authz;
 use crate::resources::ownership::{self, Verb};
 use crate::resources::plan::WriteIntent;
 use crate::resources::system_change;
@@ -127,16 +127,14 @@ impl BatchOwner {
         let kinds = registry::KINDS.iter().map(|kind| &kind.descriptor);
         kinds
             .filter(move |kind| {
-                self.prune
-                    && kind.access != Access::Internal
-                    && kind.sync.writable_in(scope.mode)
-                    && authz::check_read(scope.caller, kind).is_ok()
+                self.prune && kind.access != Access::Internal && kind.sync.writable_in(scope.mode)
             })
             .flat_map(move |kind| scope.view.list(kind.name))
             .filter(move |stored| {
                 !requested.contains(&stored.key)
                     && owner_of(&stored.labels) == Some(self.name.as_str())
                     && ownership::check_owner(scope.mode, stored, Verb::Delete).is_ok()
+                    && scope.caller.can_read(stored)
             })
     }
 }
@@ -146,7 +144,7 @@ impl BatchOwner {
 pub(crate) struct PruneScope<'a> {
     pub(crate) mode: &'a Mode,
     pub(crate) view: &'a View,
-    pub(crate) caller: &'a Identity,
+    pub(crate) caller: &'a Permissions,
 }
 
 /// Splits the description of a skipped document, `KIND NAME` or `KIND MESH/NAME`.
@@ -161,6 +159,9 @@ pub fn bulk_delete_exemption(key: &ResourceKey) -> Option<&'static str> {
     match key.kind.as_str() {
         kind if kind == Mesh::DESCRIPTOR.name => Some("that would delete everything in the mesh"),
         kind if kind == Zone::DESCRIPTOR.name => Some("that would delete the zone's resources"),
+        kind if kind == AccessRoleBinding::DESCRIPTOR.name && key.name == DEFAULT_BINDING => {
+            Some("that would give every user read access")
+        }
         kind if kind == GlobalSecret::DESCRIPTOR.name
             || TokenFamily::from_resource_key(key).is_some() =>
         {

@@ -72,7 +72,7 @@ impl WriteIntent {
     }
 
     /// Returns the key and its new spec, which is `None` for a delete.
-    fn key_and_spec(&self) -> (&ResourceKey, Option<&[u8]>) {
+    pub(crate) fn key_and_spec(&self) -> (&ResourceKey, Option<&[u8]>) {
         match &self.op {
             WriteOp::Put(parsed) => (&parsed.key, Some(&parsed.spec)),
             WriteOp::Delete(key) => (key, None),

@@ -7,6 +7,7 @@ use axum::response::Response;
 use http::{HeaderValue, StatusCode, header};
 use serde_json::Value;
 use torii_api_types::resources::ResourceList;
+use torii_auth::Target;
 use torii_resource::redact::RedactionMode;
 use torii_resource::{Descriptor, Resource, ResourceKey, Revision};
 use torii_store::{Error as StoreError, RevisionUnavailable, View};
@@ -103,14 +104,16 @@ pub(crate) async fn get(
     name: &str,
     request: &AuthenticatedRequest,
 ) -> Result<Response, Problem> {
-    authz::check_read(&request.identity, kind)?;
     let format = Format::from_request(request)?;
     let view = view_for_kind(request, kind).await?;
+    // The current permissions also apply to an earlier revision.
+    let permissions = request.permissions();
+    let key = ResourceKey::new(kind.name, mesh, name);
+    let resource = view.get(&key).map(Arc::as_ref);
+    authz::check_get(&permissions, &key, resource)?;
     require_mesh(&view, mesh)?;
-    let resource = view
-        .get(&ResourceKey::new(kind.name, mesh, name))
-        .ok_or_else(|| Problem::not_found(title::RETRIEVE))?;
-    let mut document = format.render(resource, authz::redaction_mode(&request.identity))?;
+    let resource = resource.ok_or_else(|| Problem::not_found(title::RETRIEVE))?;
+    let mut document = format.render(resource, authz::redaction_mode(&permissions))?;
     if let Some(statuses) = ServiceStatuses::for_kind(kind, &view, &request.api.mode) {
         document["status"] = statuses.of(resource);
     }
@@ -127,21 +130,30 @@ pub(crate) async fn list(
     mesh: Option<&str>,
     request: &AuthenticatedRequest,
 ) -> Result<Response, Problem> {
-    authz::check_read(&request.identity, kind)?;
     let template = match mesh {
         Some(_) => format!("/meshes/{{mesh}}/{}", kind.plural),
         None => format!("/{}", kind.plural),
     };
     let query = ListQuery::parse(&request.query, kind, &template)?;
     let view = view_for_kind(request, kind).await?;
+    let permissions = request.permissions();
+    authz::check_list(&permissions, kind)?;
+    let reads_all = permissions.can_read_all(kind.name);
+    let is_readable = |resource: &&Resource| reads_all || permissions.can_read(resource);
     let page = match mesh {
         Some(mesh) => {
-            require_mesh(&view, mesh)?;
-            query.page(view.list_in(kind.name, mesh).map(Arc::as_ref))
+            if permissions.can_see_absence(&Target::all(kind.name).in_mesh(mesh)) {
+                require_mesh(&view, mesh)?;
+            }
+            query.page(
+                view.list_in(kind.name, mesh)
+                    .map(Arc::as_ref)
+                    .filter(is_readable),
+            )
         }
-        None => query.page(view.list(kind.name).map(Arc::as_ref)),
+        None => query.page(view.list(kind.name).map(Arc::as_ref).filter(is_readable)),
     };
-    let redaction = authz::redaction_mode(&request.identity);
+    let redaction = authz::redaction_mode(&permissions);
     let statuses = ServiceStatuses::for_kind(kind, &view, &request.api.mode);
     let items = page.items.into_iter().map(|item| {
         let mut document = redact::universal(item, redaction);

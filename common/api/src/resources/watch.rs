@@ -2,7 +2,8 @@
 //!
 //! Each watcher reads the store's bounded ring buffer at its own speed. A watcher that falls too
 //! far behind receives a `resync` event and the stream ends. Each event is encoded once for all
-//! watchers with the same kinds and redaction mode.
+//! watchers with the same filter. A change of the watcher's permissions also ends the stream with a
+//! `resync` event, because it changes which resources they have.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -15,6 +16,7 @@ use futures::stream;
 use http::{HeaderValue, header};
 use tokio::time::{Instant, timeout_at};
 pub use torii_api_types::watch::{WatchChange, WatchEvent};
+use torii_auth::{AccessVerb, Permissions};
 use torii_resource::redact::RedactionMode;
 use torii_resource::{Access, Resource, ResourceKey, Revision, registry};
 use torii_store::{Batch, StoreEvent, Watch};
@@ -83,10 +85,13 @@ impl WatchEventCache {
     ),
 )]
 pub(crate) async fn watch(request: AuthenticatedRequest) -> Result<Response, Problem> {
-    let (filter, watch) = start_watch(&request)?;
+    let permissions = request.permissions();
+    let (filter, watch) = start_watch(&request, &permissions)?;
+    let (api, identity) = (request.api.clone(), request.identity.clone());
     let initial_event = resync_if_rolled_back(&request, watch.last_revision()).await;
     let reader = Reader {
         initial_event,
+        is_filter_current: Box::new(move || api.permissions(&identity) == permissions),
         ..Reader::new(watch, filter, Arc::clone(&request.api.watch_cache))
     };
     let lines = stream::unfold(Some(reader), |reader| async {
@@ -94,7 +99,7 @@ pub(crate) async fn watch(request: AuthenticatedRequest) -> Result<Response, Pro
         let line = reader.next().await?;
         Some((line, (!reader.ended).then_some(reader)))
     });
-    let mut response = Response::new(Body::from_stream(request.while_authorized(lines)));
+    let mut response = Response::new(Body::from_stream(request.while_authenticated(lines)));
     let content_type = HeaderValue::from_static("application/x-ndjson");
     response
         .headers_mut()
@@ -127,9 +132,14 @@ type Kinds = BTreeSet<&'static str>;
 struct WatchFilter {
     kinds: Kinds,
     redaction: RedactionMode,
+    /// `None` if the watcher may read every resource of these kinds.
+    permissions: Option<Arc<Permissions>>,
 }
 
-fn start_watch(request: &AuthenticatedRequest) -> Result<(WatchFilter, Watch), Problem> {
+fn start_watch(
+    request: &AuthenticatedRequest,
+    permissions: &Permissions,
+) -> Result<(WatchFilter, Watch), Problem> {
     let after = match request.parameter("after") {
         None => request.api.store.view().revision(),
         Some(text) => text.parse().map(Revision).map_err(|_| {
@@ -152,24 +162,23 @@ fn start_watch(request: &AuthenticatedRequest) -> Result<(WatchFilter, Watch), P
                     format!("unknown resource type {name:?}"),
                 )
             })?;
-        authz::check_read(&request.identity, kind)?;
+        authz::check_list(permissions, kind)?;
         kinds.insert(kind.name);
     }
     if kinds.is_empty() {
         let readable = registry::KINDS
             .iter()
             .map(|kind| &kind.descriptor)
-            .filter(|kind| {
-                kind.access != Access::Internal
-                    && authz::check_read(&request.identity, kind).is_ok()
-            });
+            .filter(|kind| permissions.allows_some(AccessVerb::Read, kind.name));
         kinds.extend(readable.map(|kind| kind.name));
     }
-    let redaction = authz::redaction_mode(&request.identity);
-    Ok((
-        WatchFilter { kinds, redaction },
-        request.api.store.watch(after),
-    ))
+    let reads_all = kinds.iter().all(|kind| permissions.can_read_all(kind));
+    let filter = WatchFilter {
+        kinds,
+        redaction: authz::redaction_mode(permissions),
+        permissions: (!reads_all).then(|| Arc::new(permissions.clone())),
+    };
+    Ok((filter, request.api.store.watch(after)))
 }
 
 /// State of one watcher's stream.
@@ -178,6 +187,8 @@ struct Reader {
     initial_event: Option<StoreEvent>,
     watch: Watch,
     filter: WatchFilter,
+    /// Returns whether the watcher still has the permissions that `filter` was made from.
+    is_filter_current: Box<dyn Fn() -> bool + Send>,
     cache: Arc<WatchEventCache>,
     /// When the last event was sent.
     last_sent: Instant,
@@ -193,6 +204,7 @@ impl Reader {
             initial_event: None,
             watch,
             filter,
+            is_filter_current: Box::new(|| true),
             cache,
             last_sent: Instant::now(),
             skipped_epoch: None,
@@ -228,20 +240,23 @@ impl Reader {
                     Err(_) => continue,
                 },
             };
-            match event {
-                StoreEvent::Batch(batch) => match self.cache.get_or_encode(&batch, &self.filter) {
-                    Ok(None) => self.skipped_epoch = Some(batch.epoch),
-                    line => return line.transpose(),
-                },
-                StoreEvent::Snapshot(view) => {
-                    self.ended = true;
-                    let line = WatchEvent {
-                        resync: true,
-                        ..WatchEvent::progress(view.epoch(), view.revision())
-                    };
-                    return Some(encode(&line));
+            let (epoch, revision) = match event {
+                StoreEvent::Batch(batch) if (self.is_filter_current)() => {
+                    match self.cache.get_or_encode(&batch, &self.filter) {
+                        Ok(None) => self.skipped_epoch = Some(batch.epoch),
+                        line => return line.transpose(),
+                    }
+                    continue;
                 }
-            }
+                StoreEvent::Batch(batch) => (batch.epoch, batch.revision),
+                StoreEvent::Snapshot(view) => (view.epoch(), view.revision()),
+            };
+            self.ended = true;
+            let line = WatchEvent {
+                resync: true,
+                ..WatchEvent::progress(epoch, revision)
+            };
+            return Some(encode(&line));
         }
     }
 }
@@ -251,14 +266,21 @@ fn to_event(batch: &Batch, filter: &WatchFilter) -> WatchEvent {
         .changes
         .iter()
         .filter(|change| filter.kinds.contains(change.key.kind.as_str()));
+    let permissions = filter.permissions.as_deref();
+    let is_readable =
+        |resource: &&Resource| permissions.is_none_or(|permissions| permissions.can_read(resource));
+    // A resource that the watcher may no longer read looks deleted.
+    let visible = matching.filter_map(|change| {
+        let after = change.after.as_deref().filter(is_readable);
+        after.or_else(|| change.before.as_deref().filter(is_readable))?;
+        Some(to_change(&change.key, after, filter.redaction))
+    });
     WatchEvent {
         revision: batch.revision,
         epoch: batch.epoch,
         resync: false,
         time: Some(batch.time),
-        changes: matching
-            .map(|change| to_change(&change.key, change.after.as_deref(), filter.redaction))
-            .collect(),
+        changes: visible.collect(),
     }
 }
 

@@ -9,22 +9,21 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use jiff::Timestamp;
-use torii_auth::rbac::Action;
-use torii_auth::{Identity, Principal};
-use torii_resource::kinds::{Dataplane, ExternalService, RateLimit};
+use torii_auth::{AccessPolicy, Principal};
+use torii_resource::kinds::{ExternalService, RateLimit, access_role};
 use torii_resource::meta::label;
-use torii_resource::registry;
 use torii_resource::{Kind as _, ParsedResource, Resource, ResourceKey, Revision, Stamp};
 use torii_store::{
     Change, Committed, Error as StoreError, IdempotencyKey, Op, Outcome, Proposal, View,
 };
 
 use crate::api::Api;
+use crate::authn::authz::{self, write::WriteContext};
 use crate::resources::owner_label::{self, BatchOwner, PruneScope};
 use crate::resources::plan::{IntentError, PlanInput, WriteIntent, WriteOp, plan};
 use crate::resources::precondition::Precondition;
 use crate::server::problem::{Problem, title};
-use crate::{authn::authz, authn::lockout, resources::cascade};
+use crate::{authn::lockout, resources::cascade};
 
 /// A request to create or replace a resource.
 #[derive(Clone, Debug)]
@@ -163,7 +162,6 @@ pub(crate) async fn commit_all(
     metadata: &MetadataUpdates,
 ) -> Result<Vec<CommittedWrite>, BatchError> {
     let pruning = owner.filter(|owner| owner.prune);
-    authorize(principal.identity(), intents)?;
     for attempt in 0..MAX_ATTEMPTS {
         let use_latest = attempt > 0 || pruning.is_some() || needs_latest_state(intents);
         let view = if use_latest {
@@ -187,11 +185,11 @@ pub(crate) async fn commit_all(
             return Ok(written);
         }
         let intents = &*with_pruned(api, principal, &view, intents, owner)?;
-        let planned = match plan_proposal(api, principal, &view, intents, owner) {
+        let planned = match plan_authorized(api, principal, &view, intents, owner) {
             Ok(proposal) => proposal,
             // Local state may be stale, so reject only on the basis of the latest state.
             Err(_) if !use_latest => continue,
-            Err(errors) => return Err(BatchError::Intents(errors)),
+            Err(error) => return Err(error),
         };
         let mut proposal = Proposal {
             by: principal.identity().to_string(),
@@ -243,19 +241,18 @@ fn with_pruned<'a>(
     intents: &'a [WriteIntent],
     owner: Option<&BatchOwner>,
 ) -> Result<Cow<'a, [WriteIntent]>, Problem> {
+    let Some(owner) = owner else {
+        return Ok(Cow::Borrowed(intents));
+    };
     let scope = PruneScope {
         mode: &api.mode,
         view,
-        caller: principal.identity(),
+        caller: &api.access.at(view).permissions(principal.identity()),
     };
-    let deletes = match owner {
-        Some(owner) => owner.deletes(scope, intents)?,
-        None => Vec::new(),
-    };
+    let deletes = owner.deletes(scope, intents)?;
     if deletes.is_empty() {
         return Ok(Cow::Borrowed(intents));
     }
-    authorize(principal.identity(), &deletes)?;
     Ok(Cow::Owned([intents, &deletes].concat()))
 }
 
@@ -300,9 +297,10 @@ pub(crate) async fn dry_run(
     intents: &[WriteIntent],
     owner: Option<&BatchOwner>,
 ) -> Result<Vec<DryRunResult>, BatchError> {
-    authorize(principal.identity(), intents)?;
     let view = api.store.linearizable().await.map_err(read_error)?;
     let intents = &*with_pruned(api, principal, &view, intents, owner)?;
+    let policy = api.access.at(&view);
+    authz::write::check_dry_run(write_context(api, principal, &view, &policy), intents)?;
     let proposal =
         plan_proposal(api, principal, &view, intents, owner).map_err(BatchError::Intents)?;
     // A proposal starts with the requested changes, in order.
@@ -345,32 +343,46 @@ fn dry_run_result(view: &View, change: Change) -> DryRunResult {
     }
 }
 
-fn authorize(identity: &Identity, intents: &[WriteIntent]) -> Result<(), Problem> {
-    for intent in intents {
-        let name = intent.key().kind.as_str();
-        let kind = registry::by_name(name)
-            .ok_or_else(|| Problem::bad_request(format!("unknown resource type {name:?}")))?;
-        if is_own_resource(identity, intent.key()) {
-            authz::check(identity, Action::Register)?;
-        } else {
-            authz::check_write(identity, &kind.descriptor)?;
-        }
-    }
-    Ok(())
+/// Authorizes and plans the intents. The proposal commits only while its authorization holds.
+fn plan_authorized(
+    api: &Api,
+    principal: &Principal,
+    view: &View,
+    intents: &[WriteIntent],
+    owner: Option<&BatchOwner>,
+) -> Result<Proposal, BatchError> {
+    let policy = api.access.at(view);
+    let mut guards = authz::write::check(write_context(api, principal, view, &policy), intents)?;
+    let mut proposal =
+        plan_proposal(api, principal, view, intents, owner).map_err(BatchError::Intents)?;
+    guards.retain(|guard| {
+        proposal
+            .changes
+            .iter()
+            .all(|change| change.key != guard.key)
+    });
+    proposal.changes.extend(guards);
+    Ok(proposal)
 }
 
-/// Returns whether `key` is the calling proxy's own resource.
-fn is_own_resource(identity: &Identity, key: &ResourceKey) -> bool {
-    match identity {
-        Identity::Dataplane { mesh, name } => *key == ResourceKey::of::<Dataplane>(mesh, name),
-        Identity::ZoneProxy { scope, name } => Some(key) == scope.proxy_key(name).as_ref(),
-        _ => false,
+fn write_context<'a>(
+    api: &'a Api,
+    principal: &'a Principal,
+    view: &'a View,
+    policy: &'a AccessPolicy,
+) -> WriteContext<'a> {
+    WriteContext {
+        mode: &api.mode,
+        view,
+        policy,
+        identity: principal.identity(),
     }
 }
 
 /// Returns whether the intents must be planned against the latest state, because their validation
 /// reads resources that the proposal's preconditions do not cover. This applies to deletes, the
-/// mutually exclusive ExternalService and RateLimit, user token keys, and zone-scoped resources.
+/// mutually exclusive ExternalService and RateLimit, user token keys, roles and bindings, and
+/// zone-scoped resources.
 fn needs_latest_state(intents: &[WriteIntent]) -> bool {
     let exclusive = [ExternalService::DESCRIPTOR.name, RateLimit::DESCRIPTOR.name];
     let is_scoped = |op: &WriteOp| match op {
@@ -381,6 +393,7 @@ fn needs_latest_state(intents: &[WriteIntent]) -> bool {
         is_scoped(&intent.op)
             || exclusive.contains(&intent.key().kind.as_str())
             || lockout::affects_user_auth(intent.key())
+            || access_role::is_kind(intent.key().kind.as_str())
     })
 }
 

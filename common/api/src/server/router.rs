@@ -41,7 +41,7 @@ pub fn router_with(api: Api, extra: Routes) -> Router {
     let document = ServedDocument::new(routes.descriptions(), Arc::clone(&api.mode));
     let router = routes
         .with_extension(document)
-        .into_router()
+        .into_router(&api)
         .fallback(|| async { http_errors::not_found() })
         .with_state(api.clone());
     let rejections = RejectionLog::new(server);
@@ -83,17 +83,13 @@ fn system_routes() -> Routes {
             routes!(tokens::issue_user_token)
         })
         .route(Action::ReadAudit, || routes!(token_lifecycle::list))
-        .route(Action::GenerateUserToken, || {
-            routes!(token_lifecycle::revoke)
-        })
-        .route(Action::GenerateUserToken, || {
-            routes!(token_lifecycle::rotate)
-        })
+        .route(Action::ManageTokens, || routes!(token_lifecycle::revoke))
+        .route(Action::ManageTokens, || routes!(token_lifecycle::rotate))
         .route(WRITE, || routes!(batch::apply))
         .route(READ, || routes!(history::changes))
         .route(WRITE, || routes!(history::undo))
         .route(READ, || routes!(watch::watch))
-        .route(READ, || routes!(hostnames::read))
+        .route(Action::ReadStatus, || routes!(hostnames::read))
         .route(Action::ReadStatus, || routes!(traffic::read))
         .route(Action::ReadStatus, || routes!(traffic::follow))
         .route(Action::ReadAudit, || routes!(audit::read))

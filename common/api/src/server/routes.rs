@@ -20,7 +20,7 @@ use utoipa_axum::router::UtoipaMethodRouter;
 
 use crate::admin::audit;
 use crate::api::Api;
-use crate::authn::authz;
+use crate::authn::authz::AccessPolicyCache;
 use crate::server::problem::Problem;
 use crate::server::{http_errors, openapi};
 
@@ -154,7 +154,7 @@ impl Routes {
             .collect()
     }
 
-    pub(crate) fn into_router(self) -> Router<Api> {
+    pub(crate) fn into_router(self, api: &Api) -> Router<Api> {
         let mut paths: BTreeMap<String, (Vec<RestRoute>, MethodRouter<Api>)> = BTreeMap::new();
         for Entry { route, handler, .. } in self.0 {
             let (routes, handlers) = paths.entry(route.path.clone()).or_default();
@@ -164,7 +164,10 @@ impl Routes {
         paths
             .into_iter()
             .fold(Router::new(), |router, (path, (routes, handlers))| {
-                let layer = middleware::from_fn_with_state(routes, authorize);
+                let layer = middleware::from_fn_with_state(
+                    (Arc::from(routes), Arc::clone(&api.access)),
+                    authorize,
+                );
                 router.route(&path, handlers.layer(layer))
             })
     }
@@ -199,7 +202,11 @@ fn only_operation(paths: Paths) -> (Method, String, Operation) {
 }
 
 /// Authorizes a request before its body is read.
-async fn authorize(State(routes): State<Vec<RestRoute>>, request: Request, next: Next) -> Response {
+async fn authorize(
+    State((routes, access)): State<(Arc<[RestRoute]>, Arc<AccessPolicyCache>)>,
+    request: Request,
+    next: Next,
+) -> Response {
     let Some(route) = routes
         .iter()
         .find(|route| route.method == *request.method())
@@ -208,8 +215,24 @@ async fn authorize(State(routes): State<Vec<RestRoute>>, request: Request, next:
         return http_errors::method_not_allowed(&methods.join(", "));
     };
     audit::note_route(route);
+    let mut parameters = request.uri().query().unwrap_or_default().split('&');
+    let action = match route.action {
+        // The write path still authorizes a write to a route that ignores the parameter.
+        Action::WriteResource(access)
+            if parameters.any(|pair| matches!(pair, "dryRun=true" | "dryRun=All")) =>
+        {
+            Action::ReadResource(access)
+        }
+        action => action,
+    };
     let allowed = match request.extensions().get::<Principal>() {
-        Some(principal) => authz::check(principal.identity(), route.action),
+        Some(principal) => {
+            let permissions = access.permissions(principal.identity());
+            permissions
+                .check(action)
+                .or_else(|denied| permissions.check(route.action).map_err(|_| denied))
+                .map_err(Problem::from)
+        }
         None => Err(Problem::unauthenticated("Unauthenticated")),
     };
     match allowed {

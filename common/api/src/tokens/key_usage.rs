@@ -4,11 +4,12 @@ use std::collections::BTreeSet;
 
 use futures::future::BoxFuture;
 use jiff::Timestamp;
-use torii_auth::TokenFamily;
 use torii_auth::keys::{KeySecretRole, REPLACED_SUFFIX};
+use torii_auth::{AccessVerb, Target, TokenFamily};
 use torii_resource::{ParsedResource, ResourceKey};
 
 use crate::api::Api;
+use crate::authn::request::AuthenticatedRequest;
 use crate::resources::plan::{WriteIntent, WriteOp};
 use crate::server::problem::{Problem, title};
 use crate::tokens::token_records;
@@ -36,7 +37,19 @@ pub struct SigningKeyUsage {
 /// # Errors
 /// Refuses to delete the newest key while it is in use, because the tokens cannot have been
 /// replaced yet. An older key can always be deleted, because it may be compromised.
-pub(crate) async fn check_delete(api: &Api, key: &ResourceKey) -> Result<Option<String>, Problem> {
+pub(crate) async fn check_delete(
+    request: &AuthenticatedRequest,
+    key: &ResourceKey,
+) -> Result<Option<String>, Problem> {
+    let api = &request.api;
+    // Only admins may delete a signing key, or learn who uses it.
+    if TokenFamily::from_resource_key(key).is_some() {
+        request.permissions().require(
+            AccessVerb::Delete,
+            &Target::key(key),
+            &format!("delete {key}"),
+        )?;
+    }
     let Some((family, serial, usage)) = find_usage(api, key).await else {
         return Ok(None);
     };

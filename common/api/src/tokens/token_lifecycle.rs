@@ -53,7 +53,7 @@ pub(crate) async fn list(request: AuthenticatedRequest) -> Result<Response, Prob
     ),
 )]
 pub(crate) async fn revoke(request: AuthenticatedRequest) -> Result<Response, Problem> {
-    request.require(Action::GenerateUserToken)?;
+    request.require(Action::ManageTokens)?;
     let selector: RevokeRequest = parse_body(&request)?;
     for _ in 0..MAX_CONFLICT_RETRIES {
         match try_revoke(&request, &selector).await {
@@ -231,7 +231,7 @@ fn add_revocations(view: &View, key: &ResourceKey, ids: &[&str]) -> Option<Write
     ),
 )]
 pub(crate) async fn rotate(request: AuthenticatedRequest) -> Result<Response, Problem> {
-    request.require(Action::GenerateUserToken)?;
+    request.require(Action::ManageTokens)?;
     let RotateRequest { kind, mesh } = parse_body(&request)?;
     let family = parse_family(&kind, &mesh)?;
     let view = request.api.store.linearizable().await?;

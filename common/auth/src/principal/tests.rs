@@ -54,7 +54,7 @@ fn revalidation_fails_after_expiry_revocation_or_key_change() {
     let valid_ring = user_ring(&KEY, "");
     let token = valid_ring.issue(&UserClaims::admin(), now(), HOUR).unwrap();
     let principal = Principal::user(&token, &valid_ring, now()).unwrap();
-    assert!(principal.identity().is_admin());
+    assert!(principal.identity().is_in_admin_group());
     assert_eq!(principal.expires(), Some(now() + HOUR));
     let id = token::id(&token).unwrap();
     for (case, ring, at, expected) in [

@@ -282,7 +282,7 @@ fn token_is_rejected_by_other_families() {
         verify_user(&user, &ring, now())
             .unwrap()
             .identity()
-            .is_admin()
+            .is_in_admin_group()
     );
     assert!(matches!(
         verify_zone(&user, &ring, now()),

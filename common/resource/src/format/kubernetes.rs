@@ -236,6 +236,13 @@ pub(crate) fn read(
             .into_iter()
             .filter(|(key, _)| ANNOTATION_LABELS.contains(&key.as_str())),
     );
+    metadata::reject_access_limit(kind, node.get("mesh"), "mesh", &mut violations);
+    metadata::reject_access_limit(
+        kind,
+        object_meta.get("namespace"),
+        "metadata.namespace",
+        &mut violations,
+    );
     let (name, namespace) = read_name(kind, object_meta, options, &mut violations);
     let mesh = read_mesh(kind, node, &labels, options, &mut violations);
     let spec = match kind.descriptor.name {

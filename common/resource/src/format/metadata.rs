@@ -217,3 +217,19 @@ pub(crate) fn prefix_paths(prefix: &str, violations: Violations) -> Violations {
     }
     result
 }
+
+/// Rejects a mesh or namespace in the metadata of a role or binding. Other global kinds ignore the
+/// field, but here its author would expect it to limit access.
+pub(super) fn reject_access_limit(
+    kind: &KindEntry,
+    node: Option<&DocumentNode>,
+    field: &str,
+    violations: &mut Violations,
+) {
+    if crate::kinds::access_role::is_kind(kind.descriptor.name)
+        && !read_string(node, field, violations).is_empty()
+    {
+        let reason = "does not limit access: remove it, and set the limit in a rule or in the `scope` of a binding";
+        violations.add(field, reason);
+    }
+}

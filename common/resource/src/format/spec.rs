@@ -32,7 +32,13 @@ pub(crate) fn read(
 ) -> Result<Bytes, Violations> {
     if kind.descriptor.is_json() {
         return match node {
-            DocumentNode::Map(_) => Ok(node.to_json().to_string().into()),
+            DocumentNode::Map(_) => {
+                let mut fields = node.to_json();
+                if let Value::Object(fields) = &mut fields {
+                    fields.retain(|key, _| !ignored_keys.contains(&key.as_str()));
+                }
+                Ok(fields.to_string().into())
+            }
             other => Err(single_violation(format!(
                 "must be an object, not {}",
                 other.describe()

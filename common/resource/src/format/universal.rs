@@ -28,7 +28,7 @@ const METADATA_KEYS: [&str; 9] = [
     "status",
 ];
 
-/// Field that holds the spec of JSON kinds. Other kinds have their spec fields at the top level.
+/// Field that holds the spec of most JSON kinds. Other kinds have their spec fields at the top level.
 const SPEC_KEY: &str = "spec";
 
 /// Converts a resource to its REST representation: `type, mesh, name, creationTime,
@@ -76,7 +76,7 @@ pub fn to_json(resource: &Resource) -> Result<Value, FormatError> {
             metadata::string_object(&resource.labels),
         );
     }
-    if kind.descriptor.is_json() {
+    if kind.has_spec_field() {
         map.insert(SPEC_KEY.to_owned(), Value::Object(fields));
     } else {
         map.extend(fields);
@@ -141,7 +141,9 @@ pub(crate) fn read(
         &mut violations,
     );
 
-    let spec_result = if kind.descriptor.is_json() {
+    metadata::reject_access_limit(kind, node.get("mesh"), "mesh", &mut violations);
+
+    let spec_result = if kind.has_spec_field() {
         let keys = entries.iter().map(|(key, _)| &**key);
         for key in keys.filter(|key| !METADATA_KEYS.contains(key) && *key != SPEC_KEY) {
             let reason = format!("unknown field: {type_name} fields belong under {SPEC_KEY}");

@@ -396,13 +396,13 @@ pub(crate) const ROUTES: &[(ServedBy, Method, &str, Action)] = &[
         ServedBy::Both,
         Method::POST,
         "/torii/tokens/revoke",
-        Action::GenerateUserToken,
+        Action::ManageTokens,
     ),
     (
         ServedBy::Both,
         Method::POST,
         "/torii/tokens/keys",
-        Action::GenerateUserToken,
+        Action::ManageTokens,
     ),
     (
         ServedBy::Both,
@@ -414,7 +414,7 @@ pub(crate) const ROUTES: &[(ServedBy, Method, &str, Action)] = &[
         ServedBy::Both,
         Method::GET,
         "/torii/hostnames",
-        Action::ReadResource(Access::Open),
+        Action::ReadStatus,
     ),
     (
         ServedBy::Both,
@@ -444,7 +444,7 @@ pub(crate) const ROUTES: &[(ServedBy, Method, &str, Action)] = &[
         ServedBy::Zone,
         Method::PUT,
         "/torii/gateway-api/deployments",
-        Action::WriteResource(Access::Open),
+        Action::ReportDeployments,
     ),
     (
         ServedBy::Global,

@@ -50,6 +50,7 @@ const fn user_access(action: Action) -> Option<bool> {
         Action::ReadIndex
         | Action::ReadResource(Access::Open)
         | Action::ReadStatus
+        | Action::ReadScopedStatus
         | Action::ReadProxyConfig
         | Action::ReadControlPlaneConfig => Some(true),
         Action::ReadResource(Access::Admin)
@@ -57,6 +58,8 @@ const fn user_access(action: Action) -> Option<bool> {
         | Action::GenerateUserToken
         | Action::GenerateZoneToken
         | Action::GenerateDataplaneToken
+        | Action::ManageTokens
+        | Action::ReportDeployments
         | Action::AcceptGlobal
         | Action::AcceptZone
         | Action::ManageMembers

@@ -36,6 +36,7 @@ fn progress_is_sent_once_per_second_despite_filtered_changes() {
     let filter = WatchFilter {
         kinds: Kinds::from(["MeshGateway"]),
         redaction: RedactionMode::Masked,
+        permissions: None,
     };
     let mut reader = paused.block_on(async { Reader::new(watch, filter, Arc::default()) });
     let mut progress = Vec::new();
