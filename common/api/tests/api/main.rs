@@ -23,6 +23,7 @@ mod prune;
 mod redaction;
 mod replay;
 mod resource_ownership;
+mod roles;
 mod tokens;
 mod undo;
 mod watch;

@@ -10,7 +10,7 @@ use torii_resource::kinds::GlobalSecret;
 use crate::crud::{GATEWAY, PATH};
 use crate::fixture::{Fixture, admin_token, reader_token, request};
 
-async fn next_event(body: &mut Body) -> Value {
+pub(crate) async fn next_event(body: &mut Body) -> Value {
     let next = tokio::time::timeout(std::time::Duration::from_secs(20), body.frame());
     let frame = next
         .await

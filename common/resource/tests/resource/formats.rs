@@ -22,6 +22,10 @@ fn is_json(kind: &str) -> bool {
 /// Returns a resource of the given kind with a non-trivial spec.
 fn example(kind: &str) -> Resource {
     let spec = match kind {
+        "AccessRole" => json!({"rules": [{"access": ["READ"], "mesh": "m1"}]}),
+        "AccessRoleBinding" => {
+            json!({"roles": ["viewer"], "subjects": [{"type": "User", "name": "a"}]})
+        }
         "Config" => json!({"config": "{\"a\": 1}"}),
         "Dataplane" => json!({"networking": {"address": "10.0.0.1", "gateway":
             {"type": "BUILTIN", "tags": {"kuma.io/service": "edge", "b": "1", "a": "2"}}}}),
