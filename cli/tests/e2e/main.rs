@@ -55,6 +55,7 @@ mod reconnect;
 mod recorded;
 mod recorded_cases;
 mod regions;
+mod roles;
 mod scale;
 mod scoped_routes;
 mod service_hostnames;

@@ -1,8 +1,10 @@
 //! Generates `resources.md` from the kind registry and the protobuf descriptors.
 
 use prost_reflect::{FieldDescriptor, Kind, MessageDescriptor};
+use torii_resource::JsonKind as _;
 use torii_resource::gateway_api::is_kind;
 use torii_resource::kind::{Access, Descriptor, Scope};
+use torii_resource::kinds::{AccessRole, AccessRoleBinding};
 use torii_resource::registry::{KINDS, kuma_kinds};
 
 use torii_testing::reference_page::{check, code, table};
@@ -39,6 +41,11 @@ const GATEWAY_API_KINDS: &str = "\
 These are the kinds of Kubernetes Gateway API and the objects that they refer to. You write them as Kubernetes objects: see
 [Gateway API objects](gateway-api-objects.md).";
 
+const ACCESS_KINDS: &str = "\
+## Roles
+
+These kinds say what users may do. They have no CRDs. [Roles and bindings](access-roles.md) describes their fields.";
+
 const FIELDS: &str = "\
 ## Fields
 
@@ -60,6 +67,8 @@ fn page_is_up_to_date() {
         overview(&json),
         GATEWAY_API_KINDS.to_owned(),
         overview(&gateway_api),
+        ACCESS_KINDS.to_owned(),
+        overview(&[&AccessRole::DESCRIPTOR, &AccessRoleBinding::DESCRIPTOR]),
         FIELDS.to_owned(),
     ];
     for kind in protobuf {

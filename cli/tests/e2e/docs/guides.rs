@@ -46,6 +46,7 @@ guides! {
     undo: "operations/undo.md", one_zone;
     https: "security/https.md", one_zone;
     mtls: "security/mtls.md", one_zone;
+    roles: "security/roles.md", one_zone;
     rotate_ca: "security/rotate-ca.md", full_demo;
     rotate_signing_keys: "security/rotate-signing-keys.md", one_zone;
     scope_mesh_to_zones: "security/scope-mesh-to-zones.md", two_zones;

@@ -1,6 +1,10 @@
 # The kinds that neither the demo nor deploy/examples/policies has, written on the global control plane.
 {type: Secret, name: example, data: ZXhhbXBsZQ==}
 ---
+{type: AccessRole, name: example, rules: [{access: [READ], types: [Mesh]}]}
+---
+{type: AccessRoleBinding, name: example, subjects: [{type: User, name: example}], roles: [example]}
+---
 {type: HostnameGenerator, name: example, spec: {template: '{{ .DisplayName }}.example', selector: {meshService: {matchLabels: {app: example}}}}}
 ---
 {type: MeshExternalService, name: example, spec: {match: {port: 80}}}

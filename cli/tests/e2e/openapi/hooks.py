@@ -104,6 +104,8 @@ def make_valid(case):
             case.path_parameters = {"revisions": f"1..{write('changed')}"}
         case "undoChanges":
             case.path_parameters = {"revisions": write("undone")}
+        case "checkAccess":
+            case.query = {"access": "READ", "kind": "Mesh"}
         case "watchResources":
             case.query = {"after": 1}
         case "watchPropagation":
