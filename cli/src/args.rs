@@ -6,9 +6,9 @@ use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 use torii_client::context::without_empty_variables;
 
 use crate::commands::{
-    api_resources, apply, audit, completions, console, context, delete, demo, demo_app, describe,
-    diff, dp, edit, exec_child, explain, generate, get, global, inspect, install, login, migrate,
-    status, tokens, top, translate, undo, uninstall, version, zone,
+    api_resources, apply, audit, auth, completions, console, context, delete, demo, demo_app,
+    describe, diff, dp, edit, exec_child, explain, generate, get, global, inspect, install, login,
+    migrate, status, tokens, top, translate, undo, uninstall, version, zone,
 };
 
 const EXAMPLES: &str = "\
@@ -90,6 +90,7 @@ pub(crate) enum Command {
     Migrate(Box<migrate::Migrate>),
     Generate(generate::Generate),
     Tokens(tokens::Tokens),
+    Auth(auth::Auth),
     Global(global::Global),
     Zone(zone::ZoneCommand),
     Dp(dp::Dp),

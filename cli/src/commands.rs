@@ -9,6 +9,7 @@ mod admin_token;
 pub(crate) mod api_resources;
 pub(crate) mod apply;
 pub(crate) mod audit;
+pub(crate) mod auth;
 mod batch_arg;
 pub(crate) mod completions;
 pub(crate) mod console;

@@ -22,7 +22,8 @@ pub enum Exit {
     /// 2: invalid command line.
     Usage,
     /// 3: with `--wait`, Envoy rejected the change or the wait timed out; with `status --check`,
-    /// there is a problem; with `explain`, the request fails; with `migrate verify`, answers differ.
+    /// there is a problem; with `explain`, the request fails; with `migrate verify`, answers differ;
+    /// with `auth can-i`, the answer is no.
     NotServed,
     /// 3: with `diff -f`, applying the files would change something.
     Differs,

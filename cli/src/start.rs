@@ -81,6 +81,7 @@ async fn dispatch(command: Command, terminal: Terminal) -> Result<Exit, Failure>
         Command::Migrate(command) => Box::pin(command.run(terminal)).await,
         Command::Generate(command) => command.run(terminal).await,
         Command::Tokens(command) => command.run(terminal).await,
+        Command::Auth(command) => command.run(terminal).await,
         Command::Global(command) => Box::pin(command.run(terminal)).await,
         Command::Zone(command) => Box::pin(command.run(terminal)).await,
         Command::Dp(command) => Box::pin(command.run(terminal)).await,

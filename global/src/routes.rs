@@ -87,8 +87,8 @@ pub(crate) fn global_routes() -> Routes {
 
 fn routes() -> Routes {
     Routes::new()
-        .route(Action::ReadStatus, || routes!(status))
-        .route(Action::ReadStatus, || routes!(watch_propagation))
+        .route(Action::ReadScopedStatus, || routes!(status))
+        .route(Action::ReadScopedStatus, || routes!(watch_propagation))
         .route(Action::ReadResource(Access::Admin), || {
             routes!(list_secret_placements)
         })
@@ -166,9 +166,13 @@ async fn status(
     Extension(state): Extension<Arc<GlobalRouteState>>,
     request: AuthenticatedRequest,
 ) -> Result<Response, Problem> {
-    request.require(Action::ReadStatus)?;
+    request.require(Action::ReadScopedStatus)?;
     let caller_token = expiry::caller_token(&request.principal);
-    Ok(axum::Json(state.status(caller_token).await).into_response())
+    let mut status = state.status(caller_token).await;
+    if let Some(filter) = request.api.report_filter(&request.identity) {
+        filter.status(&mut status);
+    }
+    Ok(axum::Json(status).into_response())
 }
 
 /// Streams the propagation status of a revision, until it settles or the timeout elapses.
@@ -190,14 +194,20 @@ async fn watch_propagation(
     UrlPath(revision): UrlPath<u64>,
     request: AuthenticatedRequest,
 ) -> Result<Response, Problem> {
-    request.require(Action::ReadStatus)?;
+    request.require(Action::ReadScopedStatus)?;
     let limit = match request.parameter("timeout") {
         Some(text) => torii_auth::duration::parse(text)
             .map_err(|error| Problem::bad_request(format!("invalid timeout: {error}")))?
             .min(MAX_WAIT),
         None => DEFAULT_WAIT,
     };
-    let lines = propagation_updates(state, revision);
+    let (api, caller) = (request.api.clone(), request.identity.clone());
+    let lines = propagation_updates(state, revision).map(move |mut status| {
+        if let Some(filter) = api.report_filter(&caller) {
+            filter.zones(&mut status.zones);
+        }
+        json_line(&status)
+    });
     let lines = request.while_authorized(lines.take_until(tokio::time::sleep(limit)));
     let response = (
         [(CONTENT_TYPE, "application/x-ndjson")],
@@ -212,7 +222,7 @@ const UNPACED_EVALUATION: Duration = Duration::from_micros(500);
 fn propagation_updates(
     global: Arc<GlobalRouteState>,
     revision: u64,
-) -> impl Stream<Item = Result<Bytes, serde_json::Error>> {
+) -> impl Stream<Item = PropagationStatus> {
     let changes = global.shared.subscribe();
     let initial = Some((global, changes, None::<PropagationStatus>, Duration::ZERO));
     futures::stream::unfold(initial, move |state| async move {
@@ -233,10 +243,9 @@ fn propagation_updates(
                 settled.map(|settled| Duration::from_millis(settled.saturating_sub(time)));
             let settled = remaining.is_some_and(|remaining| remaining.is_zero());
             if settled || last_sent.as_ref() != Some(&current) {
-                let line = json_line(&current);
-                let last = settled || line.is_err();
-                let next = (!last).then_some((global, changes, Some(current), started.elapsed()));
-                return Some((line, next));
+                let next =
+                    (!settled).then(|| (global, changes, Some(current.clone()), started.elapsed()));
+                return Some((current, next));
             }
             cost = started.elapsed();
             // No update is sent when the wait for a disconnected proxy expires, so wake up at that

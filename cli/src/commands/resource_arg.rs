@@ -114,7 +114,9 @@ pub(super) async fn read(
     key: &ResourceKey,
 ) -> Result<Value, Failure> {
     let result = match client.get(kind, &key.mesh, &key.name).await {
-        Err(error) if error.status() == Some(404) && gateway_api::is_kind(kind.name) => {
+        Err(error)
+            if matches!(error.status(), Some(403 | 404)) && gateway_api::is_kind(kind.name) =>
+        {
             client
                 .get(kind, "", &gateway_api::copy_name(&key.name))
                 .await

@@ -6,6 +6,7 @@
 //! default, and a response enum needs a fallback for unknown values. Requests reject unknown
 //! fields, so a client must omit a new field unless the user sets it.
 
+pub mod access;
 pub mod adoption;
 pub mod audit;
 pub mod batch;

@@ -1,5 +1,6 @@
 //! Operator endpoints: audit log, backups, key rotation and credential expiry.
 
+pub(crate) mod access;
 pub mod admin_socket;
 pub mod audit;
 pub mod blocked;

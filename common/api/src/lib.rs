@@ -21,6 +21,7 @@ pub use admin::index::WhoAmI;
 pub use api::{
     AdmissionHooks, Api, NoopAdmissionHooks, PlannedWrite, ReplicationBarrier, ServerInfo,
 };
+pub use authn::authz::reports::ReportFilter;
 pub use authn::reauth::{ReauthError, wait_until_invalid};
 pub use authn::request::AuthenticatedRequest;
 pub use login::{OidcConfigError, OidcProviders};

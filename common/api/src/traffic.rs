@@ -14,6 +14,7 @@ use http::{StatusCode, header};
 use tokio::sync::watch;
 
 use torii_api_types::traffic::{STEP, TrafficQuery, TrafficReport};
+use torii_auth::Identity;
 use torii_proto::torii::traffic::v1::ReceivedTraffic;
 use torii_resource::kinds::Zone;
 use torii_resource::{Kind as _, Mode};
@@ -67,9 +68,8 @@ impl ZoneTrafficReports {
 }
 
 impl Api {
-    /// Answers a traffic query. The caller must have checked
-    /// [`Action::ReadStatus`](torii_auth::Action::ReadStatus).
-    pub fn traffic_report(&self, query: &TrafficQuery) -> TrafficReport {
+    /// Answers a traffic query. It counts only the routes that the caller may read.
+    fn traffic_report(&self, caller: &Identity, query: &TrafficQuery) -> TrafficReport {
         let reports = self.traffic.0.borrow().clone();
         let view = self.store.view();
         let zones = match &*self.mode {
@@ -79,7 +79,13 @@ impl Api {
                 zones.map(|zone| zone.key.name.as_str()).collect()
             }
         };
-        summary::summarize(&zones, &reports, query, clock::now())
+        summary::summarize(
+            &zones,
+            &reports,
+            query,
+            self.report_filter(caller).as_ref(),
+            clock::now(),
+        )
     }
 }
 
@@ -90,7 +96,9 @@ impl Api {
     responses((status = 200, description = "The recent traffic.", body = TrafficReport)),
 )]
 pub(crate) async fn read(request: AuthenticatedRequest) -> Result<Response, Problem> {
-    let report = request.api.traffic_report(&parse_query(&request)?);
+    let report = request
+        .api
+        .traffic_report(&request.identity, &parse_query(&request)?);
     Ok(json::response(StatusCode::OK, &report))
 }
 
@@ -107,15 +115,16 @@ pub(crate) async fn read(request: AuthenticatedRequest) -> Result<Response, Prob
 )]
 pub(crate) async fn follow(request: AuthenticatedRequest) -> Result<Response, Problem> {
     let query = parse_query(&request)?;
-    let state = (request.api.clone(), query, None);
-    let lines = stream::unfold(state, |(api, query, changes)| async move {
+    let state = (request.api.clone(), request.identity.clone(), query, None);
+    let lines = stream::unfold(state, |(api, caller, query, changes)| async move {
         let mut changes: watch::Receiver<_> = match changes {
             None => api.traffic.subscribe(),
             Some(changes) => next_change(changes).await,
         };
         changes.mark_unchanged();
-        let line = serde_json::to_string(&api.traffic_report(&query)).map(|line| line + "\n");
-        Some((line, (api, query, Some(changes))))
+        let line =
+            serde_json::to_string(&api.traffic_report(&caller, &query)).map(|line| line + "\n");
+        Some((line, (api, caller, query, Some(changes))))
     });
     let body = Body::from_stream(request.while_authorized(lines));
     Ok(([(header::CONTENT_TYPE, "application/x-ndjson")], body).into_response())

@@ -1,12 +1,14 @@
 //! REST calls for token management.
 
 use serde::Serialize;
+use torii_api_types::access::{AccessCheckQuery, AccessDecision, AccessSubjectQuery, UserAccess};
 use torii_api_types::tokens::{
     DataplaneTokenRequest, RevokeRequest, RotateRequest, RotateResponse, TokenList,
     UserTokenRequest, WhoAmI, ZoneConnection, ZoneTokenRequest,
 };
 use torii_resource::http_path::encode_segment;
 
+use super::traffic::with_query;
 use super::{ClientError, HttpRequest, RestClient};
 
 impl RestClient {
@@ -41,6 +43,38 @@ impl RestClient {
         request: &UserTokenRequest,
     ) -> Result<String, ClientError> {
         self.issue_token("/tokens/user", request).await
+    }
+
+    /// Returns the groups and rules of the caller, or of another user.
+    ///
+    /// # Errors
+    /// Fails if the request is rejected.
+    pub async fn access(&self, subject: &AccessSubjectQuery) -> Result<UserAccess, ClientError> {
+        self.call(HttpRequest::get(with_query("/torii/access", subject)))
+            .await
+    }
+
+    /// Returns whether the caller, or another user, may perform an action.
+    ///
+    /// # Errors
+    /// Fails if the request is rejected.
+    pub async fn check_access(
+        &self,
+        query: &AccessCheckQuery,
+        subject: &AccessSubjectQuery,
+    ) -> Result<AccessDecision, ClientError> {
+        #[derive(Serialize)]
+        struct Both<'a> {
+            #[serde(flatten)]
+            query: &'a AccessCheckQuery,
+            #[serde(flatten)]
+            subject: &'a AccessSubjectQuery,
+        }
+        self.call(HttpRequest::get(with_query(
+            "/torii/access/check",
+            &Both { query, subject },
+        )))
+        .await
     }
 
     async fn issue_token(&self, path: &str, body: &impl Serialize) -> Result<String, ClientError> {

@@ -37,7 +37,7 @@ impl RestClient {
     }
 }
 
-fn with_query(path: &str, query: &TrafficQuery) -> String {
+pub(crate) fn with_query(path: &str, query: &impl serde::Serialize) -> String {
     // A struct of scalars always has this form.
     let query = serde_urlencoded::to_string(query).unwrap_or_default();
     format!("{path}?{query}")

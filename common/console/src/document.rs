@@ -95,7 +95,10 @@ impl ResourceAddress {
         };
         let (headers, document) = match get(self.path()).await {
             // A zone may have the object only as a copy from the global control plane.
-            Err(error) if error.status == 404 && gateway_api::is_kind(self.kind.name) => {
+            Err(error)
+                if matches!(error.status.as_u16(), 403 | 404)
+                    && gateway_api::is_kind(self.kind.name) =>
+            {
                 let copy = get(gateway_api::copy_name(&self.path())).await;
                 copy.map_err(|_| error)?
             }

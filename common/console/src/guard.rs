@@ -16,8 +16,6 @@ use axum::middleware::Next;
 use axum::response::{IntoResponse as _, Redirect, Response};
 use axum_extra::extract::CookieJar;
 use serde::Deserialize;
-use torii_auth::{Action, Identity};
-use torii_resource::Access;
 
 use crate::page::PageRequest;
 use crate::rest::LocalRestClient;
@@ -99,8 +97,8 @@ pub(crate) async fn require_session(
         }
     }
     let rest = LocalRestClient::new(&port.rest, &session.token, request.extensions());
-    let identity = match rest.who_am_i().await {
-        Ok(user) => Identity::user(user.name, user.groups),
+    let access = match rest.get("/torii/access").await {
+        Ok(access) => std::sync::Arc::new(access),
         Err(error) if error.status == StatusCode::UNAUTHORIZED => {
             port.console.sessions.end(cookie);
             return without_session(&port, &request);
@@ -123,7 +121,7 @@ pub(crate) async fn require_session(
         console: port.console,
         session,
         rest,
-        can_write: torii_auth::check(&identity, Action::WriteResource(Access::Open)).is_ok(),
+        access,
         uri: request.uri().clone(),
     };
     request.extensions_mut().insert(page);

@@ -9,9 +9,12 @@ use axum::http::request::Parts;
 use axum::http::{StatusCode, Uri};
 use axum::response::{IntoResponse, Response};
 use maud::{Markup, html};
+use torii_api_types::access::{AccessDecision, UserAccess};
 use torii_api_types::problem::Parameter;
+use torii_auth::AccessVerb;
 use torii_resource::Mode;
 
+use crate::document::ResourceAddress;
 use crate::rest::LocalRestClient;
 use crate::session::ConsoleSession;
 use crate::view::widgets::{Tone, callout};
@@ -24,7 +27,7 @@ pub(crate) struct PageRequest {
     pub(crate) session: Arc<ConsoleSession>,
     pub(crate) rest: LocalRestClient,
     /// Selects the controls to show. The REST API decides what is allowed.
-    pub(crate) can_write: bool,
+    pub(crate) access: Arc<UserAccess>,
     pub(crate) uri: Uri,
 }
 
@@ -53,6 +56,58 @@ impl PageRequest {
             self.uri.path(),
             &Vec::from_iter(kept.chain([(name, value)])),
         )
+    }
+
+    /// Returns whether the user may read at least some resources of a kind.
+    pub(crate) fn can_read(&self, kind: &str) -> bool {
+        self.access.readable_kinds.iter().any(|name| name == kind)
+    }
+
+    /// Returns whether the user may write at least some resources of a kind.
+    pub(crate) fn can_write(&self, kind: &str) -> bool {
+        self.access.writable_kinds.iter().any(|name| name == kind)
+    }
+
+    /// Asks whether the user may do `verb` to a stored resource.
+    pub(crate) async fn check_access(
+        &self,
+        verb: AccessVerb,
+        address: &ResourceAddress,
+    ) -> Result<AccessDecision, ConsoleError> {
+        let verb = verb.to_string();
+        let query = [
+            ("access", &*verb),
+            ("kind", address.kind.name),
+            ("mesh", &address.mesh),
+            ("name", &address.name),
+        ];
+        self.rest
+            .get(&links::with_query("/torii/access/check", &query))
+            .await
+    }
+
+    /// Fails with 403 unless the user may do `verb` to a stored resource.
+    pub(crate) async fn require_access(
+        &self,
+        verb: AccessVerb,
+        address: &ResourceAddress,
+    ) -> Result<(), ConsoleError> {
+        let decision = self.check_access(verb, address).await?;
+        decision
+            .allowed
+            .then_some(())
+            .ok_or_else(|| ConsoleError::denied(decision.reason))
+    }
+
+    /// Fails with 403 unless the user may write something.
+    pub(crate) fn require_writer(&self) -> Result<(), ConsoleError> {
+        if self.access.writable_kinds.is_empty() {
+            let user = &self.access.name;
+            return Err(ConsoleError::denied(format!(
+                "user {user} is not allowed to change resources: requires a rule that allows access CREATE or UPDATE or DELETE"
+            )));
+        }
+        Ok(())
     }
 
     pub(crate) fn mode(&self) -> &Mode {
@@ -148,6 +203,10 @@ impl ConsoleError {
 
     pub(crate) fn not_found(detail: impl Into<String>) -> Self {
         Self::new(StatusCode::NOT_FOUND, "Not found", detail)
+    }
+
+    fn denied(detail: impl Into<String>) -> Self {
+        Self::new(StatusCode::FORBIDDEN, "Access denied", detail)
     }
 
     pub(crate) fn bad_request(detail: impl Into<String>) -> Self {

@@ -93,7 +93,7 @@ impl LocalRestClient {
 
     /// Returns the latest revision that this node has.
     pub(crate) async fn revision(&self) -> Result<u64, ConsoleError> {
-        let request = Request::get("/meshes?size=1&consistency=stale");
+        let request = Request::get("/torii/access");
         let response = self.send(request, String::new()).await?;
         revision_of(response.headers()).ok_or_else(|| ConsoleError::internal("no revision"))
     }

@@ -23,9 +23,9 @@ use crate::status::gossip::SharedStatus;
 /// Returns the routes. The handlers need the `Members` and `SharedStatus` extensions.
 pub(crate) fn routes() -> Routes {
     Routes::new()
-        .route(Action::ReadStatus, || routes!(get_status))
+        .route(Action::ReadScopedStatus, || routes!(get_status))
         .route(Action::ManageMembers, || routes!(advance))
-        .route(Action::ReadStatus, || routes!(ack_trust_bundle))
+        .route(Action::ReadScopedStatus, || routes!(ack_trust_bundle))
 }
 
 /// Returns the trusted CAs and the phase of a CA rotation.
@@ -38,7 +38,7 @@ async fn get_status(
     Extension(shared): Extension<SharedStatus>,
     request: AuthenticatedRequest,
 ) -> Result<Response, Problem> {
-    request.require(Action::ReadStatus)?;
+    request.require(Action::ReadScopedStatus)?;
     let view = members.store().view();
     Ok(Json(ca_status(&members, &shared, &request, &view)).into_response())
 }
@@ -150,7 +150,7 @@ async fn ack_trust_bundle(
     Extension(members): Extension<Members>,
     request: AuthenticatedRequest,
 ) -> Result<Response, Problem> {
-    request.require(Action::ReadStatus)?;
+    request.require(Action::ReadScopedStatus)?;
     let TrustBundleAck { digest } = parse_body(&request)?;
     let view = members.store().view();
     let rotation =

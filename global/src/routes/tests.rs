@@ -84,7 +84,7 @@ async fn propagation_stream_reports_each_change_and_ends_when_all_proxies_ack() 
     let mut next = async || {
         let line = tokio::time::timeout(Duration::from_secs(30), lines.next());
         let line = line.await.expect("timed out waiting for an update");
-        line.map(|line| serde_json::from_slice::<serde_json::Value>(&line.unwrap()).unwrap())
+        line.map(|line| serde_json::to_value(line).unwrap())
     };
     assert_eq!(next().await.unwrap()["done"], false);
     shared.apply_report("east", report(7, true));

@@ -14,7 +14,7 @@ use super::{ZoneQueryRouter, bad_gateway};
 
 /// Returns the route. Its handler requires a [`ZoneQueryRouter`] extension.
 pub(crate) fn routes() -> Routes {
-    Routes::new().route(Action::ReadStatus, || routes!(zone_connection))
+    Routes::new().route(Action::ReadScopedStatus, || routes!(zone_connection))
 }
 
 /// Returns the addresses and CA of a zone's REST API, and a token for it.
@@ -33,7 +33,7 @@ async fn zone_connection(
     UrlPath(name): UrlPath<String>,
     request: AuthenticatedRequest,
 ) -> Result<Response, Problem> {
-    request.require(Action::ReadStatus)?;
+    request.require(Action::ReadScopedStatus)?;
     let query = new_query(Subject::Connection(ConnectionQuery {}));
     let result = router.query_zone(&router.find_zone(&name)?, query).await?;
     let reported: ZoneConnection = serde_json::from_slice(&result.body).map_err(|_| {

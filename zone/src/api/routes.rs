@@ -68,7 +68,7 @@ pub fn openapi() -> serde_json::Value {
 /// Returns the zone-only routes. Their handlers need a [`ZoneRouteState`] extension.
 pub(crate) fn zone_routes() -> Routes {
     Routes::new()
-        .route(Action::ReadStatus, || routes!(get_status))
+        .route(Action::ReadScopedStatus, || routes!(get_status))
         .route(Action::AcceptGlobal, || routes!(post_accept_global))
         .route(Action::ManageStore, || routes!(get_standby_snapshot))
         .route(Action::ManageStore, || routes!(record_standby_revision))
@@ -90,9 +90,13 @@ async fn get_status(
     Extension(state): Extension<Arc<ZoneRouteState>>,
     request: AuthenticatedRequest,
 ) -> Result<Response, Problem> {
-    request.require(Action::ReadStatus)?;
+    request.require(Action::ReadScopedStatus)?;
     let caller = expiry::caller_token(&request.principal);
-    Ok(axum::Json(state.status(caller)).into_response())
+    let mut status = state.status(caller);
+    if let Some(filter) = request.api.report_filter(&request.identity) {
+        filter.status(&mut status);
+    }
+    Ok(axum::Json(status).into_response())
 }
 
 /// Records the addresses that the Gateways of the global control plane have in this Kubernetes

@@ -4,7 +4,8 @@ use clap::Args;
 
 use crate::commands::connect;
 use crate::error::{Exit, Failure};
-use crate::output::{Terminal, print};
+use crate::output::{Terminal, error, print};
+use torii_api_types::access::AccessSubjectQuery;
 use torii_api_types::tokens::UserTokenRequest;
 use torii_client::context::ConnectionFlags;
 use torii_resource::duration::DurationArg;
@@ -22,7 +23,7 @@ pub(super) struct UserToken {
     #[arg(long, value_name = "NAME")]
     name: String,
 
-    /// Group of the user (repeatable); mesh-system:admin grants full access
+    /// Group of the user (repeatable), for AccessRoleBindings; mesh-system:admin grants full access
     #[arg(long = "group", value_name = "GROUP", value_delimiter = ',')]
     groups: Vec<String>,
 
@@ -36,6 +37,10 @@ pub(super) struct UserToken {
 
 impl UserToken {
     pub(super) async fn run(self, terminal: Terminal) -> Result<Exit, Failure> {
+        let subject = AccessSubjectQuery {
+            user: Some(self.name.clone()),
+            groups: Some(self.groups.join(",")),
+        };
         let request = UserTokenRequest {
             name: self.name,
             groups: Some(self.groups),
@@ -43,6 +48,18 @@ impl UserToken {
         };
         let client = connect(&self.connection, terminal)?;
         print(&client.issue_user_token(&request).await?)?;
+        // The token is issued, so a caller who may not read the bindings only gets no warning.
+        for group in client
+            .access(&subject)
+            .await
+            .unwrap_or_default()
+            .unbound_groups
+        {
+            let warning = format!(
+                "the group {group:?} grants nothing, because no AccessRoleBinding gives it a role; see `torii get accessrolebindings`"
+            );
+            error::warn(&warning, terminal);
+        }
         Ok(Exit::Success)
     }
 }

@@ -2,6 +2,7 @@
 //! function are in `torii_auth::rbac`.
 
 mod cache;
+pub(crate) mod reports;
 pub(crate) mod tokens;
 pub(crate) mod write;
 
@@ -10,7 +11,7 @@ use torii_resource::redact::RedactionMode;
 use torii_resource::{Descriptor, Resource, ResourceKey};
 
 use crate::server::problem::Problem;
-pub(crate) use cache::AccessPolicyCache;
+pub(crate) use cache::{AccessPolicyCache, KINDS};
 
 /// Checks that the caller may read at least some resources of a kind.
 pub(crate) fn check_list(permissions: &Permissions, kind: &Descriptor) -> Result<(), Problem> {

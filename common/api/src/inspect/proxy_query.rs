@@ -7,6 +7,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use axum::Extension;
+use axum::body::to_bytes;
 use axum::extract::Query;
 use axum::response::Response;
 use futures::future::BoxFuture;
@@ -24,6 +25,7 @@ use torii_resource::kinds::{ZoneEgress, ZoneIngress};
 use utoipa_axum::routes;
 
 use crate::authn::request::AuthenticatedRequest;
+use crate::server::json;
 use crate::server::path::UrlPath;
 use crate::server::problem::Problem;
 use crate::server::routes::Routes;
@@ -69,7 +71,9 @@ impl fmt::Debug for ProxyQueries {
 pub fn routes() -> Routes {
     const READ: Action = Action::ReadProxyConfig;
     Routes::new()
-        .route(READ, || routes!(explain_gateway_request))
+        .route(Action::ReadScopedStatus, || {
+            routes!(explain_gateway_request)
+        })
         .route(READ, || routes!(explain_client_request))
         .route(READ, || routes!(config_by_name))
         .route(READ, || routes!(list_routes))
@@ -98,7 +102,23 @@ async fn explain_gateway_request(
     request: AuthenticatedRequest,
 ) -> Result<Response, Problem> {
     let subject = Subject::GatewayRequest(limited_body(&request)?);
-    run_query(source, subject, &request).await
+    let permissions = request.permissions();
+    let filter = authorize(&permissions, &subject)
+        .err()
+        .and_then(|_| request.api.report_filter(&request.identity));
+    let zone = request.parameter("zone");
+    let response = source.0.0(subject, zone.map(str::to_owned)).await?;
+    let Some(filter) = filter else {
+        return Ok(response);
+    };
+    let (head, body) = response.into_parts();
+    let body = to_bytes(body, usize::MAX).await.unwrap_or_default();
+    let mut explanation: Explanation = serde_json::from_slice(&body).unwrap_or_default();
+    if !filter.explanation(&mut explanation, zone.unwrap_or_default()) {
+        let hint = "requires a rule that allows access READ for the route that handles it, or VIEW_CONFIG_DUMP";
+        return Err(permissions.denied("explain this request", hint).into());
+    }
+    Ok(json::response(head.status, &explanation))
 }
 
 /// Explains how a sidecar would handle an application's outbound request.

@@ -73,6 +73,10 @@ pub(crate) async fn execute(
     batch
         .warnings
         .extend(default_permission_warnings(request, &batch.intents));
+    batch.warnings.extend(authz::write::warnings(
+        &request.api.store.view(),
+        &batch.intents,
+    ));
     for intent in &batch.intents {
         let warning = match &intent.op {
             WriteOp::Put(written) => {

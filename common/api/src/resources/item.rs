@@ -7,7 +7,9 @@ use torii_resource::violation::MAX_LISTED;
 use torii_resource::{Descriptor, ResourceKey};
 use torii_store::Outcome;
 
+use crate::authn::authz;
 use crate::authn::request::AuthenticatedRequest;
+use crate::resources::plan::WriteIntent;
 use crate::resources::precondition::{Precondition, etag, idempotency_key};
 use crate::resources::read::with_revision;
 use crate::resources::write::{self, CommittedWrite, MetadataUpdates, WriteRequest};
@@ -40,6 +42,7 @@ pub(crate) async fn put(
     let intents = [batch::put_intent(document.resource.clone())];
     let labels = document.resource.labels.clone();
     let before = request.api.store.view().get(&key).cloned();
+    warnings.extend(authz::write::warnings(&request.api.store.view(), &intents));
     let write_request = WriteRequest {
         resource: document.resource,
         precondition,
@@ -82,6 +85,8 @@ pub(crate) async fn delete(
     let key = ResourceKey::new(kind.name, mesh, name);
     let key_warning = key_usage::check_delete(request, &key).await?;
     let before = request.api.store.view().get(&key).cloned();
+    let intents = [WriteIntent::delete(key.clone())];
+    let access_warnings = authz::write::warnings(&request.api.store.view(), &intents);
     let written = write::delete(
         &request.api,
         &request.principal,
@@ -100,6 +105,7 @@ pub(crate) async fn delete(
         [key_warning, owner_warning, warning]
             .into_iter()
             .flatten()
+            .chain(access_warnings)
             .collect(),
     ))
 }

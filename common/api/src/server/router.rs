@@ -16,7 +16,7 @@ use tower::Layer as _;
 use tower::util::MapRequestLayer;
 use utoipa_axum::routes;
 
-use crate::admin::{audit, index, maintenance};
+use crate::admin::{access, audit, index, maintenance};
 use crate::api::Api;
 use crate::authn::authn_layer::require_authentication;
 use crate::inspect::hostnames;
@@ -71,6 +71,8 @@ fn system_routes() -> Routes {
         })
         .route(Action::ReadIndex, || routes!(index::who_am_i))
         .route(Action::ReadIndex, || routes!(login::log_out))
+        .route(Action::ReadIndex, || routes!(access::describe))
+        .route(Action::ReadIndex, || routes!(access::check))
         .route(Action::ReadIndex, || routes!(index::kinds))
         .route(Action::ReadIndex, || routes!(openapi::serve))
         .route(Action::GenerateDataplaneToken, || {
@@ -90,8 +92,8 @@ fn system_routes() -> Routes {
         .route(WRITE, || routes!(history::undo))
         .route(READ, || routes!(watch::watch))
         .route(Action::ReadStatus, || routes!(hostnames::read))
-        .route(Action::ReadStatus, || routes!(traffic::read))
-        .route(Action::ReadStatus, || routes!(traffic::follow))
+        .route(Action::ReadScopedStatus, || routes!(traffic::read))
+        .route(Action::ReadScopedStatus, || routes!(traffic::follow))
         .route(Action::ReadAudit, || routes!(audit::read))
         .route(Action::ManageStore, || routes!(maintenance::snapshot))
         .route(Action::ManageStore, || routes!(maintenance::list_keys))

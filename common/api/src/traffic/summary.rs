@@ -10,7 +10,10 @@ use torii_api_types::traffic::{
 };
 use torii_proto::torii::traffic::v1::{Counts, GatewayTraffic, ReceivedTraffic};
 
+use torii_resource::{ResourceKey, gateway_api};
+
 use super::TrafficByZone;
+use crate::authn::authz::reports::ReportFilter;
 
 /// Age at which a report is stale although its stream seems open.
 const MAX_AGE_SECONDS: u64 = 3 * STEP.as_secs();
@@ -47,6 +50,7 @@ pub(super) fn summarize(
     names: &[&str],
     reports: &TrafficByZone,
     query: &TrafficQuery,
+    filter: Option<&ReportFilter>,
     now: Timestamp,
 ) -> TrafficReport {
     let mut zones = Vec::new();
@@ -57,7 +61,7 @@ pub(super) fn summarize(
         let report = received.and_then(|received| received.report.as_ref());
         for gateway in report.into_iter().flat_map(|report| &report.gateways) {
             if selects(&query.mesh, &gateway.mesh) && selects(&query.gateway, &gateway.name) {
-                add_gateway(&mut sums, gateway, name, zone.stale, query);
+                add_gateway(&mut sums, gateway, name, zone.stale, query, filter);
             }
         }
         zones.push(zone);
@@ -97,6 +101,7 @@ fn add_gateway<'a>(
     zone: &'a str,
     is_stale: bool,
     query: &TrafficQuery,
+    filter: Option<&ReportFilter>,
 ) {
     let steps = || gateway.history.iter().rev().take(HISTORY_STEPS);
     let seconds = STEP.as_secs_f64() * steps().len().clamp(1, WINDOW_STEPS) as f64;
@@ -110,7 +115,7 @@ fn add_gateway<'a>(
             add_counts(&mut sum.counts, recent);
         }
     };
-    if query.level == TrafficLevel::Gateway && query.route.is_none() {
+    if query.level == TrafficLevel::Gateway && query.route.is_none() && filter.is_none() {
         let row = sums.entry((names, None, None, None, zone_key)).or_default();
         add(row, None, gateway.total.as_ref());
         for step in steps().take(WINDOW_STEPS) {
@@ -130,6 +135,11 @@ fn add_gateway<'a>(
         if !routes.is_empty() && !routes.contains(&RouteName::parse(&series.route).name) {
             continue;
         }
+        if filter
+            .is_some_and(|filter| !filter.shows(&route_key(&gateway.mesh, &series.route), zone))
+        {
+            continue;
+        }
         let (listener, route, backend) = match query.level {
             TrafficLevel::Gateway => (None, None, None),
             TrafficLevel::Listener => (Some(series.port), None, None),
@@ -143,6 +153,16 @@ fn add_gateway<'a>(
             series.total.as_ref(),
         );
     }
+}
+
+/// Returns the key of the resource of a route. Its kind is empty if there is none.
+fn route_key(mesh: &str, route: &str) -> ResourceKey {
+    let RouteName { kind, name, .. } = RouteName::parse(route);
+    ResourceKey::new(
+        kind,
+        if gateway_api::is_kind(kind) { "" } else { mesh },
+        name,
+    )
 }
 
 impl<'a> RowSum<'a> {
@@ -239,6 +259,7 @@ mod tests {
             &["east", "kuma", "lost", "west"],
             &reports.into(),
             &serde_json::from_value(query).unwrap(),
+            None,
             Timestamp::from_second(NOW).unwrap(),
         )
     }

@@ -9,6 +9,7 @@ use axum::response::{IntoResponse as _, Response};
 use maud::{Markup, html};
 use serde::Deserialize;
 use torii_api_types::batch::AppliedBatch;
+use torii_auth::AccessVerb;
 use torii_resource::format::{FormatError, ReadOptions, from_text, universal};
 use torii_resource::{Document, Outcome, Resource, ResourceKey, Scope, Stamp};
 use torii_runtime::blocking_pool;
@@ -57,16 +58,8 @@ fn invalid(status: StatusCode, line: u64, reason: String) -> Feedback {
     )
 }
 
-fn require_writer(request: &PageRequest) -> Result<(), ConsoleError> {
-    let detail = "editing requires a user token with the group mesh-system:admin";
-    request
-        .can_write
-        .then_some(())
-        .ok_or_else(|| ConsoleError::new(StatusCode::FORBIDDEN, "Access denied", detail))
-}
-
 pub(super) async fn open(request: PageRequest) -> PageResult {
-    require_writer(&request)?;
+    request.require_writer()?;
     let address = ResourceAddress::from_request(&request)?;
     let mut form = EditForm::default();
     if address.name.is_empty() {
@@ -78,6 +71,7 @@ pub(super) async fn open(request: PageRequest) -> PageResult {
         form.text = format!("type: {}\n{mesh}name: \n", address.kind.name);
     } else {
         let stored = address.read(&request, "").await?;
+        request.require_access(AccessVerb::Update, &address).await?;
         if stored.is_masked {
             let detail = format!(
                 "the console does not show secrets; run {}",
@@ -94,7 +88,7 @@ pub(super) async fn submit(
     request: PageRequest,
     Form(mut form): Form<EditForm>,
 ) -> Result<Response, ConsoleError> {
-    require_writer(&request)?;
+    request.require_writer()?;
     let address = ResourceAddress::from_request(&request)?;
     // Browsers send line breaks as CRLF.
     (form.text, form.base) = (

@@ -52,7 +52,7 @@ pub(super) async fn list(request: PageRequest) -> PageResult {
         .parse()
         .unwrap_or(latest)
         .min(latest);
-    if !request.can_write {
+    if !request.access.reads_audit_log {
         let body = list_without_audit(&request, through).await?;
         return Ok(ConsolePage {
             actions: lookup,
@@ -195,7 +195,7 @@ pub(super) async fn revision(request: PageRequest) -> PageResult {
         .rest
         .get(&format!("/torii/changes/{number}"))
         .await?;
-    let record = if request.can_write {
+    let record = if request.access.reads_audit_log {
         audit(&request, number - 1, number).await?.pop()
     } else {
         None
@@ -213,7 +213,7 @@ pub(super) async fn revision(request: PageRequest) -> PageResult {
             (badge(state))
             @if let Some(record) = &record { span.muted { "by " (author(record)) ", " (time(record.time)) } }
         },
-        actions: html! { @if request.can_write && !shown.is_empty() { a.button href={ "/gui/undo?number=" (number) } { "Undo" } } },
+        actions: html! { @if !shown.is_empty() && changes.documents.iter().all(|change| request.can_write(&change.r#type)) { a.button href={ "/gui/undo?number=" (number) } { "Undo" } } },
         ..ConsolePage::new(
             format!("Revision {number}"),
             format!("torii audit --after {} --limit 1", number - 1),
@@ -318,7 +318,7 @@ pub(super) async fn confirm_undo(request: PageRequest) -> PageResult {
                 @if batch.documents.is_empty() { (callout(Tone::Neutral, "This revision is already undone", &html! {})) }
                 form.buttons method="post" {
                     (request.csrf_field())
-                    @if !batch.documents.is_empty() { button.primary { "Undo revision " (number) } }
+                    @if !batch.documents.is_empty() && batch.documents.iter().all(|change| request.can_write(&change.r#type)) { button.primary { "Undo revision " (number) } }
                     (back)
                     span.muted { "Undoing creates a new revision, which can itself be undone." }
                 }

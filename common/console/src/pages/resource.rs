@@ -9,6 +9,7 @@ use serde::Deserialize;
 use serde_json::Value;
 use torii_api_types::resources::ResourceList;
 use torii_api_types::status::{ResourceScope, Status};
+use torii_auth::AccessVerb;
 use torii_resource::format::{ReadOptions, from_text};
 use torii_resource::http_path::encode_segment;
 use torii_resource::meta::label;
@@ -56,8 +57,19 @@ pub(super) async fn page(request: PageRequest) -> PageResult {
         .as_ref()
         .and_then(|parsed| parsed.labels.get(label::ORIGIN));
     let is_foreign = origin == Some(if request.is_zone() { "global" } else { "zone" });
-    let is_writable =
-        request.can_write && !is_foreign && address.kind.sync.writable_in(request.mode());
+    let is_writable = request.can_write(address.kind.name)
+        && !is_foreign
+        && address.kind.sync.writable_in(request.mode());
+    let can_update = is_writable
+        && request
+            .check_access(AccessVerb::Update, &address)
+            .await?
+            .allowed;
+    let can_delete = is_writable
+        && request
+            .check_access(AccessVerb::Delete, &address)
+            .await?
+            .allowed;
     let view = request.parameter("view");
     let content = match view.as_str() {
         "kubernetes" => code::listing(&address.read(&request, "kubernetes").await?.yaml),
@@ -92,10 +104,8 @@ pub(super) async fn page(request: PageRequest) -> PageResult {
             @if is_foreign { span.chip { "owned by " @if request.is_zone() { "the global control plane" } @else { "its zone" } } }
         },
         actions: html! {
-            @if is_writable {
-                a.button href=(address.url("/gui/resource/delete")) { "Delete" }
-                @if !stored.is_masked { a.button.primary href=(address.url("/gui/edit")) { "Edit" } }
-            }
+            @if can_delete { a.button href=(address.url("/gui/resource/delete")) { "Delete" } }
+            @if can_update && !stored.is_masked { a.button.primary href=(address.url("/gui/edit")) { "Edit" } }
         },
         is_static: view == "references",
         ..ConsolePage::new(address.shown_name(), address.command("describe"), body)
@@ -220,6 +230,10 @@ fn resource_table(request: &PageRequest, resources: &[(&str, &Value)], advice: &
 pub(super) async fn confirm_delete(request: PageRequest) -> PageResult {
     let address = ResourceAddress::from_request(&request)?;
     let stored = address.read(&request, "").await?;
+    let can_delete = request
+        .check_access(AccessVerb::Delete, &address)
+        .await?
+        .allowed;
     let body = html! {
         @if address.kind.name == "Mesh" {
             (callout(Tone::Warn, "This also deletes the resources of the mesh", &html! {}))
@@ -228,7 +242,7 @@ pub(super) async fn confirm_delete(request: PageRequest) -> PageResult {
         form.buttons method="post" {
             (request.csrf_field())
             input type="hidden" name="etag" value=(stored.etag);
-            @if request.can_write { button.danger { "Delete" } }
+            @if can_delete { button.danger { "Delete" } }
             a.button href=(address.url("/gui/resource")) { "Cancel" }
         }
     };

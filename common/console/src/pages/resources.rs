@@ -6,7 +6,7 @@ use torii_api_types::resources::ResourceList;
 use torii_resource::gateway_api::original_name;
 use torii_resource::http_path::encode_segment;
 use torii_resource::meta::label;
-use torii_resource::{Access, KindEntry, Scope, registry};
+use torii_resource::{KindEntry, Scope, registry};
 
 use crate::document::find_kind;
 use crate::links;
@@ -37,23 +37,17 @@ fn group(kind: &KindEntry) -> &'static str {
 pub(super) fn readable_kinds(
     request: &PageRequest,
 ) -> impl Iterator<Item = &'static KindEntry> + use<> {
-    let is_admin = request.can_write;
-    registry::KINDS
-        .iter()
-        .filter(move |kind| match kind.descriptor.access {
-            Access::Open => true,
-            Access::Admin => is_admin,
-            Access::Internal => false,
-        })
+    let kinds = registry::KINDS.iter();
+    Vec::from_iter(kinds.filter(|kind| request.can_read(kind.descriptor.name))).into_iter()
 }
 
 pub(super) async fn list(request: PageRequest) -> PageResult {
     let [kind, mesh, search, filter] =
         ["kind", "mesh", "q", "label"].map(|name| request.parameter(name));
-    let kind = find_kind(if kind.is_empty() {
-        "MeshGatewayRoute"
-    } else {
-        &kind
+    let kind = find_kind(match request.access.readable_kinds.first() {
+        _ if !kind.is_empty() => &kind,
+        Some(first) if !request.can_read("MeshGatewayRoute") => first,
+        _ => "MeshGatewayRoute",
     })?;
     let has_mesh = kind.scope == Scope::Mesh;
     let path = if has_mesh && !mesh.is_empty() {
@@ -113,7 +107,7 @@ pub(super) async fn list(request: PageRequest) -> PageResult {
     };
     Ok(ConsolePage {
         actions: html! {
-            @if request.can_write { a.button.primary href=(links::with_query("/gui/edit", &[("kind", kind.name)])) { "New resource" } }
+            @if request.can_write(kind.name) { a.button.primary href=(links::with_query("/gui/edit", &[("kind", kind.name)])) { "New resource" } }
         },
         ..ConsolePage::new(
             "Resources",

@@ -99,7 +99,7 @@ pub(crate) fn document(request: &PageRequest, page: &ConsolePage, has_stream: bo
                     div.account {
                         p {
                             strong title=(request.session.user) { (request.session.user) }
-                            span { @if request.can_write { "Administrator" } @else { "Read-only" } }
+                            span { @if request.access.admin { "Administrator" } @else if request.access.writable_kinds.is_empty() { "Read-only" } @else { "Editor" } }
                         }
                         button #theme.quiet type="button" aria-label="Switch between light and dark" title="Light or dark" {
                             (icon("M10 3a7 7 0 100 14 7 7 0 000-14zM10 3v14M10 7h6M10 10h7M10 13h6"))

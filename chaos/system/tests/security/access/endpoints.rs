@@ -317,6 +317,18 @@ pub(crate) const ROUTES: &[(ServedBy, Method, &str, Action)] = &[
     (
         ServedBy::Both,
         Method::GET,
+        "/torii/access",
+        Action::ReadIndex,
+    ),
+    (
+        ServedBy::Both,
+        Method::GET,
+        "/torii/access/check",
+        Action::ReadIndex,
+    ),
+    (
+        ServedBy::Both,
+        Method::GET,
         "/_resources",
         Action::ReadIndex,
     ),
@@ -420,25 +432,25 @@ pub(crate) const ROUTES: &[(ServedBy, Method, &str, Action)] = &[
         ServedBy::Both,
         Method::GET,
         "/torii/traffic",
-        Action::ReadStatus,
+        Action::ReadScopedStatus,
     ),
     (
         ServedBy::Both,
         Method::GET,
         "/torii/traffic/watch",
-        Action::ReadStatus,
+        Action::ReadScopedStatus,
     ),
     (
         ServedBy::Both,
         Method::GET,
         "/torii/status",
-        Action::ReadStatus,
+        Action::ReadScopedStatus,
     ),
     (
         ServedBy::Both,
         Method::GET,
         "/torii/gateway-api/status",
-        Action::ReadStatus,
+        Action::ReadScopedStatus,
     ),
     (
         ServedBy::Zone,
@@ -450,7 +462,7 @@ pub(crate) const ROUTES: &[(ServedBy, Method, &str, Action)] = &[
         ServedBy::Global,
         Method::GET,
         "/torii/propagation/{revision}",
-        Action::ReadStatus,
+        Action::ReadScopedStatus,
     ),
     (
         ServedBy::Global,
@@ -510,7 +522,7 @@ pub(crate) const ROUTES: &[(ServedBy, Method, &str, Action)] = &[
         ServedBy::Global,
         Method::GET,
         "/torii/ca",
-        Action::ReadStatus,
+        Action::ReadScopedStatus,
     ),
     (
         ServedBy::Global,
@@ -522,7 +534,7 @@ pub(crate) const ROUTES: &[(ServedBy, Method, &str, Action)] = &[
         ServedBy::Global,
         Method::POST,
         "/torii/ca/ack",
-        Action::ReadStatus,
+        Action::ReadScopedStatus,
     ),
     (
         ServedBy::Global,
@@ -546,7 +558,7 @@ pub(crate) const ROUTES: &[(ServedBy, Method, &str, Action)] = &[
         ServedBy::Global,
         Method::GET,
         "/torii/zones/{name}/connection",
-        Action::ReadStatus,
+        Action::ReadScopedStatus,
     ),
     (
         ServedBy::Zone,
@@ -582,7 +594,7 @@ pub(crate) const ROUTES: &[(ServedBy, Method, &str, Action)] = &[
         ServedBy::Both,
         Method::POST,
         "/torii/explain",
-        Action::ReadProxyConfig,
+        Action::ReadScopedStatus,
     ),
     (
         ServedBy::Both,

@@ -11,7 +11,7 @@ use torii_resource::{JsonKind as _, Revision};
 use torii_store::{Store, StoreEvent, View, Watch};
 
 /// The kinds that an [`AccessPolicy`] is made of.
-pub(super) const KINDS: [&str; 2] = [
+pub(crate) const KINDS: [&str; 2] = [
     AccessRole::DESCRIPTOR.name,
     AccessRoleBinding::DESCRIPTOR.name,
 ];

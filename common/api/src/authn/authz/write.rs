@@ -3,6 +3,7 @@
 //! A denial describes only what the request contains, and is the same whether or not the resource
 //! exists.
 
+use std::cell::LazyCell;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -14,6 +15,7 @@ use torii_resource::kinds::{AccessRoleBinding, Dataplane, Mesh, access_role};
 use torii_resource::meta::label;
 use torii_resource::registry::KINDS;
 use torii_resource::secret_refs::{self, SecretUse};
+use torii_resource::violation::MAX_LISTED;
 use torii_resource::{
     JsonKind as _, Kind as _, Mode, ParsedResource, Resource, ResourceKey, Scope, gateway_api,
     served_hostnames,
@@ -112,13 +114,41 @@ pub(crate) fn check_dry_run(
 }
 
 /// Returns the policy that the intents would leave.
-pub(crate) fn policy_after(view: &View, intents: &[WriteIntent]) -> AccessPolicy {
+fn policy_after(view: &View, intents: &[WriteIntent]) -> AccessPolicy {
     let after = ProjectedState::new(view, intents.iter().map(WriteIntent::key_and_spec));
     AccessPolicy::new(
         cache::KINDS
             .into_iter()
             .flat_map(|kind| after.list_in(kind, "")),
     )
+}
+
+/// Returns warnings about the roles and bindings that the intents write.
+pub(crate) fn warnings(view: &View, intents: &[WriteIntent]) -> Vec<String> {
+    let is_binding =
+        |intent: &&WriteIntent| intent.key().kind.as_str() == AccessRoleBinding::DESCRIPTOR.name;
+    let after = LazyCell::new(|| policy_after(view, intents));
+    let mut warnings = Vec::new();
+    for intent in intents.iter().filter(is_binding) {
+        let key = intent.key();
+        let missing = after.missing_roles(&key.name).iter();
+        warnings.extend(missing.map(|role| {
+            format!("{key}: roles: the AccessRole {role:?} does not exist, so it grants nothing")
+        }));
+        let effect = match (&intent.op, view.get(key)) {
+            _ if key.name != access_role::DEFAULT_BINDING => continue,
+            (WriteOp::Put(_), None) => {
+                "replaces the shipped binding, so users no longer get the role `viewer` just by logging in"
+            }
+            (WriteOp::Put(_), Some(_)) => continue,
+            (WriteOp::Delete(_), _) => {
+                "the shipped binding applies again, so everyone who can log in may read everything but secrets"
+            }
+        };
+        warnings.push(format!("{key}: {effect}"));
+    }
+    warnings.truncate(MAX_LISTED);
+    warnings
 }
 
 fn last_admin() -> Problem {

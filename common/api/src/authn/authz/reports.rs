@@ -1,0 +1,155 @@
+//! Removes from status, counters and explanations what the caller may not read.
+//!
+//! Control planes and builtin gateways stay visible to every reader, because all teams share them
+//! and `--wait` needs their state.
+
+use std::sync::Arc;
+
+use torii_api_types::explain::Explanation;
+use torii_api_types::status::{
+    ProblemCategory, ReportedProblem, ReportedProxy, ReportedProxyType, ReportedZone, Status,
+};
+use torii_auth::{AccessVerb, Identity, Permissions, Target};
+use torii_resource::gateway_api::{self, NamespacedName};
+use torii_resource::kinds::{Dataplane, Zone};
+use torii_resource::{Kind as _, ResourceKey, registry};
+use torii_store::View;
+
+use crate::api::Api;
+
+/// Replaces text that can quote the configuration of any team.
+const HIDDEN: &str = "the details require a rule that allows access READ without limits";
+
+/// Decides which parts of a report a caller gets.
+#[derive(Debug)]
+pub struct ReportFilter {
+    permissions: Permissions,
+    view: View,
+}
+
+impl Api {
+    /// Returns the filter for a caller's reports, or `None` if they may see all of them.
+    pub fn report_filter(&self, identity: &Identity) -> Option<ReportFilter> {
+        ReportFilter::new(self.permissions(identity), self.store.view())
+    }
+}
+
+impl ReportFilter {
+    pub(crate) fn new(permissions: Permissions, view: View) -> Option<Self> {
+        (!permissions.can_read_everything()).then_some(Self { permissions, view })
+    }
+
+    /// Returns whether the caller may read a resource that `zone` reports under `key`.
+    pub(crate) fn shows(&self, key: &ResourceKey, zone: &str) -> bool {
+        let kind = key.kind.as_str();
+        let original = gateway_api::original_name(kind, &key.name);
+        let copy = gateway_api::is_kind(kind).then(|| gateway_api::copy_name(original));
+        let names = [Some(original), copy.as_deref()].into_iter().flatten();
+        let stored =
+            names.filter_map(|name| self.view.get(&ResourceKey::new(kind, &key.mesh, name)));
+        let mut stored = stored.map(Arc::as_ref).peekable();
+        if stored.peek().is_some() {
+            return stored.all(|resource| self.permissions.can_read(resource));
+        }
+        // Only the zone has the resource, or has it under this name.
+        let mut target = Target::key(key);
+        target.zone = Some(zone);
+        if let (None, Some((_, namespace))) = (target.namespace, key.name.rsplit_once('.')) {
+            target.namespace = Some(namespace);
+        }
+        self.permissions.allows(AccessVerb::Read, &target)
+    }
+
+    /// Returns whether the caller may read the resource with this title, or `None` if the title is not
+    /// that of a resource.
+    fn shows_title(&self, title: &str, zone: &str) -> Option<bool> {
+        let (kind, name) = title.split_once(' ')?;
+        let (mesh, name) = name.split_once('/').unwrap_or(("", name));
+        registry::by_name(kind)?;
+        Some(kind == Zone::DESCRIPTOR.name || self.shows(&ResourceKey::new(kind, mesh, name), zone))
+    }
+
+    /// Filters a status.
+    pub fn status(&self, status: &mut Status) {
+        self.zones(&mut status.zones);
+        let zones = &status.zones;
+        status.problems.retain_mut(|problem| {
+            if problem.category != ProblemCategory::Proxy {
+                return self.shows_problem(problem, &problem.zone);
+            }
+            HIDDEN.clone_into(&mut problem.reason);
+            let mut proxies = zones.iter().flat_map(|zone| &zone.proxies);
+            proxies.any(|proxy| proxy.id == problem.proxy)
+        });
+        status
+            .expirations
+            .retain(|expiry| self.shows_title(&expiry.owner, "") != Some(false));
+        status.gateways.retain(|gateway| {
+            NamespacedName::parse(&gateway.gateway).is_some_and(|name| {
+                self.shows(
+                    &ResourceKey::new("Gateway", "", &name.resource_name()),
+                    &gateway.zone,
+                )
+            })
+        });
+    }
+
+    /// Filters the proxies and problems of zones.
+    pub fn zones(&self, zones: &mut [ReportedZone]) {
+        for zone in zones {
+            zone.problems
+                .retain(|problem| self.shows_problem(problem, &zone.name));
+            for proxies in [&mut zone.proxies, &mut zone.kuma_proxies] {
+                proxies.retain_mut(|proxy| self.proxy(proxy, &zone.name));
+            }
+        }
+    }
+
+    fn shows_problem(&self, problem: &ReportedProblem, zone: &str) -> bool {
+        let shown = self.shows_title(&problem.resource, zone);
+        shown.unwrap_or(problem.category == ProblemCategory::ControlPlane)
+    }
+
+    /// Filters a proxy, and returns whether to show it.
+    fn proxy(&self, proxy: &mut ReportedProxy, zone: &str) -> bool {
+        for rejection in &mut proxy.rejections {
+            rejection.resources.clear();
+            HIDDEN.clone_into(&mut rejection.message);
+        }
+        if !proxy.pending_reason.is_empty() {
+            HIDDEN.clone_into(&mut proxy.pending_reason);
+        }
+        let (mesh, name) = proxy.id.split_once('/').unwrap_or_default();
+        for listener in proxy
+            .gateway
+            .iter_mut()
+            .flat_map(|gateway| &mut gateway.listeners)
+        {
+            listener
+                .secrets
+                .retain(|secret| self.shows(&ResourceKey::new("Secret", mesh, secret), zone));
+        }
+        match proxy.r#type {
+            ReportedProxyType::BuiltinGateway
+            | ReportedProxyType::Ingress
+            | ReportedProxyType::Egress => true,
+            _ => self.shows(&ResourceKey::of::<Dataplane>(mesh, name), zone),
+        }
+    }
+
+    /// Filters an explanation. Returns `false` unless it is about a route that the caller may read:
+    /// the chosen one or, if none matches, a candidate.
+    pub(crate) fn explanation(&self, explanation: &mut Explanation, zone: &str) -> bool {
+        let shows = |title: &str| self.shows_title(title, zone) == Some(true);
+        explanation.route.others.retain(|other| shows(&other.route));
+        explanation.listener.others.clear();
+        explanation.filter_chain.others.clear();
+        explanation.virtual_host.others.clear();
+        explanation.notes =
+            vec!["Other hosts, and routes that you may not read, are not shown.".to_owned()];
+        match &explanation.route.chosen {
+            Some(chosen) => shows(&chosen.route),
+            None => !explanation.route.others.is_empty(),
+        }
+    }
+}
