@@ -33,6 +33,27 @@ fn version(resource: &Value) -> String {
 /// Returns the columns of a kind that appear between its name and its age.
 fn columns(kind: &str) -> &'static [Column] {
     match kind {
+        "AccessRoleBinding" => {
+            &const {
+                [
+                    column("SUBJECTS", |binding| {
+                        let name = |subject: &Value| {
+                            format!("{}/{}", text(&subject["type"]), text(&subject["name"]))
+                        };
+                        abbreviate(items(&binding["subjects"]).map(name).collect())
+                    }),
+                    column("ROLES", |binding| {
+                        abbreviate(items(&binding["roles"]).map(text).collect())
+                    }),
+                    column("NAMESPACES", |binding| {
+                        abbreviate(items(&binding["scope"]["namespaces"]).map(text).collect())
+                    }),
+                    column("HOSTNAMES", |binding| {
+                        abbreviate(items(&binding["scope"]["hostnames"]).map(text).collect())
+                    }),
+                ]
+            }
+        }
         "Dataplane" => {
             &const {
                 [

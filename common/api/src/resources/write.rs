@@ -17,7 +17,7 @@ use torii_store::{
     Change, Committed, Error as StoreError, IdempotencyKey, Op, Outcome, Proposal, View,
 };
 
-use crate::api::Api;
+use crate::api::{Api, NoopAdmissionHooks};
 use crate::authn::authz::{self, write::WriteContext};
 use crate::resources::owner_label::{self, BatchOwner, PruneScope};
 use crate::resources::plan::{IntentError, PlanInput, WriteIntent, WriteOp, plan};
@@ -300,9 +300,14 @@ pub(crate) async fn dry_run(
     let view = api.store.linearizable().await.map_err(read_error)?;
     let intents = &*with_pruned(api, principal, &view, intents, owner)?;
     let policy = api.access.at(&view);
-    authz::write::check_dry_run(write_context(api, principal, &view, &policy), intents)?;
-    let proposal =
-        plan_proposal(api, principal, &view, intents, owner).map_err(BatchError::Intents)?;
+    let can_write =
+        authz::write::check_dry_run(write_context(api, principal, &view, &policy), intents)?;
+    let mut input = plan_input(api, principal, &view, owner);
+    if !can_write {
+        // Hooks look at secrets and generate keys, which a reader must not make them do.
+        input.admission_hooks = &NoopAdmissionHooks;
+    }
+    let proposal = plan(input, intents).map_err(BatchError::Intents)?;
     // A proposal starts with the requested changes, in order.
     let requested = proposal.changes.into_iter().take(intents.len());
     Ok(requested
@@ -354,7 +359,7 @@ fn plan_authorized(
     let policy = api.access.at(view);
     let mut guards = authz::write::check(write_context(api, principal, view, &policy), intents)?;
     let mut proposal =
-        plan_proposal(api, principal, view, intents, owner).map_err(BatchError::Intents)?;
+        plan(plan_input(api, principal, view, owner), intents).map_err(BatchError::Intents)?;
     guards.retain(|guard| {
         proposal
             .changes
@@ -397,22 +402,20 @@ fn needs_latest_state(intents: &[WriteIntent]) -> bool {
     })
 }
 
-fn plan_proposal(
-    api: &Api,
-    principal: &Principal,
-    view: &View,
-    intents: &[WriteIntent],
-    owner: Option<&BatchOwner>,
-) -> Result<Proposal, Vec<IntentError>> {
-    let input = PlanInput {
+fn plan_input<'a>(
+    api: &'a Api,
+    principal: &'a Principal,
+    view: &'a View,
+    owner: Option<&'a BatchOwner>,
+) -> PlanInput<'a> {
+    PlanInput {
         mode: &api.mode,
         view,
         admission_hooks: &*api.admission_hooks,
         writer: principal,
         now: Timestamp::now(),
         owner,
-    };
-    plan(input, intents)
+    }
 }
 
 /// Maps a failed read. Nothing was written, so the outcome is never unknown.

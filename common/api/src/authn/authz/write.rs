@@ -82,16 +82,22 @@ pub(crate) fn check(
 }
 
 /// Checks that the caller may preview the writes: for each, they may read both versions or make it.
+/// Returns whether they may make all of them.
 ///
 /// # Errors
 /// Returns 403 for the first one that they may not.
 pub(crate) fn check_dry_run(
     context: WriteContext<'_>,
     intents: &[WriteIntent],
-) -> Result<(), Problem> {
+) -> Result<bool, Problem> {
     let permissions = context.policy.permissions(context.identity);
     let mut checker = Checker::new(context, &permissions);
+    let mut can_write = true;
     for intent in intents {
+        if checker.write(intent).is_ok() {
+            continue;
+        }
+        can_write = false;
         let key = intent.key();
         let target = match &intent.op {
             WriteOp::Put(new) => checker.target(new),
@@ -104,13 +110,13 @@ pub(crate) fn check_dry_run(
         };
         let can_read =
             can_read_stored && (!is_put || permissions.allows(AccessVerb::Read, &target));
-        if !can_read && checker.write(intent).is_err() {
+        if !can_read {
             let denied =
                 permissions.missing_rule("READ", &target, &format!("preview a change of {key}"));
             return Err(denied.into());
         }
     }
-    Ok(())
+    Ok(can_write)
 }
 
 /// Returns the policy that the intents would leave.
