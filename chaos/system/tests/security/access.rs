@@ -10,6 +10,7 @@ mod endpoints;
 mod expectations;
 mod requests;
 mod revocation;
+mod roles;
 mod secrets;
 mod sources;
 mod traffic;
