@@ -18,7 +18,6 @@ pub(crate) async fn for_intents(
     intents: &[WriteIntent],
 ) -> Vec<String> {
     let (view, permissions) = (request.api.store.view(), request.permissions());
-    let reads_all = permissions.can_read_everything();
     let changes: BTreeMap<ResourceKey, Option<Arc<Resource>>> = intents
         .iter()
         .filter(|intent| KINDS.contains(&intent.key().kind.as_str()))
@@ -31,18 +30,27 @@ pub(crate) async fn for_intents(
     let mut resources: Vec<Arc<Resource>> = stored
         .flatten()
         .filter(|stored| !changes.contains_key(&stored.key))
-        .filter(|stored| reads_all || permissions.can_read(stored))
         .chain(changes.values().flatten())
         .cloned()
         .collect();
     let size = resources.iter().map(|resource| resource.spec.len()).sum();
     let check = move || {
         resources.sort_by(|a, b| (&a.key.mesh, &a.key).cmp(&(&b.key.mesh, &b.key)));
-        resources
-            .chunk_by(|a, b| a.key.mesh == b.key.mesh)
-            .flat_map(|mesh| gateway_warnings::for_mesh(mesh, &|key| changes.contains_key(key)))
-            .map(|warning| warning.to_string())
-            .collect()
+        let is_written = |key: &ResourceKey| changes.contains_key(key);
+        let find = |resources: &[Arc<Resource>]| -> Vec<String> {
+            resources
+                .chunk_by(|a, b| a.key.mesh == b.key.mesh)
+                .flat_map(|mesh| gateway_warnings::for_mesh(mesh, &is_written))
+                .map(|warning| warning.to_string())
+                .collect()
+        };
+        let warnings = find(&resources);
+        // Deciding on every route costs more than the check, and most writes have no warning.
+        if warnings.is_empty() || permissions.can_read_everything() {
+            return warnings;
+        }
+        resources.retain(|resource| is_written(&resource.key) || permissions.can_read(resource));
+        find(&resources)
     };
     blocking_pool::run(size, check).await.unwrap_or_else(|_| {
         vec!["the effect on gateways was not checked because this node is overloaded: see `torii status`".to_owned()]
