@@ -165,6 +165,13 @@ pub fn used_by(key: &ResourceKey, namespace: &str, spec: &[u8]) -> Vec<SecretUse
             (false, "secretRef") => found.extend(value["name"].as_str().map(in_mesh)),
             (true, "certificateRefs") => found.extend(items.filter_map(certificate)),
             (true, "clientCertificateRef") => found.extend(certificate(value)),
+            (true, "caCertificateRefs") => {
+                found.extend(
+                    items
+                        .filter(|item| item["kind"] == "Secret")
+                        .filter_map(certificate),
+                );
+            }
             (true, "to") => {
                 let grants = items.filter(|item| item["kind"] == "Secret");
                 found.extend(grants.map(|item| match item["name"].as_str() {

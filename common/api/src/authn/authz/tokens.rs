@@ -28,15 +28,18 @@ pub(crate) fn check_dataplane(
         (Mode::Zone(zone), _) => Some(zone.as_str()),
         (Mode::Global, _) => None,
     };
-    let without_tags = target.clone();
     target.token_tags = body.tags.as_ref();
     permissions.require(VERB, &target, "generate this dataplane token")?;
     let is_sidecar = matches!(
         DataplaneRole::parse(&body.r#type),
         Some(DataplaneRole::Sidecar | DataplaneRole::DelegatedGateway)
     );
-    // A rule with `when` names the services, so its author has decided which keys they get.
-    if is_sidecar || !permissions.allows(VERB, &without_tags) {
+    // If a rule allows only this service, its author has decided which keys the token gets.
+    let mut other_tags = body.tags.clone().unwrap_or_default();
+    other_tags.remove(tags::SERVICE);
+    let mut any_service = target.clone();
+    any_service.token_tags = Some(&other_tags);
+    if is_sidecar || !permissions.allows(VERB, &any_service) {
         return Ok(());
     }
     let action =

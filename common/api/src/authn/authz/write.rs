@@ -226,7 +226,7 @@ impl<'a> Checker<'a> {
         let action = || format!("write {}", new.key);
         let denied = || {
             permissions.missing_rule(
-                "CREATE, or UPDATE of both the stored and the new version",
+                "CREATE or UPDATE (also of the stored version)",
                 &target,
                 &action(),
             )

@@ -12,7 +12,7 @@ async fn when_limits_targets_selectors_and_tokens() {
         {targetRef: {kind: MeshService, name: api}},
         {targetRef: {kind: Mesh}, to: {targetRef: {kind: MeshService, name: api}}}]},
       {mesh: default, types: [TrafficPermission], access: [CREATE, UPDATE], when: [{destinations: {match: {kuma.io/service: api}}}]},
-      {mesh: default, access: [GENERATE_DATAPLANE_TOKEN], when: [{dpToken: {tags: [{name: kuma.io/service, value: api}]}}]}]";
+      {mesh: default, access: [GENERATE_DATAPLANE_TOKEN], when: [{dpToken: {tags: [{name: kuma.io/service, value: api}]}}, {dpToken: {tags: [{name: team, value: a}]}}]}]";
     User::admin(&fixture).applies(&role_for("kim", rules)).await;
     let kim = User::new(&fixture, "kim", &[]);
     let (mesh, api, web) = (
@@ -54,6 +54,14 @@ async fn when_limits_targets_selectors_and_tokens() {
     ] {
         let body = json!({"mesh": "default", "tags": {"kuma.io/service": services}}).to_string();
         let response = kim.call("POST", "/tokens/dataplane", Some(&body)).await;
+        assert_eq!(response.status, status, "{body}: {}", response.text());
+    }
+    // This condition allows any service, and so that of a gateway.
+    for (role, status) in [("sidecar", 200), ("builtin-gateway", 403)] {
+        let body = json!({"mesh": "default", "type": role, "tags": {"kuma.io/service": ["edge"], "team": ["a"]}});
+        let response = kim
+            .call("POST", "/tokens/dataplane", Some(&body.to_string()))
+            .await;
         assert_eq!(response.status, status, "{body}: {}", response.text());
     }
 }
