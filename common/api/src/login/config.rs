@@ -186,7 +186,7 @@ impl ProviderEntry {
         }
         let (audience, flow) = match (self.client_id, self.audience) {
             (Some(client_id), None) if !client_id.is_empty() => {
-                let default_scopes = || vec!["email".to_owned(), "profile".to_owned()];
+                let default_scopes = || vec!["email".to_owned()];
                 let flow = Flow::Interactive {
                     client_secret_file: self.client_secret_file.map(|file| dir.join(file)),
                     scopes: self.scopes.unwrap_or_else(default_scopes),

@@ -33,7 +33,7 @@ spec:
       {{- end }}
     {{- end }}
     {{- with $policy.apiClients }}
-    - ports: [{ port: {{ eq $mode "global" | ternary 5682 5692 }} }]
+    - ports: [{ port: {{ eq $mode "global" | ternary 5682 5692 }} }{{ if eq $mode "standalone" }}, { port: 5682 }{{ end }}]
       from: {{- toYaml . | nindent 8 }}
     {{- end }}
     {{- with $policy.metricsClients }}
