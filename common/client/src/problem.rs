@@ -201,7 +201,8 @@ mod tests {
         let kind = TokenKind::User;
         let message = adapt_message(&TokenError::Missing { kind }.client_message());
         assert!(
-            message.ends_with("pass the token file with --token-file"),
+            message
+                .ends_with("pass the token file with --token-file, or log in with `torii login`"),
             "{message}"
         );
     }
