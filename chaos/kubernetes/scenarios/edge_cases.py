@@ -28,7 +28,7 @@ DATAPLANE = """
 apiVersion: kuma.io/v1alpha1
 kind: Dataplane
 mesh: default
-metadata: { name: outside, namespace: default }
+metadata: { name: outside, namespace: torii-system }
 spec: { networking: { address: 192.0.2.1, inbound: [{ port: 80, tags: { kuma.io/service: outside } }] } }
 """
 
@@ -201,9 +201,9 @@ def check_dataplane_object(cluster):
     """A Dataplane object is written to the zone, because the global control plane does not accept that kind."""
     cluster.kubectl("apply -f -", DATAPLANE)
     is_accepted = lambda: (
-        cluster.condition(f"{KUMA_API}/namespaces/default/dataplanes/outside", "Accepted")[0] == "True"
+        cluster.condition(f"{KUMA_API}/namespaces/torii-system/dataplanes/outside", "Accepted")[0] == "True"
     )
-    exists = lambda: "outside.default" in torii_in_zone(cluster, "get dataplanes")
+    exists = lambda: "outside" in torii_in_zone(cluster, "get dataplanes").split()
     cluster.wait_until("the zone has the Dataplane", lambda: is_accepted() and exists())
     cluster.kubectl("delete -f -", DATAPLANE)
     cluster.wait_until("the Dataplane is deleted from the zone", lambda: not exists())

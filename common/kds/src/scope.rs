@@ -18,7 +18,7 @@ use torii_resource::format::any::{set_created, to_kuma_resource};
 use torii_resource::gateway_api::{self, SourceMeta};
 use torii_resource::kinds::{TRUST_BUNDLE_CONFIG, VIP_CONFIG_PREFIX};
 use torii_resource::meta::label;
-use torii_resource::namespace::is_producer_policy;
+use torii_resource::namespace::{NAMESPACES_LABEL, is_producer_policy};
 use torii_resource::targetref::names_kubernetes_object;
 use torii_resource::{Descriptor, KindName, Resource, ResourceKey, Scope as KindScope, registry};
 
@@ -281,6 +281,10 @@ impl SyncScope {
         let mut labels = BTreeMap::from(&resource.labels);
         // Only the global control plane uses this label, and its value is not valid in Kubernetes.
         labels.remove(label::ZONES);
+        // Nor is this one's, and Kuma does not enforce it.
+        if !self.variant().is_torii() {
+            labels.remove(NAMESPACES_LABEL);
+        }
         let mut set = |key: &str, value: &str| {
             labels.insert(key.to_owned(), value.to_owned());
         };

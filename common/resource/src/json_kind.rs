@@ -24,7 +24,8 @@ pub trait JsonKind: 'static {
     type Spec: DeserializeOwned + JsonSchema + Send + Sync + 'static;
 
     /// Whether a Kubernetes object of the kind must be in the control plane's namespace, because it
-    /// affects the whole mesh and has no role to confine it (targetref §1.1).
+    /// affects the whole mesh and has no role to confine it (targetref §1.1). Otherwise the kind is
+    /// [confined](crate::namespace::NamespaceAccess::Confined) to its namespace.
     const SYSTEM_NAMESPACE_ONLY: bool;
 
     /// Whether Torii only stores the kind and syncs it to Kuma zones. Writing such a resource gives a

@@ -12,6 +12,7 @@ use std::str::FromStr;
 use crate::kind::{ComputedLabels, Descriptor, Mode, Scope};
 use crate::kinds::{Dataplane, ExternalService, access_role};
 use crate::meta::{ResourceKey, label};
+use crate::namespace::{NAMESPACES_LABEL, NamespaceList};
 use crate::registry::KindEntry;
 use crate::violation::Violations;
 use crate::{gateway_api, kind::Kind as _, name, tunnel, zone_scope};
@@ -34,9 +35,10 @@ const MAX_LABEL_BYTES: usize = 63;
 const IMMUTABLE_LABELS: [&str; 3] = [label::ORIGIN, label::ZONE, label::DISPLAY_NAME];
 
 /// Torii labels that users set.
-const USER_LABELS: [&str; 5] = [
+const USER_LABELS: [&str; 6] = [
     OWNER,
     label::ZONES,
+    NAMESPACES_LABEL,
     label::TUNNEL_TARGET_ZONE,
     label::TUNNEL_PORT,
     label::INSECURE_SKIP_VERIFY,
@@ -108,6 +110,11 @@ pub fn check(
     if access_role::is_kind(descriptor.name) && user_labels.contains_key(label::KDS_SYNC) {
         let reason = "is not allowed on this kind, because zones must allow the same as the global control plane";
         violations.add(label_path(label::KDS_SYNC), reason);
+    }
+    if let Some(value) = user_labels.get(NAMESPACES_LABEL)
+        && let Err(reason) = NamespaceList::check(descriptor, value)
+    {
+        violations.add(label_path(NAMESPACES_LABEL), reason);
     }
     for (label, reason) in tunnel::check(descriptor, user_labels, mode) {
         violations.add(label_path(label), reason);
@@ -257,7 +264,7 @@ fn check_syntax(label: &str, value: &str, violations: &mut Violations) {
     let valid = match label {
         label::DISPLAY_NAME => value.len() <= name::MAX_NAME_BYTES,
         // Validated separately, and never stored in a zone's Kubernetes cluster.
-        label::ZONES => true,
+        label::ZONES | NAMESPACES_LABEL => true,
         _ => value.is_empty() || is_qualified(value),
     };
     if !valid {

@@ -1,8 +1,18 @@
-//! The labels that a resource gets from its Kubernetes namespace, including the role of a policy
-//! (targetref §1.3). The role confines a policy to the proxies that its namespace may configure.
-//! The selector of a service is confined to its namespace too.
+//! What a resource may do in an application namespace, which is any namespace but the control
+//! plane's (decision 030).
+//!
+//! A resource gets labels from its namespace, including the role of a policy (targetref §1.3). The
+//! role confines a policy to the proxies that its namespace may configure. The selector of a service
+//! is confined to its namespace too.
+//!
+//! A write that breaks a rule is rejected. Stored resources may predate a rule or come from another
+//! control plane, so [`check_stored`] applies the rules again.
+
+mod list;
+pub(crate) mod rules;
 
 use std::collections::BTreeMap;
+use std::fmt;
 
 use serde::Deserialize as _;
 
@@ -16,7 +26,82 @@ use crate::meta::{Resource, ResourceKey, label};
 use crate::registry;
 use crate::registry::KindEntry;
 use crate::targetref::{PolicyRole, TargetKind, TargetRef};
+use crate::validation::check_spec;
 use crate::violation::Violations;
+
+pub use list::{NAMESPACES_LABEL, NamespaceList};
+pub use rules::check_proxy_tags;
+
+/// What an object of a namespaced kind may do in an application namespace.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum NamespaceAccess {
+    /// It is rejected there. This is the default of protobuf kinds.
+    Denied,
+    /// It is accepted, but claims addresses or hostnames that all namespaces share, or only
+    /// controllers write it. Tenants must not be allowed to write it.
+    Unconfined,
+    /// It affects only the proxies of its namespace, and the traffic to its services.
+    Confined,
+}
+
+/// A stored resource that its namespace may not write.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum ForbiddenResource {
+    /// A policy, which [applies](crate::targetref::TargetRefPolicy::role) only in its own namespace
+    /// and zone.
+    Confined(Violations),
+    /// Any other resource. The caller must ignore it.
+    Ignored(Violations),
+}
+
+impl fmt::Display for ForbiddenResource {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (effect, violations) = match self {
+            Self::Confined(violations) => ("applies only to that namespace's proxies", violations),
+            Self::Ignored(violations) => ("is ignored", violations),
+        };
+        write!(
+            f,
+            "is not allowed in its namespace, so it {effect}: {violations}"
+        )
+    }
+}
+
+/// Checks a stored resource against the rules of its namespace.
+///
+/// # Errors
+/// Returns the violations, and how the resource is kept from affecting other namespaces.
+pub fn check_stored(resource: &Resource) -> Result<(), ForbiddenResource> {
+    let Some(namespace) = resource.label(label::NAMESPACE) else {
+        return Ok(());
+    };
+    let Some(kind) = registry::by_name(resource.key.kind.as_str()) else {
+        return Ok(());
+    };
+    if !kind.is_target_ref_policy() {
+        let violations = application_namespace(resource)
+            .filter(|_| kind.descriptor.namespaced)
+            .map(|namespace| rules::check_resource(kind, &namespace, &resource.spec));
+        return match violations {
+            Some(found) if !found.is_empty() => Err(ForbiddenResource::Ignored(found)),
+            _ => Ok(()),
+        };
+    }
+    let claimed = PolicyRole::from_label(resource.label(label::POLICY_ROLE));
+    if claimed == PolicyRole::System {
+        return Ok(());
+    }
+    let fields = json_kind::parse(&resource.spec).unwrap_or_default();
+    let role = rules::policy_role(kind, namespace, &fields).map_err(ForbiddenResource::Confined)?;
+    if claimed == PolicyRole::Producer && role != claimed {
+        let reason = format_args!(
+            "a producer can name only the services and routes of namespace {namespace}: apply the policy again"
+        );
+        let violations = check_spec(|checker| checker.reject("to", reason));
+        return Err(ForbiddenResource::Confined(violations));
+    }
+    Ok(())
+}
 
 /// Returns whether a resource is a producer policy, which applies in all zones. Checks the spec as
 /// well as the label, because the resource may come from a zone that did not validate it.
@@ -25,8 +110,7 @@ pub fn is_producer_policy(resource: &Resource) -> bool {
     PolicyRole::from_label(resource.label(label::POLICY_ROLE)) == PolicyRole::Producer
         && kind.is_some_and(|kind| {
             let fields = json_kind::parse(&resource.spec).unwrap_or_default();
-            kind.is_target_ref_policy()
-                && PolicyRole::of(resource, kind.json_schema(), &fields) == PolicyRole::Producer
+            kind.is_target_ref_policy() && PolicyRole::of(resource, &fields) == PolicyRole::Producer
         })
 }
 
@@ -86,8 +170,8 @@ pub fn decode_multi_zone_service(
     Ok(spec)
 }
 
-/// Sets the labels of a Kubernetes object `name` with a JSON spec. `namespace` is `None` for the
-/// system namespace. Values that the author supplied are overwritten.
+/// Checks the Kubernetes object `name` against its namespace, and sets its labels. `namespace` is
+/// `None` for the system namespace. Values that the author supplied are overwritten.
 pub(crate) fn set_labels(
     kind: &KindEntry,
     name: &str,
@@ -107,12 +191,8 @@ pub(crate) fn set_labels(
         }
         return;
     };
-    if kind.system_namespace_only {
-        let kind = descriptor.name;
-        let reason = format!("a {kind} can only be created in the control plane's namespace");
-        violations.add("metadata.namespace", reason);
-    }
-    if !descriptor.is_json() || descriptor.scope != Scope::Mesh {
+    violations.extend(rules::check_resource(kind, namespace, spec));
+    if descriptor.scope != Scope::Mesh {
         return;
     }
     let mut set = |key: &str, value: &str| labels.insert(key.to_owned(), value.to_owned());
@@ -132,7 +212,7 @@ pub(crate) fn set_labels(
             let reason = "value is not supported outside the control plane's namespace: name a Gateway or an HTTPRoute of this namespace instead";
             violations.add("spec.targetRef.kind", reason);
         }
-        let role = PolicyRole::in_namespace(namespace, kind.json_schema(), &fields);
+        let role = rules::policy_role(kind, namespace, &fields);
         let is_elsewhere = !target.namespace.is_empty() && target.namespace != namespace;
         if target.kind.is_kubernetes() && is_elsewhere && role != Ok(PolicyRole::Producer) {
             let reason = format!(
@@ -143,7 +223,7 @@ pub(crate) fn set_labels(
         }
         match role {
             Ok(role) => drop(set(label::POLICY_ROLE, role.as_label())),
-            Err((field, reason)) => violations.add(field, reason),
+            Err(found) => violations.extend(found),
         }
     }
 }

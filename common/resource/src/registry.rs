@@ -9,6 +9,7 @@ use crate::format::proto_json::nearest;
 use crate::json_kind::JsonKind;
 use crate::kind::{Access, AdmissionContext, Descriptor, Kind, ValidatedSpec};
 use crate::meta::{KindName, Resource};
+use crate::namespace::NamespaceAccess;
 use crate::policy::{PolicyEntry, PolicyKind};
 use crate::targetref::{TargetRefKind, TargetRefPolicy};
 use crate::violation::Violations;
@@ -19,12 +20,12 @@ use crate::{gateway_api, json_kind, kinds};
 pub static KINDS: &[KindEntry] = &[
     KindEntry::json::<kinds::AccessRole>(),
     KindEntry::json::<kinds::AccessRoleBinding>(),
-    KindEntry::json::<gateway_api::BackendService>(),
+    KindEntry::json::<gateway_api::BackendService>().unconfined(),
     KindEntry::json::<gateway_api::BackendTLSPolicy>(),
     KindEntry::json::<gateway_api::CABundle>(),
     KindEntry::policy::<kinds::CircuitBreaker>(),
     KindEntry::new::<kinds::Config>(),
-    KindEntry::new::<kinds::Dataplane>(),
+    KindEntry::new::<kinds::Dataplane>().unconfined(),
     KindEntry::new::<kinds::ExternalService>(),
     KindEntry::policy::<kinds::FaultInjection>(),
     KindEntry::json::<gateway_api::GRPCRoute>(),
@@ -35,7 +36,7 @@ pub static KINDS: &[KindEntry] = &[
     KindEntry::policy::<kinds::HealthCheck>(),
     KindEntry::json::<kinds::HostnameGenerator>(),
     KindEntry::json::<gateway_api::KubernetesNamespace>(),
-    KindEntry::json::<kinds::KubernetesService>(),
+    KindEntry::json::<kinds::KubernetesService>().unconfined(),
     KindEntry::json::<gateway_api::ListenerSet>(),
     KindEntry::new::<kinds::Mesh>(),
     KindEntry::target_ref_policy::<kinds::MeshAccessLog>(),
@@ -49,7 +50,7 @@ pub static KINDS: &[KindEntry] = &[
     KindEntry::json::<kinds::MeshIdentity>(),
     KindEntry::target_ref_policy::<kinds::MeshLoadBalancingStrategy>(),
     KindEntry::target_ref_policy::<kinds::MeshMetric>(),
-    KindEntry::json::<kinds::MeshMultiZoneService>(),
+    KindEntry::json::<kinds::MeshMultiZoneService>().unconfined(),
     KindEntry::json::<kinds::MeshOpenTelemetryBackend>(),
     KindEntry::target_ref_policy::<kinds::MeshPassthrough>(),
     KindEntry::target_ref_policy::<kinds::MeshProxyPatch>(),
@@ -78,7 +79,7 @@ pub static KINDS: &[KindEntry] = &[
     KindEntry::policy::<kinds::TrafficTrace>(),
     KindEntry::json::<gateway_api::UDPRoute>(),
     KindEntry::policy::<kinds::VirtualOutbound>(),
-    KindEntry::json::<kinds::Workload>(),
+    KindEntry::json::<kinds::Workload>().unconfined(),
     KindEntry::new::<kinds::Zone>(),
     KindEntry::new::<kinds::ZoneEgress>(),
     KindEntry::new::<kinds::ZoneIngress>(),
@@ -151,10 +152,13 @@ pub struct KindEntry {
     pub descriptor: Descriptor,
     /// Policy-specific properties, or `None` if the kind is not a policy.
     pub policy: Option<PolicyEntry>,
-    /// See [`JsonKind::SYSTEM_NAMESPACE_ONLY`].
-    pub(crate) system_namespace_only: bool,
+    /// What an object of the kind may do in an application namespace. Meaningless unless the kind
+    /// is [namespaced](Descriptor::namespaced).
+    pub namespace_access: NamespaceAccess,
     /// See [`TargetRefKind::GATEWAY_TARGET_SYSTEM_ONLY`].
     pub(crate) gateway_target_system_only: bool,
+    /// Applies [`TargetRefKind::check_producer`] to the fields of a spec in a namespace.
+    pub(crate) check_producer: fn(&Value, &str) -> Violations,
     /// See [`JsonKind::STORED_ONLY`].
     stored_only: bool,
     validator: Validator,
@@ -184,8 +188,9 @@ impl KindEntry {
         Self {
             descriptor: K::DESCRIPTOR,
             policy: None,
-            system_namespace_only: false,
+            namespace_access: NamespaceAccess::Denied,
             gateway_target_system_only: false,
+            check_producer: |_, _| Violations::new(),
             stored_only: false,
             validator: Validator::Message {
                 validate: ValidatedSpec::new::<K>,
@@ -214,15 +219,34 @@ impl KindEntry {
         if let Validator::Json { validate, .. } = &mut entry.validator {
             *validate = crate::targetref::kubernetes::validate::<K>;
         }
+        // A spec that does not decode has no items to apply.
+        entry.check_producer = |fields, namespace| {
+            let spec = json_kind::from_value::<K::Spec>(fields);
+            spec.map_or_else(
+                |_| Violations::new(),
+                |spec| K::check_producer(&spec, namespace),
+            )
+        };
         entry
+    }
+
+    /// Declares the kind as [`NamespaceAccess::Unconfined`].
+    const fn unconfined(mut self) -> Self {
+        self.namespace_access = NamespaceAccess::Unconfined;
+        self
     }
 
     const fn with_json_spec<K: JsonKind>(decode_policy: Option<DecodePolicyFn>) -> Self {
         Self {
             descriptor: K::DESCRIPTOR,
             policy: None,
-            system_namespace_only: K::SYSTEM_NAMESPACE_ONLY,
+            namespace_access: if K::SYSTEM_NAMESPACE_ONLY {
+                NamespaceAccess::Denied
+            } else {
+                NamespaceAccess::Confined
+            },
             gateway_target_system_only: false,
+            check_producer: |_, _| Violations::new(),
             stored_only: K::STORED_ONLY,
             validator: Validator::Json {
                 schema: json_kind::schema::<K>,
@@ -247,6 +271,12 @@ impl KindEntry {
     /// Returns whether the Universal format has the kind's fields under `spec`, not at the top level.
     pub fn has_spec_field(&self) -> bool {
         self.descriptor.is_json() && !kinds::access_role::is_kind(self.descriptor.name)
+    }
+
+    /// Returns whether the owner of an application namespace can be allowed to write the kind. The
+    /// isolation test in `torii-pipeline` covers each such kind.
+    pub fn is_safe_for_tenants(&self) -> bool {
+        self.descriptor.namespaced && self.namespace_access == NamespaceAccess::Confined
     }
 
     /// Returns whether Torii only stores the kind and syncs it to Kuma zones.

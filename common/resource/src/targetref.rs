@@ -21,6 +21,7 @@ pub(crate) mod validate;
 use serde::de::DeserializeOwned;
 
 use crate::json_kind::JsonKind;
+use crate::validation::check_spec;
 use crate::violation::Violations;
 
 pub use destination::{Destination, ResourceIdentity};
@@ -52,6 +53,14 @@ pub trait TargetRefKind: JsonKind {
     /// The owner of a route can set them on a Gateway of another namespace, so they must affect
     /// nothing but the route's requests.
     const ROUTE_FIELDS: &'static [&'static str] = &[];
+
+    /// Returns what a producer in `namespace` must not do. Its items run in the proxies of other
+    /// namespaces, so they must not use those proxies' files, or their identities toward a third
+    /// party. A kind cannot be a producer unless it implements this.
+    fn check_producer(_spec: &Self::Spec, _namespace: &str) -> Violations {
+        let reason = "this kind cannot configure the proxies of other namespaces: select the destination by labels";
+        check_spec(|checker| checker.reject("to", reason))
+    }
 
     /// Returns the values that Kuma accepts but Envoy would reject. A policy that has any, which can
     /// arrive from a Kuma global control plane, is [invalid](TargetRefPolicy::invalid).

@@ -20,7 +20,7 @@ pub struct MeshAccess {
     pub has_permissions: bool,
     /// The application namespaces that have a MeshTrafficPermission.
     namespaces_with_permissions: BTreeSet<String>,
-    /// Whether a MeshFaultInjection has `from` items.
+    /// Whether a MeshFaultInjection that is not confined to a namespace has `from` items.
     pub has_client_faults: bool,
     /// The MeshIdentities and MeshTrusts, which Torii does not implement. Each has the labels of
     /// the Dataplanes that Kuma would issue certificates to, if there are any.
@@ -64,7 +64,8 @@ impl MeshAccess {
             .filter_map(|member| member.identity.namespace());
         self.namespaces_with_permissions = namespaces.map(str::to_owned).collect();
         let mut faults = all.of_kind::<MeshFaultInjection>().iter();
-        self.has_client_faults = faults.any(|policy| !policy.from.is_empty());
+        self.has_client_faults =
+            faults.any(|policy| policy.role == PolicyRole::System && !policy.from.is_empty());
     }
 }
 

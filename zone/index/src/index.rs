@@ -43,6 +43,7 @@ use bytes::Bytes;
 use torii_gateway_api::GatewayResolver;
 use torii_proto::kuma::mesh::v1alpha1::zone_ingress::AvailableService;
 use torii_proto::torii::status::v1::ServedGateway;
+use torii_resource::namespace::{ForbiddenResource, check_stored};
 use torii_resource::policy::AnyPolicy;
 use torii_resource::{Kind, Resource, ResourceKey, kinds};
 
@@ -95,7 +96,8 @@ impl AffectedProxies {
     }
 }
 
-/// A resource that has no effect, because it failed to decode or its kind is not implemented.
+/// A resource that does not have its effect, because it failed to decode, its namespace may not
+/// write it, or its kind is not implemented.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct UnusedResource {
     /// The key of the resource.
@@ -128,6 +130,8 @@ pub struct Index {
     context: CrossMeshContext,
     hostnames: MeshHostnames,
     decode_errors: BTreeMap<ResourceKey, String>,
+    /// The resources that their namespaces may not write, with the effect and the reason.
+    forbidden: BTreeMap<ResourceKey, String>,
     gateway_addresses: GatewaysByAddress,
     gateway_api: GatewayResolver,
     /// Resources that zone egresses may depend on, which is almost all of them.
@@ -167,6 +171,7 @@ impl Index {
             },
             hostnames: MeshHostnames::new(zone),
             decode_errors: BTreeMap::new(),
+            forbidden: BTreeMap::new(),
             gateway_addresses: GatewaysByAddress::default(),
             gateway_api: GatewayResolver::default(),
             egress_inputs: ResourceSet::default(),
@@ -215,6 +220,13 @@ impl Index {
                 self.put_gateway_api(&key, resource.as_deref(), &mut affected);
                 continue;
             }
+            let forbidden = resource.as_deref().and_then(|new| check_stored(new).err());
+            let is_ignored = matches!(forbidden, Some(ForbiddenResource::Ignored(_)));
+            let resource = resource.filter(|_| !is_ignored);
+            let reason = forbidden.map(|forbidden| forbidden.to_string());
+            affected.problems_changed |= self.forbidden.remove(&key) != reason;
+            self.forbidden
+                .extend(reason.map(|reason| (key.clone(), reason)));
             // Egresses do not route to Dataplanes, and `apply_to_mesh` handles hostnames generated
             // from their tags. For ZoneIngresses only the routes matter, which `put_ingress`
             // handles.
@@ -268,6 +280,7 @@ impl Index {
             .map(|resource| (resource.key.clone(), resource))
             .collect();
         let mut stale: BTreeSet<ResourceKey> = self.decode_errors.keys().cloned().collect();
+        stale.extend(self.forbidden.keys().cloned());
         stale.extend(self.hostnames.keys());
         stale.extend(self.gateway_api.keys().cloned());
         // Include kinds that no table reads. Otherwise a deleted secret would stay in memory.
@@ -448,10 +461,12 @@ impl Index {
             .unwrap_or_default()
     }
 
-    /// Returns the resources that failed to decode, sorted by key.
+    /// Returns the resources that failed to decode, and then those that their namespaces may not
+    /// write, each sorted by key.
     pub fn problems(&self) -> impl Iterator<Item = UnusedResource> {
         self.decode_errors
             .iter()
+            .chain(&self.forbidden)
             .map(|(key, reason)| UnusedResource {
                 key: key.clone(),
                 reason: reason.clone(),

@@ -15,7 +15,7 @@ use torii_resource::kinds::TrafficPermission;
 use torii_resource::policy::{AttachmentPoint, Policy, PolicyKind};
 use torii_resource::tags::{SERVICE, Tags};
 use torii_resource::targetref::{
-    BackendRef, Destination, MatchedPolicies, RoutePolicies, TargetRefPolicy,
+    BackendRef, Destination, MatchedPolicies, PolicyRole, RoutePolicies, TargetRefPolicy,
 };
 use torii_vip::ActiveVipCidrs;
 
@@ -208,9 +208,20 @@ impl UpstreamView {
     /// Returns the destination tags of a backend of `route`.
     ///
     /// # Errors
-    /// Returns the reason if the backend refers to a service or port that does not exist.
+    /// Returns the reason if the backend refers to a service or port that does not exist, or if
+    /// a producer's backend resolves to a service outside its namespace.
     pub fn resolve(&self, backend: &BackendRef, route: &TargetRefPolicy) -> Result<Tags, String> {
-        self.catalog.resolve(backend, &route.identity, &self.zone)
+        let tags = self.catalog.resolve(backend, &route.identity, &self.zone)?;
+        if route.role == PolicyRole::Producer
+            && let Destination::Resource { kind, identity, .. } = self.destination(&tags)
+            && identity.namespace() != route.identity.namespace()
+        {
+            let name = &identity.name;
+            return Err(format!(
+                "{kind} '{name}' is not in the route's namespace: set the backend's namespace, or write the route in the control plane's namespace"
+            ));
+        }
+        Ok(tags)
     }
 
     /// Returns what the `to` items of policies are compared with for these destination tags.

@@ -20,20 +20,25 @@ use crate::gateway_api::{GROUP, KINDS};
 use crate::kind::{Kind as _, Scope};
 use crate::kinds::{Config, GlobalSecret, KubernetesService, Secret};
 use crate::meta::{Resource, ResourceKey, Stamp, label};
+use crate::namespace::{NAMESPACES_LABEL, NamespaceAccess};
 use crate::registry;
 use crate::registry::KindEntry;
 use crate::violation::Violations;
 
 /// API group and version of all Kuma kinds.
 const API_VERSION: &str = "kuma.io/v1alpha1";
+/// Set by `torii-kube` on an object in `kuma-system` if the control plane is in another namespace,
+/// which is the value. `kuma-system` is then an application namespace.
+pub const CONTROL_PLANE_NAMESPACE: &str = "torii.io/control-plane-namespace";
 /// Types of the core Secrets that represent resources.
 const SECRET_TYPE: &str = "system.kuma.io/secret";
 const GLOBAL_SECRET_TYPE: &str = "system.kuma.io/global-secret";
 /// Labels that are stored as annotations on Kubernetes, because their values may exceed the label
 /// length limit (kubernetes §4.3) or contain commas.
-const ANNOTATION_LABELS: [&str; 4] = [
+const ANNOTATION_LABELS: [&str; 5] = [
     label::DISPLAY_NAME,
     label::ZONES,
+    NAMESPACES_LABEL,
     "k8s.kuma.io/service-account",
     "kuma.io/workload",
 ];
@@ -306,15 +311,24 @@ fn read_name(
         violations,
     );
     let core = is_secret(kind) || kind.descriptor.name == Config::DESCRIPTOR.name;
-    if !kind.descriptor.namespaced
-        || core
-        || namespace.is_empty()
-        || namespace == options.system_namespace
-    {
-        (name, None)
-    } else {
-        (name, Some(namespace))
+    if !kind.descriptor.namespaced || core || namespace.is_empty() {
+        return (name, None);
     }
+    if namespace == options.system_namespace {
+        let annotations = object_meta.get("annotations");
+        let Some(actual) = annotations.and_then(|all| all.get(CONTROL_PLANE_NAMESPACE)) else {
+            return (name, None);
+        };
+        // Its author expects a policy in this namespace to apply to the whole mesh.
+        if kind.namespace_access != NamespaceAccess::Unconfined {
+            let actual = metadata::read_string(Some(actual), "metadata.annotations", violations);
+            let reason = format!(
+                "{namespace} is not the control plane's namespace: move the object to {actual}, or to the namespace of its workloads"
+            );
+            violations.add("metadata.namespace", reason);
+        }
+    }
+    (name, Some(namespace))
 }
 
 fn read_mesh(

@@ -176,6 +176,17 @@ impl TargetRefKind for MeshAccessLog {
 
     const GATEWAY_TARGET_SYSTEM_ONLY: bool = false;
     const LISTENER_FIELDS: &'static [&'static str] = &["backends"];
+
+    fn check_producer(spec: &Self::Spec, _: &str) -> Violations {
+        check_spec(|checker| {
+            spec.check_backends(checker, |backend, checker| {
+                let reason = "would make the proxies of other namespaces connect to it: use a File backend with /dev/stdout, or select the destination by labels to log only in this namespace";
+                checker.reject_if(backend.backend_type != AccessLogBackendType::File, "type", reason);
+                let path = backend.file.as_ref().map(|file| file.path.as_str());
+                checker.producer_log_path("file.path", path);
+            });
+        })
+    }
 }
 
 impl JsonKind for MeshAccessLog {

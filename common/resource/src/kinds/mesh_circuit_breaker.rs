@@ -182,6 +182,10 @@ impl TargetRefKind for MeshCircuitBreaker {
     type Conf = MeshCircuitBreakerConf;
 
     const GATEWAY_TARGET_SYSTEM_ONLY: bool = false;
+
+    fn check_producer(_: &Self::Spec, _: &str) -> Violations {
+        Violations::new()
+    }
 }
 
 impl MeshCircuitBreakerConf {

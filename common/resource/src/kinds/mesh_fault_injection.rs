@@ -160,6 +160,10 @@ impl TargetRefKind for MeshFaultInjection {
 
     const GATEWAY_TARGET_SYSTEM_ONLY: bool = true;
     const LISTENER_FIELDS: &'static [&'static str] = &["http"];
+
+    fn check_producer(_: &Self::Spec, _: &str) -> Violations {
+        Violations::new()
+    }
 }
 
 #[cfg(test)]

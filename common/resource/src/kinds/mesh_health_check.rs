@@ -164,6 +164,14 @@ impl TargetRefKind for MeshHealthCheck {
 
     const GATEWAY_TARGET_SYSTEM_ONLY: bool = false;
 
+    fn check_producer(spec: &Self::Spec, _: &str) -> Violations {
+        check_spec(|checker| {
+            checker.defaults("to", &spec.to, |conf: &MeshHealthCheckConf, checker| {
+                checker.producer_log_path("eventLogPath", conf.event_log_path.as_deref());
+            });
+        })
+    }
+
     fn unusable_values(spec: &Self::Spec) -> Violations {
         check_spec(|checker| checker.defaults("to", &spec.to, MeshHealthCheckConf::check_usable))
     }

@@ -8,7 +8,7 @@ mod validate;
 
 use crate::json_kind::JsonKind;
 use crate::kind::{AdmissionContext, Descriptor, SyncFlags};
-use crate::targetref::{TargetKind, TargetRefKind};
+use crate::targetref::{TargetKind, TargetRefKind, route};
 use crate::validation::{FieldChecker, check_at, check_spec};
 use crate::violation::Violations;
 
@@ -55,6 +55,20 @@ impl TargetRefKind for MeshHTTPRoute {
     type Conf = HttpRouteConf;
 
     const GATEWAY_TARGET_SYSTEM_ONLY: bool = true;
+
+    fn check_producer(spec: &Self::Spec, namespace: &str) -> Violations {
+        check_spec(|checker| {
+            strict::each_rule(spec, checker, |rule, checker| {
+                route::check_producer_backends(rule.backend_refs(), namespace, checker);
+                checker.each("default.filters", rule.filters(), |filter, checker| {
+                    if let Some(mirror) = &filter.request_mirror {
+                        let checker = &mut checker.at("requestMirror.backendRef");
+                        route::check_producer_backend(&mirror.backend_ref, namespace, checker);
+                    }
+                });
+            });
+        })
+    }
 }
 
 impl HttpRouteRule {

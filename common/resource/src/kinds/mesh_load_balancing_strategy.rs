@@ -362,6 +362,10 @@ impl TargetRefKind for MeshLoadBalancingStrategy {
 
     const GATEWAY_TARGET_SYSTEM_ONLY: bool = false;
 
+    fn check_producer(_: &Self::Spec, _: &str) -> Violations {
+        Violations::new()
+    }
+
     fn unusable_values(spec: &Self::Spec) -> Violations {
         check_spec(|checker| checker.defaults("to", &spec.to, validate::usable))
     }

@@ -244,6 +244,10 @@ impl TargetRefKind for MeshRateLimit {
     const GATEWAY_TARGET_SYSTEM_ONLY: bool = true;
     const LISTENER_FIELDS: &'static [&'static str] = &["local"];
     const ROUTE_FIELDS: &'static [&'static str] = &["local.http"];
+
+    fn check_producer(_: &Self::Spec, _: &str) -> Violations {
+        Violations::new()
+    }
 }
 
 #[cfg(test)]

@@ -282,6 +282,10 @@ impl TargetRefKind for MeshRetry {
     const LISTENER_FIELDS: &'static [&'static str] = &["http", "tcp"];
     const ROUTE_FIELDS: &'static [&'static str] = &["http", "grpc"];
 
+    fn check_producer(_: &Self::Spec, _: &str) -> Violations {
+        Violations::new()
+    }
+
     fn unusable_values(spec: &Self::Spec) -> Violations {
         check_spec(|checker| {
             checker.defaults("to", &spec.to, |conf, checker| {

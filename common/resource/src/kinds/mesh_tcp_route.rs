@@ -104,4 +104,14 @@ impl TargetRefKind for MeshTCPRoute {
     type Conf = TcpRouteConf;
 
     const GATEWAY_TARGET_SYSTEM_ONLY: bool = true;
+
+    fn check_producer(spec: &Self::Spec, namespace: &str) -> Violations {
+        check_spec(|checker| {
+            checker.each("to", &spec.to, |item, checker| {
+                checker.each("rules", &item.rules, |rule, checker| {
+                    route::check_producer_backends(&rule.default.backend_refs, namespace, checker);
+                });
+            });
+        })
+    }
 }

@@ -114,6 +114,10 @@ impl TargetRefKind for MeshTimeout {
     const LISTENER_FIELDS: &'static [&'static str] = Self::ROUTE_FIELDS;
     const ROUTE_FIELDS: &'static [&'static str] =
         &["http.requestTimeout", "http.streamIdleTimeout"];
+
+    fn check_producer(_: &Self::Spec, _: &str) -> Violations {
+        Violations::new()
+    }
 }
 
 impl MeshTimeoutConf {

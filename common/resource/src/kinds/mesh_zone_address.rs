@@ -13,7 +13,7 @@ pub struct MeshZoneAddress;
 impl JsonKind for MeshZoneAddress {
     type Spec = MeshZoneAddressSpec;
 
-    const SYSTEM_NAMESPACE_ONLY: bool = false;
+    const SYSTEM_NAMESPACE_ONLY: bool = true;
     const DESCRIPTOR: Descriptor = Descriptor::json(
         "MeshZoneAddress",
         "meshzoneaddresses",

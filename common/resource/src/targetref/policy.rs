@@ -10,9 +10,10 @@ use serde_json::Value;
 use torii_core::{PolicyRank, ResourceRef};
 
 use super::{BackendRef, InboundMatch, ResourceIdentity, TargetKind, TargetRef, TargetRefKind};
-use crate::json_kind;
 use crate::meta::{Resource, ResourceKey, label};
+use crate::namespace::rules;
 use crate::violation::Violations;
+use crate::{json_kind, registry};
 
 /// Where a policy was written. A zone's own policy overrides a global one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -59,15 +60,16 @@ impl PolicyRole {
         }
     }
 
-    /// Returns the role of a stored policy, whose spec has this schema and these fields.
+    /// Returns the role of a stored policy, whose spec has these fields.
     ///
     /// The label may come from a zone that did not validate the policy. One that claims to be a
     /// producer and is not is confined to its namespace.
-    pub(crate) fn of(resource: &Resource, schema: &Value, fields: &Value) -> Self {
+    pub(crate) fn of(resource: &Resource, fields: &Value) -> Self {
         match Self::from_label(resource.label(label::POLICY_ROLE)) {
             Self::Producer => resource
                 .label(label::NAMESPACE)
-                .and_then(|namespace| Self::in_namespace(namespace, schema, fields).ok())
+                .zip(registry::by_name(resource.key.kind.as_str()))
+                .and_then(|(namespace, kind)| rules::policy_role(kind, namespace, fields).ok())
                 .unwrap_or(Self::WorkloadOwner),
             role => role,
         }
@@ -188,7 +190,7 @@ impl TargetRefPolicy {
             Some("zone") => PolicyOrigin::Zone,
             _ => PolicyOrigin::Unknown,
         };
-        let role = PolicyRole::of(resource, schema, &fields);
+        let role = PolicyRole::of(resource, &fields);
         let identity = ResourceIdentity::of(resource);
         let mut target = TargetRef::deserialize(&fields["targetRef"]).unwrap_or_default();
         let mut to = items("to", part("to"));

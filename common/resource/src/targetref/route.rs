@@ -2,6 +2,8 @@
 
 use super::validate::TargetRules;
 use super::{BackendRef, TargetKind, TargetRef};
+use crate::meta::label;
+use crate::tags::{MESH, service_namespace};
 use crate::validation::FieldChecker;
 
 /// The path of the backends within a rule.
@@ -69,4 +71,40 @@ pub(crate) fn validate_weights(backends: &[BackendRef], checker: &mut FieldCheck
     if weights.try_fold(0, u32::checked_add).is_none() {
         checker.reject(BACKENDS, "the sum of all weights must be below 4294967296");
     }
+}
+
+/// Applies [`check_producer_backend`] to the backends of a rule.
+pub(crate) fn check_producer_backends(
+    backends: &[BackendRef],
+    namespace: &str,
+    checker: &mut FieldChecker<'_>,
+) {
+    checker.each(BACKENDS, backends, |backend, checker| {
+        check_producer_backend(backend, namespace, checker)
+    });
+}
+
+/// Rejects a backend of a producer that is outside its namespace. Clients would call it with their
+/// own identities, and with a path and headers that the producer chose.
+pub(crate) fn check_producer_backend(
+    backend: &BackendRef,
+    namespace: &str,
+    checker: &mut FieldChecker<'_>,
+) {
+    let target = &backend.target;
+    let is_own = if !backend.is_resource() {
+        service_namespace(&target.name) == Some(namespace)
+    } else if target.labels.is_empty() {
+        target.kind == TargetKind::MeshService && ["", namespace].contains(&&*target.namespace)
+    } else {
+        target.kind == TargetKind::MeshService
+            && target
+                .labels
+                .get(label::NAMESPACE)
+                .is_some_and(|own| own == namespace)
+    };
+    let reason = format_args!(
+        "this route applies to clients in all namespaces, so its backends must be in namespace {namespace}: name one of its MeshServices with a port, or write the route in the control plane's namespace"
+    );
+    checker.reject_if(!is_own || target.tags.contains_key(MESH), "", reason);
 }

@@ -145,8 +145,8 @@ fn every_kuma_kind_round_trips_through_kubernetes() {
             } else {
                 assert_eq!(object["metadata"]["name"], *name);
             }
-            // In other namespaces these kinds get a role, or are rejected.
-            if kind.descriptor.is_json() && namespace != kubernetes::SYSTEM_NAMESPACE {
+            // In other namespaces these kinds get labels, or are rejected.
+            if kind.descriptor.namespaced && !core && namespace != kubernetes::SYSTEM_NAMESPACE {
                 continue;
             }
             let document =

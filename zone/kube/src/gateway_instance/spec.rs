@@ -13,6 +13,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::Value;
 use torii_resource::gateway_api::GATEWAY_TAG;
 use torii_resource::meta::label;
+use torii_resource::namespace::check_proxy_tags;
 use torii_resource::tags::{SERVICE, Tags, ZONE};
 
 use super::template::{PodTemplate, ServiceTemplate, ServiceType};
@@ -169,6 +170,10 @@ impl GatewayInstance {
                 "spec.tags: {GATEWAY_TAG} is reserved for the pods of a Gateway. Remove the tag"
             )),
             None => {
+                let violations = check_proxy_tags("spec.tags", &self.spec.tags, self.namespace());
+                if !violations.is_empty() {
+                    return Err(violations.to_string());
+                }
                 self.spec
                     .service_template
                     .spec

@@ -4,11 +4,12 @@ use std::collections::BTreeMap;
 
 use serde_json::{Map, Value, json};
 use torii_api_types::status::ResourceScope;
-use torii_resource::format::kubernetes::SYSTEM_NAMESPACE;
+use torii_resource::format::kubernetes::{CONTROL_PLANE_NAMESPACE, SYSTEM_NAMESPACE};
 use torii_resource::format::{self, ReadOptions, Strictness};
 use torii_resource::kinds::{Dataplane, GlobalSecret, Secret};
 use torii_resource::labels::{ENV_KUBERNETES, MANAGED_BY_KUBERNETES};
 use torii_resource::meta::label;
+use torii_resource::namespace::NAMESPACES_LABEL;
 use torii_resource::{Descriptor, Kind as _, ParsedResource, ResourceKey, Scope};
 
 use crate::crds;
@@ -87,7 +88,12 @@ impl ConvertedObject {
         }
         metadata.insert("labels".to_owned(), json!(labels));
         let mut annotations = to_map(&meta["annotations"]);
-        annotations.retain(|key, _| key.contains("kuma.io/") || key == label::ZONES);
+        annotations.retain(|key, _| {
+            key.contains("kuma.io/") || [label::ZONES, NAMESPACES_LABEL].contains(&key.as_str())
+        });
+        if meta["namespace"] == SYSTEM_NAMESPACE && origin.namespace != SYSTEM_NAMESPACE {
+            annotations.insert(CONTROL_PLANE_NAMESPACE.to_owned(), json!(origin.namespace));
+        }
         metadata.insert("annotations".to_owned(), json!(annotations));
         // List items of built-in kinds have no `apiVersion` or `kind`.
         let is_custom =
@@ -141,9 +147,18 @@ impl ConvertedObject {
     }
 
     /// Returns the resource key, even if the spec is invalid. Returns `None` if the metadata is
-    /// invalid; the control plane then reports why.
+    /// invalid or its namespace may not have such a proxy; the control plane then reports why.
     pub(crate) fn key(&self) -> Option<ResourceKey> {
         let mut stub = self.document.clone();
+        // A forbidden Dataplane that an earlier version stored must be deleted as an orphan. It has
+        // no namespace label by which the zone could recognize it.
+        if stub["kind"] == Dataplane::DESCRIPTOR.name && parse(&stub).is_none() {
+            let mut unconfined = stub.clone();
+            unconfined["metadata"]["namespace"] = "".into();
+            if parse(&unconfined).is_some() {
+                return None;
+            }
+        }
         stub["spec"] = json!({});
         stub["data"] = json!({ "value": "QQ==" });
         // Every document that the control plane accepts needs a key, or its resource would look
@@ -238,6 +253,22 @@ mod tests {
             let object = json!({ "metadata": { "name": "a", "namespace": "torii-system" } });
             assert!(key(kind, object).starts_with(kind.name));
         }
+    }
+
+    #[test]
+    fn forbidden_object_owns_no_resource() {
+        let key = |kind: &str, namespace: &str, spec: Value| {
+            let kind = &torii_resource::registry::by_name(kind).unwrap().descriptor;
+            let object =
+                json!({ "metadata": { "name": "a", "namespace": namespace }, "spec": spec });
+            convert(kind, object).key().map(|key| key.name)
+        };
+        let proxy = |service: &str| json!({ "networking": { "inbound": [{ "tags": { "kuma.io/service": service } }] } });
+        assert_eq!(key("Dataplane", "shop", proxy("pay_bank_svc_80")), None);
+        assert_eq!(key("ZoneIngress", "shop", json!({})), None);
+        assert_eq!(key("MeshTimeout", "kuma-system", json!({})), None);
+        let pod = key("Dataplane", "kuma-system", proxy("a_kuma-system_svc_80"));
+        assert_eq!(pod.as_deref(), Some("a.kuma-system"));
     }
 
     #[test]
