@@ -11,7 +11,7 @@ use torii_resource::labels::ORIGIN_ZONE;
 use torii_resource::meta::label;
 use torii_resource::{
     Access, Document, Kind as _, Mode, ParsedResource, Resource, ResourceKey, Revision, Stamp,
-    Violations, admit,
+    Violations, admit, membership,
 };
 
 use super::defaults;
@@ -44,13 +44,18 @@ pub(super) fn admit_documents(
                 resource.created = stored.get(key).map_or(resource.modified, |old| old.created);
                 stored.insert(key.clone(), resource);
             }
-            Err(violations) => {
-                errors.extend(violations.into_iter().map(|violation| FieldViolation {
-                    location: document.location_of(&violation.field).to_string(),
-                    field: violation.field,
-                    reason: violation.reason,
-                }))
-            }
+            Err(violations) => errors.extend(locate(document, violations)),
+        }
+    }
+    // A Mesh may come after its Dataplanes, so its constraints are checked last.
+    for document in documents {
+        let key = &document.resource.key;
+        let mesh = stored.get(&ResourceKey::of::<Mesh>("", &key.mesh));
+        if let Some((mesh, resource)) = mesh.zip(stored.get(key))
+            && let Err(violations) =
+                membership::check(key, &resource.labels, &resource.spec, &mesh.spec)
+        {
+            errors.extend(locate(document, violations));
         }
     }
     if !errors.is_empty() {
@@ -59,6 +64,14 @@ pub(super) fn admit_documents(
     let mut all = defaults::default_resources(&stored, &meshes);
     all.extend(stored.into_values().map(Arc::new));
     Ok(all)
+}
+
+fn locate(document: &Document, violations: Violations) -> impl Iterator<Item = FieldViolation> {
+    violations.into_iter().map(move |violation| FieldViolation {
+        location: document.location_of(&violation.field).to_string(),
+        field: violation.field,
+        reason: violation.reason,
+    })
 }
 
 /// Returns a stamp that records creation order. Default resources have the zero stamp and so are
