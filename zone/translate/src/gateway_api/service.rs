@@ -43,7 +43,7 @@ pub(super) fn cluster(
             },
         },
     };
-    Some(cluster::with_policies(upstreams, spec, upstream))
+    Some(cluster::with_policies(upstreams, spec, upstream, report))
 }
 
 /// Returns the SDS name of a policy's CA bundle.

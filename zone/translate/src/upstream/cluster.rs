@@ -61,7 +61,7 @@ pub fn translate(
         ),
         UpstreamKind::External => (external::upstream(view, name, destination, report)?, None),
     };
-    Some((with_policies(view, spec, upstream), endpoints))
+    Some((with_policies(view, spec, upstream, report), endpoints))
 }
 
 /// Translates the endpoints of a cluster in the mesh, given its name and destination.
@@ -85,12 +85,13 @@ pub fn translate_for_pod(
     spec: ClusterSpec<'_>,
     report: &mut Diagnostics,
 ) -> Option<ir::Cluster> {
+    let upstream = mesh_upstream(view, spec, report)?;
     Some(ir::Cluster {
         health_check: None,
         balancer: None,
         weighs_localities: false,
         balancer_sources: Vec::new(),
-        ..with_policies(view, spec, mesh_upstream(view, spec, report)?)
+        ..with_policies(view, spec, upstream, &mut Diagnostics::default())
     })
 }
 
@@ -99,6 +100,7 @@ pub(crate) fn with_policies(
     view: &UpstreamView,
     spec: ClusterSpec<'_>,
     upstream: Upstream,
+    report: &mut Diagnostics,
 ) -> ir::Cluster {
     let ClusterSpec {
         destination,
@@ -135,7 +137,7 @@ pub(crate) fn with_policies(
         },
         timeouts: timeout::for_cluster(&context),
         circuit_breaker: circuit_breaker::for_cluster(&context),
-        health_check: health_check::for_cluster(&context).map(Box::new),
+        health_check: health_check::for_cluster(&context, spec.name, report).map(Box::new),
         balancer: None,
         weighs_localities: false,
         balancer_sources: Vec::new(),

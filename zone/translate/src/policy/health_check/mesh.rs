@@ -13,7 +13,7 @@ use crate::upstream::policies::{PolicySource, tags_header};
 
 /// Kuma's defaults.
 const INTERVAL: Duration = Duration::from_millis(60_000);
-const TIMEOUT: Duration = Duration::from_millis(15_000);
+pub(super) const TIMEOUT: Duration = Duration::from_millis(15_000);
 const UNHEALTHY_THRESHOLD: i32 = 5;
 const HEALTHY_THRESHOLD: i32 = 1;
 
