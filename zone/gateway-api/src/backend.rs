@@ -4,6 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use torii_resource::gateway_api::{self as api, BackendPort, NamespacedName, SourceMeta};
+use torii_resource::namespace::{NAMESPACES_LABEL, NamespaceList};
+use torii_resource::tags::service_namespace;
 use torii_resource::targetref::TargetKind;
 
 use crate::backend_tls::TlsPolicyTable;
@@ -29,11 +31,20 @@ pub enum MeshBackend {
     },
 }
 
-/// Returns the `kuma.io/service` of a backend in the mesh with this name, if it exists in any zone.
-pub type MeshServiceLookup<'a> = &'a dyn Fn(&str, &MeshBackend) -> Option<Arc<str>>;
+/// The service that a [`MeshBackend`] refers to.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct FoundService {
+    /// Its `kuma.io/service`.
+    pub name: Arc<str>,
+    /// For each client key that a proxy needs to connect, the namespaces that may receive it.
+    pub key_namespaces: Vec<NamespaceList>,
+}
+
+/// Finds a backend in the mesh with this name, if it exists in any zone.
+pub type MeshServiceLookup<'a> = &'a dyn Fn(&str, &MeshBackend) -> Option<FoundService>;
 
 /// The results of the lookups that routes depend on.
-pub(crate) type MeshLookups = BTreeMap<(Arc<str>, MeshBackend), Option<Arc<str>>>;
+pub(crate) type MeshLookups = BTreeMap<(Arc<str>, MeshBackend), Option<FoundService>>;
 
 /// Resolves the backends of one route.
 pub(crate) struct RouteBackends<'a, 'b> {
@@ -104,7 +115,7 @@ impl RouteBackends<'_, '_> {
                 None => return Err(not_found(format!("Service {service} has no port {port}"))),
             },
             None => match self.fallback(&used) {
-                Some(target) => return Ok(target),
+                Some(target) => return target,
                 None if objects.has_placeholders => "",
                 None if self.route.is_global && usage != BackendUse::Udp => {
                     return Err(not_found(format!(
@@ -133,7 +144,7 @@ impl RouteBackends<'_, '_> {
 
     /// Returns the mesh service that stands for a Service that the zone lacks. Only a global route
     /// falls back to it.
-    fn fallback(&mut self, used: &ServicePortUse) -> Option<BackendTarget> {
+    fn fallback(&mut self, used: &ServicePortUse) -> Option<Result<BackendTarget, ApiFailure>> {
         if !self.route.is_global || self.usage == BackendUse::Udp {
             return None;
         }
@@ -165,7 +176,7 @@ impl RouteBackends<'_, '_> {
             }
             "MeshService" | "ExternalService" => (
                 MeshBackend::Tag(name.name.to_string()),
-                namespace_in_tag(&name.name).map(Arc::from),
+                service_namespace(&name.name).map(Arc::from),
             ),
             "MeshMultiZoneService" => (unqualified(TargetKind::MeshMultiZoneService), None),
             "MeshExternalService" => (unqualified(TargetKind::MeshExternalService), None),
@@ -199,10 +210,12 @@ impl RouteBackends<'_, '_> {
                 name.name
             );
             ApiFailure::new("BackendNotFound", message)
-        })
+        })?
     }
 
-    fn find_in_mesh(&mut self, backend: &MeshBackend) -> Option<BackendTarget> {
+    /// Returns `None` if the service does not exist, and an error if it has a client key that one
+    /// of the Gateways may not receive. Whoever owns a Gateway can read its configuration.
+    fn find_in_mesh(&mut self, backend: &MeshBackend) -> Option<Result<BackendTarget, ApiFailure>> {
         let (lookup, results) = &mut self.mesh;
         let service = self.parents.iter().find_map(|parent| {
             self.reader
@@ -212,10 +225,20 @@ impl RouteBackends<'_, '_> {
             result
                 .or_insert_with(|| lookup(&parent.mesh, backend))
                 .clone()
-        });
-        let target = BackendTarget::Mesh(service?, self.usage);
+        })?;
+        for parent in self.parents {
+            let namespace = &*parent.gateway.namespace;
+            let mut lists = service.key_namespaces.iter();
+            if !lists.all(|list| list.allows(Some(namespace))) {
+                let message = format!(
+                    "the service has a client key that Gateways in namespace {namespace} may not receive: ask its owner to add {namespace} to its label {NAMESPACES_LABEL}"
+                );
+                return Some(Err(ApiFailure::new("RefNotPermitted", message)));
+            }
+        }
+        let target = BackendTarget::Mesh(service.name, self.usage);
         self.used.insert(target.clone());
-        Some(target)
+        Some(Ok(target))
     }
 }
 
@@ -224,14 +247,6 @@ fn unsupported_kind(kind: &str) -> ApiFailure {
         "unsupported kind {kind:?}: use Service, or MeshService, MeshMultiZoneService, MeshExternalService or ExternalService with the group kuma.io"
     );
     ApiFailure::new("InvalidKind", message)
-}
-
-/// Returns the namespace in a `kuma.io/service` of the form `NAME_NAMESPACE_svc[_PORT]` or
-/// `NAME_NAMESPACE_gateway`.
-fn namespace_in_tag(tag: &str) -> Option<&str> {
-    let mut parts = tag.split('_');
-    let namespace = parts.nth(1)?;
-    matches!(parts.next(), Some("svc" | "gateway")).then_some(namespace)
 }
 
 fn takes_policy(usage: BackendUse) -> bool {

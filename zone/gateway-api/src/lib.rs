@@ -16,7 +16,7 @@ mod resolver;
 mod route;
 mod rule;
 
-pub use backend::{MeshBackend, MeshServiceLookup};
+pub use backend::{FoundService, MeshBackend, MeshServiceLookup};
 pub use model::{
     BackendTarget, BackendUse, ClientValidation, ListenerProtocol, ResolvedBackend,
     ResolvedBackendTls, ResolvedCertificate, ResolvedGateway, ResolvedListener, ResolvedMatch,

@@ -118,6 +118,7 @@ impl UpstreamView {
             zone,
             mesh,
             own_mesh,
+            namespace,
             ipv6,
             local_addresses,
             services: local_services,
@@ -147,6 +148,7 @@ impl UpstreamView {
             &before.remote_ingress_count,
             &before.missing_secrets,
         ) && is_same(mesh, &before.mesh)
+            && *namespace == before.namespace
             && is_same(hosts, &before.hosts)
             && (egresses, secrets) == (&before.egresses, &before.secrets);
         if !rest_unchanged {

@@ -109,6 +109,7 @@ mod tests {
             display_name: name.into(),
             generated_names: Default::default(),
             last_known_good: None,
+            namespaces: None,
             key: ResourceKey::new("MeshGateway", "default", name),
             created: Stamp {
                 revision: Revision(revision),

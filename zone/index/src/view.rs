@@ -174,6 +174,8 @@ pub struct UpstreamView {
     pub mesh: Arc<MeshSettings>,
     /// The mesh of the proxies, which determines their identities.
     pub own_mesh: Arc<str>,
+    /// The Kubernetes namespace of the proxies, which limits the client keys that they receive.
+    pub namespace: Option<Arc<str>>,
     /// Whether the proxies have IPv6 addresses.
     pub ipv6: bool,
     /// The proxies' own addresses, which no endpoint may point to.

@@ -22,6 +22,7 @@ use torii_client::context::ControlPlaneTarget;
 use torii_client::{
     ApplyOptions, ClientError, ConnectVia, ProblemDetails, ProxyVariables, RestClient,
 };
+use torii_resource::meta::label;
 use torii_resource::{Descriptor, ResourceKey};
 
 pub(crate) use context::ConnectedControlPlane;
@@ -243,17 +244,20 @@ impl ControlPlaneClient {
         Ok(self.rest.issue_dataplane_token(&request).await?)
     }
 
-    /// Issues a dataplane token for one named proxy, whose Dataplane this controller writes.
+    /// Issues a dataplane token for one named proxy, whose Dataplane this controller writes. The
+    /// token lists the namespace, so that its holder cannot register a Dataplane outside it.
     pub(crate) async fn proxy_token(
         &self,
         mesh: &str,
         name: &str,
+        namespace: &str,
         role: DataplaneRole,
         valid_for: Duration,
     ) -> Result<String, ControlPlaneError> {
         let request = DataplaneTokenRequest {
             mesh: mesh.to_owned(),
             name: name.to_owned(),
+            tags: Some([(label::NAMESPACE.to_owned(), vec![namespace.to_owned()])].into()),
             r#type: role.to_string(),
             valid_for: go_duration(valid_for),
             ..DataplaneTokenRequest::default()

@@ -107,6 +107,24 @@ fn check_privileges(
     claims.check_least_privilege(dataplane)
 }
 
+/// Checks the namespace label of a proxy that registers itself, if its token lists namespaces.
+/// The label decides which policies and client keys the proxy receives.
+fn check_namespace(claims: &DataplaneClaims, labels: &CompactMap) -> Result<(), TokenError> {
+    let found = labels.get(label::NAMESPACE);
+    // Unlike a pod's token, one for a service may be for a host outside Kubernetes.
+    let is_exempt = found.is_none() && claims.tags.contains_key(SERVICE);
+    match claims.tags.get(label::NAMESPACE) {
+        Some(allowed) if !is_exempt && !found.is_some_and(|found| allowed.contains(found)) => {
+            Err(TokenError::WrongTags {
+                tag: label::NAMESPACE.to_owned(),
+                allowed: allowed.iter().cloned().collect(),
+                found: found.into_iter().map(str::to_owned).collect(),
+            })
+        }
+        _ => Ok(()),
+    }
+}
+
 /// Returns the MeshGateway that may select a builtin gateway with `tags` without naming its service.
 fn wildcard_gateway<'a>(view: &'a View, mesh: &'a str, tags: &Tags) -> Option<&'a Resource> {
     let gateways = view.list_in(MeshGateway::DESCRIPTOR.name, mesh);
@@ -145,6 +163,9 @@ impl AuthenticatedProxy {
                 let dataplane = Dataplane::decode(spec.clone())?;
                 let principal = token.authenticate(&id.mesh, &id.name, labels, &dataplane)?;
                 let self_registered = labels.contains_key(label::REGISTERED);
+                if self_registered {
+                    check_namespace(token.claims(), labels)?;
+                }
                 check_privileges(token.claims(), &dataplane, self_registered, allow_name_only)?;
                 principal
             }

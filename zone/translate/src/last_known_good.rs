@@ -6,16 +6,16 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::sync::Arc;
 
 use bytes::Bytes;
 
-use torii_index::{IndexedExternalService, IndexedRoute};
+use torii_index::{CatalogPort, IndexedExternalService, IndexedRoute, Protocol};
 use torii_proto::kuma::mesh::v1alpha1::external_service::networking::Tls;
 use torii_proto::kuma::system::v1alpha1::DataSource;
 use torii_proto::kuma::system::v1alpha1::data_source::Type;
 use torii_resource::json_kind::JsonKind as _;
 use torii_resource::mesh_ca::{self, CaDataSource};
+use torii_resource::targetref::TargetKind;
 use torii_resource::{Kind as _, Resource, kinds};
 
 use crate::kuma::certificate;
@@ -204,7 +204,9 @@ fn first_external(resource: &Resource) -> Option<IndexedExternalService> {
         return IndexedExternalService::decode(resource).ok();
     }
     let spec = kinds::MeshExternalService::decode(&resource.spec).ok()?;
-    IndexedExternalService::for_endpoints(&resource.key, &spec, &Arc::default()).next()
+    let kind = TargetKind::MeshExternalService;
+    let port = CatalogPort::new(resource, kind, spec.r#match.port, "", Protocol::Tcp);
+    IndexedExternalService::for_endpoints(&port, &spec).next()
 }
 
 fn external_purpose(resource: &Resource) -> Option<Purpose> {

@@ -1,8 +1,8 @@
 //! A resolver, and objects written as YAML.
 
-use std::sync::Arc;
-
-use torii_gateway_api::{GatewayResolver, MeshBackend, ResolvedGateway, ResolvedRoute};
+use torii_gateway_api::{
+    FoundService, GatewayResolver, MeshBackend, ResolvedGateway, ResolvedRoute,
+};
 use torii_resource::gateway_api::status::{self, ApiCondition, ObjectStatus};
 use torii_resource::gateway_api::{NamespacedName, label};
 use torii_resource::{Resource, ResourceKey, Stamp};
@@ -52,8 +52,11 @@ fn key(id: &str) -> ResourceKey {
     )
 }
 
-pub(crate) fn lookup(_: &str, backend: &MeshBackend) -> Option<Arc<str>> {
-    (*backend == MeshBackend::Tag(MESH_SERVICE.to_owned())).then(|| MESH_SERVICE.into())
+pub(crate) fn lookup(_: &str, backend: &MeshBackend) -> Option<FoundService> {
+    (*backend == MeshBackend::Tag(MESH_SERVICE.to_owned())).then(|| FoundService {
+        name: MESH_SERVICE.into(),
+        key_namespaces: Vec::new(),
+    })
 }
 
 #[derive(Default)]

@@ -36,13 +36,16 @@ impl Gateways {
         before
     }
 
-    /// Returns the MeshGateway that a proxy with these tags uses.
-    pub(super) fn select(&self, tags: &Tags) -> Option<&Arc<Gateway>> {
+    /// Returns the MeshGateway that a proxy with these tags in `namespace` uses. There is none if
+    /// the best match does not allow the namespace.
+    pub(super) fn select(&self, tags: &Tags, namespace: Option<&str>) -> Option<&Arc<Gateway>> {
         if tags.contains_key(GATEWAY_TAG) {
             return None;
         }
         let candidates = self.by_selector.candidates(tags);
-        select::gateway(candidates.filter_map(|name| self.by_name.get(name)), tags)
+        let best = select::gateway(candidates.filter_map(|name| self.by_name.get(name)), tags)?;
+        let mut lists = best.namespaces.iter();
+        lists.all(|list| list.allows(namespace)).then_some(best)
     }
 
     /// Returns the MeshGateways that also select these tags but lose to `winner`, each with whether

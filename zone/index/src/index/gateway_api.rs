@@ -3,7 +3,9 @@
 
 use std::sync::Arc;
 
-use torii_gateway_api::{GatewayChange, MeshBackend, ObjectStatuses, ResolvedGateway};
+use torii_gateway_api::{
+    FoundService, GatewayChange, MeshBackend, ObjectStatuses, ResolvedGateway,
+};
 use torii_resource::gateway_api::NamespacedName;
 use torii_resource::meta::label;
 use torii_resource::tags::SERVICE;
@@ -52,9 +54,18 @@ impl Index {
     /// Resolves the changes of a batch, after the meshes have finished it.
     pub(super) fn refresh_gateway_api(&mut self, affected: &mut AffectedProxies) {
         let (meshes, context) = (&self.meshes, &self.context);
-        let changes = self
-            .gateway_api
-            .flush(&|mesh, backend| find_service(meshes.get(mesh)?.tables(), context, backend));
+        let changes = self.gateway_api.flush(&|mesh, backend| {
+            let tables = meshes.get(mesh)?.tables();
+            let name = find_service(tables, context, backend)?;
+            let stored = tables.mesh_services.backends().get(&name);
+            let listed = stored.and_then(|stored| stored.external.as_ref()?.services.first());
+            let externals = tables.externals.for_service(&name).chain(listed);
+            let key_namespaces = externals.filter_map(|external| external.key_namespaces());
+            Some(FoundService {
+                key_namespaces: key_namespaces.collect(),
+                name,
+            })
+        });
         for GatewayChange { before, after } in changes {
             let moved = before.filter(|old| after.as_ref().is_none_or(|new| new.mesh != old.mesh));
             if let Some(old) = moved

@@ -257,6 +257,10 @@ impl GatewayGroup {
         &self.tags
     }
 
+    pub(super) fn namespace(&self) -> Option<&str> {
+        self.identity.namespace()
+    }
+
     pub(super) fn gateway(&self) -> Option<&Arc<Gateway>> {
         self.gateway.as_ref()
     }
@@ -505,6 +509,7 @@ impl GatewayGroup {
         };
         let local = self.local_addresses(tables, context);
         let mut upstreams = tables.upstreams(referenced, &[&self.tags], local, self.ipv6, context);
+        upstreams.namespace = self.namespace().map(Arc::from);
         if !mesh.uses_zone_egress() {
             // Unlike a sidecar, a gateway then reaches MeshExternalServices directly
             // (targetref §5.2).

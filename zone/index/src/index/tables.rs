@@ -132,6 +132,7 @@ impl Tables {
         let services = || referenced.services.clone();
         UpstreamView {
             zone: context.zone.clone(),
+            namespace: None,
             ipv6,
             local_addresses,
             services: services()

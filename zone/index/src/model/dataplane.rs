@@ -261,7 +261,13 @@ impl IndexedDataplane {
                     id,
                     address: networking.address.clone(),
                     tags: builtin.tags.clone(),
-                    namespace: resource.label(label::NAMESPACE).map(str::to_owned),
+                    // A proxy's token binds its service, but not its labels.
+                    namespace: builtin
+                        .tags
+                        .get(tags::SERVICE)
+                        .and_then(|service| tags::service_namespace(service))
+                        .or_else(|| resource.label(label::NAMESPACE))
+                        .map(str::to_owned),
                     workload: resource.label(label::WORKLOAD).map(str::to_owned),
                     admin_port: admin_port(&networking),
                 })

@@ -10,6 +10,7 @@ use torii_proto::kuma::system::v1alpha1::data_source::Type;
 use torii_resource::kinds::mesh_external_service::ExternalSan;
 use torii_resource::kinds::mesh_tls::MeshTlsVersions;
 use torii_resource::meta::label;
+use torii_resource::namespace::NamespaceList;
 use torii_resource::tags::SERVICE;
 use torii_resource::{CompactMap, Resource, ResourceKey, Stamp, kinds};
 
@@ -32,6 +33,8 @@ pub struct IndexedExternalService {
     pub tls: Option<Tls>,
     /// Whether any server certificate is accepted if the TLS settings have no CA.
     pub insecure_skip_verify: bool,
+    /// The namespaces whose proxies may receive the client key. `None` allows none.
+    pub namespaces: Option<NamespaceList>,
     /// Secrets that the TLS settings reference.
     pub secrets: BTreeSet<Arc<str>>,
     /// The last version with valid inline certificates. Set only while those of this version are
@@ -60,6 +63,7 @@ impl IndexedExternalService {
             address: networking.address,
             has_host_dns_entry: !networking.disable_host_dns_entry,
             secrets: sources.flatten().filter_map(secret_name).collect(),
+            namespaces: NamespaceList::from_labels(&resource.labels),
             tags: (&spec.tags).into(),
             tls,
             insecure_skip_verify: resource.label(label::INSECURE_SKIP_VERIFY) == Some("true"),
@@ -71,6 +75,15 @@ impl IndexedExternalService {
     /// Attaches the last version with valid inline certificates.
     pub(crate) fn set_last_known_good(&mut self, previous: &Resource) {
         self.last_known_good = Self::decode(previous).ok().map(Arc::new);
+    }
+
+    /// Returns the namespaces whose proxies may connect directly, or `None` if any may, because no
+    /// version of the service has a client key.
+    pub fn key_namespaces(&self) -> Option<NamespaceList> {
+        let versions = std::iter::once(self).chain(self.last_known_good.as_deref());
+        let mut settings = versions.filter_map(|version| version.tls.as_ref());
+        let has_key = settings.any(|tls| tls.client_key.is_some());
+        has_key.then(|| self.namespaces.clone().unwrap_or_default())
     }
 
     /// Returns the IP address and port at which sidecars intercept the service's traffic. Returns
@@ -127,6 +140,18 @@ pub struct ExternalServiceView {
     /// Whether the proxies may reach any of them, because a TrafficPermission allows it or the mesh
     /// has no TrafficPermissions (gateway-xds §4.3).
     pub permitted: bool,
+}
+
+impl ExternalServiceView {
+    /// Returns an ExternalService whose client key a proxy in `namespace` may not receive.
+    pub fn withheld_from(&self, namespace: Option<&str>) -> Option<&Arc<IndexedExternalService>> {
+        let mut services = self.services.iter();
+        services.find(|service| {
+            service
+                .key_namespaces()
+                .is_some_and(|list| !list.allows(namespace))
+        })
+    }
 }
 
 #[cfg(test)]

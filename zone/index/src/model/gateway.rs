@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use torii_proto::kuma::mesh::v1alpha1::mesh_gateway::Listener;
 use torii_resource::kinds;
+use torii_resource::namespace::NamespaceList;
 use torii_resource::tags::Tags;
 use torii_resource::{Resource, ResourceKey, Stamp};
 
@@ -21,6 +22,8 @@ pub struct Gateway {
     pub(crate) generated_names: [String; 2],
     /// Selectors that match the tags of gateway proxies.
     pub selectors: Vec<Tags>,
+    /// The namespaces that may run it. `None` allows all.
+    pub namespaces: Option<NamespaceList>,
     /// Tags common to all listeners.
     pub tags: Tags,
     /// Listeners in document order.
@@ -48,6 +51,7 @@ impl Gateway {
                 .into_iter()
                 .map(|selector| selector.r#match)
                 .collect(),
+            namespaces: NamespaceList::from_labels(&resource.labels),
             tags: spec.tags,
             listeners: listeners.into_iter().map(Arc::new).collect(),
             last_known_good: None,

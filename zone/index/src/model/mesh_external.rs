@@ -2,26 +2,28 @@
 //! their translation (targetref §5.2).
 
 use std::net::IpAddr;
-use std::sync::Arc;
 
 use torii_proto::kuma::mesh::v1alpha1::external_service::networking::Tls;
+use torii_resource::Stamp;
 use torii_resource::kinds::mesh_external_service::{
     ExternalDataSource, ExternalProtocol, ExternalTls, ExternalVerificationMode,
     MeshExternalServiceSpec,
 };
+use torii_resource::namespace::NamespaceList;
 use torii_resource::tags::{PROTOCOL, SERVICE};
-use torii_resource::{ResourceKey, Stamp};
 
+use crate::catalog::CatalogPort;
 use crate::model::{IndexedExternalService, ListedEndpoint, secret_name};
 use crate::protocol::Protocol;
 
 impl IndexedExternalService {
-    /// Converts the endpoints of a MeshExternalService whose generated name is `service`.
+    /// Converts the endpoints of a MeshExternalService that has this port.
     pub fn for_endpoints(
-        key: &ResourceKey,
+        port: &CatalogPort,
         spec: &MeshExternalServiceSpec,
-        service: &Arc<str>,
     ) -> impl Iterator<Item = Self> {
+        let (key, service) = (&port.key, &port.service);
+        let namespaces = NamespaceList::from_labels(&port.identity.labels);
         let enabled = spec.tls.as_ref().filter(|tls| tls.enabled);
         let first_host = spec.endpoints.first().map(|first| first.address.as_str());
         let tls = enabled.map(|tls| convert_tls(tls, first_host));
@@ -47,6 +49,7 @@ impl IndexedExternalService {
                 },
                 has_host_dns_entry: false,
                 secrets: sources.flatten().filter_map(secret_name).collect(),
+                namespaces: namespaces.clone(),
                 tls: tls.clone(),
                 insecure_skip_verify: verification.is_some_and(|settings| skips_ca(settings.mode)),
                 last_known_good: None,

@@ -3,6 +3,7 @@
 use jiff::Timestamp;
 use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::api::core::v1::{Namespace, Service, ServicePort};
+use torii_resource::namespace::NAMESPACES_LABEL;
 
 use super::gateway::{GatewayPorts, select_gateway};
 use super::observed::ObservedInstance;
@@ -47,25 +48,18 @@ pub(crate) fn desired_state(
         .err()
         .cloned()
         .map(InstanceError::Invalid);
-    let no_port = gateway
-        .filter(|gateway| gateway.ports.is_empty())
-        .map(|gateway| {
-            InstanceError::Invalid(format!(
-                "MeshGateway {}/{} has no listeners",
-                gateway.mesh, gateway.name
-            ))
-        });
-    let error = invalid.or(no_port).or_else(|| last_error.cloned());
+    let unusable = gateway.and_then(|gateway| unusable_reason(gateway, instance.namespace()));
+    let usable = gateway.filter(|_| unusable.is_none());
+    let error = invalid
+        .or_else(|| unusable.map(InstanceError::Invalid))
+        .or_else(|| last_error.cloned());
     let mut desired = DesiredInstance {
         service: None,
         deployment: None,
         token: None,
         status: build_status(instance, mesh, gateway, observed, error.as_ref(), now),
     };
-    let (Some(gateway), Ok(annotations)) = (
-        gateway.filter(|gateway| !gateway.ports.is_empty()),
-        &annotations,
-    ) else {
+    let (Some(gateway), Ok(annotations)) = (usable, &annotations) else {
         return desired;
     };
     let port = |port: &i32| ServicePort {
@@ -81,4 +75,20 @@ pub(crate) fn desired_state(
     desired.service = Some(objects.service);
     desired.token = objects.token;
     desired
+}
+
+/// Returns why an instance in `namespace` cannot serve the gateway, and so gets no token.
+fn unusable_reason(gateway: &GatewayPorts, namespace: &str) -> Option<String> {
+    let (mesh, name) = (&gateway.mesh, &gateway.name);
+    if gateway
+        .namespaces
+        .iter()
+        .any(|list| !list.allows(Some(namespace)))
+    {
+        return Some(format!(
+            "MeshGateway {mesh}/{name} may not run in namespace {namespace}: add the namespace to its annotation {NAMESPACES_LABEL}, or move the instance"
+        ));
+    }
+    let has_ports = !gateway.ports.is_empty();
+    (!has_ports).then(|| format!("MeshGateway {mesh}/{name} has no listeners"))
 }

@@ -6,6 +6,7 @@ use std::cmp::Reverse;
 use jiff::Timestamp;
 use serde::Deserialize;
 use serde_json::Value;
+use torii_resource::namespace::{NAMESPACES_LABEL, NamespaceList};
 use torii_resource::tags::{Tags, match_rank};
 
 /// The fields of a MeshGateway that determine which proxies serve it and on which ports.
@@ -17,6 +18,8 @@ pub(crate) struct GatewayPorts {
     pub(crate) created: Timestamp,
     /// A proxy is selected if any selector matches. An empty list selects all proxies.
     pub(crate) selectors: Vec<Tags>,
+    /// The namespaces that may run it. `None` allows all.
+    pub(crate) namespaces: Option<NamespaceList>,
     /// Listener ports, deduplicated, in listener order.
     pub(crate) ports: Vec<i32>,
 }
@@ -28,6 +31,8 @@ struct Document {
     name: String,
     #[serde(default)]
     creation_time: String,
+    #[serde(default)]
+    labels: Tags,
     #[serde(default)]
     selectors: Vec<Selector>,
     #[serde(default)]
@@ -71,6 +76,10 @@ impl GatewayPorts {
                 .into_iter()
                 .map(|selector| selector.r#match)
                 .collect(),
+            namespaces: document
+                .labels
+                .get(NAMESPACES_LABEL)
+                .map(|list| NamespaceList::new(list)),
             ports,
         })
     }

@@ -520,3 +520,38 @@ fn instance_owns_only_objects_that_it_controls() {
         &default_instance().owner_reference()
     ));
 }
+
+#[test]
+fn instance_gets_token_only_for_gateway_and_service_of_its_namespace() {
+    let own = default_instance().namespace().to_owned();
+    for (list, service, error) in [
+        (format!("other,{own}"), "edge-gateway", None),
+        ("*".to_owned(), "edge-gateway", None),
+        (
+            "other".to_owned(),
+            "edge-gateway",
+            Some("may not run in namespace"),
+        ),
+        (
+            "*".to_owned(),
+            "pay_bank_svc_80",
+            Some("cannot take the identity"),
+        ),
+    ] {
+        let document = json!({
+            "mesh": "default", "name": "edge", "labels": { "torii.io/namespaces": list },
+            "conf": { "listeners": [{ "port": 80 }] },
+        });
+        let desired = desired_state(
+            &instance(json!({ "tags": { "kuma.io/service": service } }), json!({})),
+            None,
+            &[GatewayPorts::from_json(document).unwrap()],
+            &settings(),
+            &ObservedInstance::default(),
+            None,
+            now(),
+        );
+        assert_eq!(desired.token.is_none(), error.is_some(), "{list} {service}");
+        assert!(ready(&desired.status).2.contains(error.unwrap_or_default()));
+    }
+}

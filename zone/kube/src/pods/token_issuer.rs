@@ -167,7 +167,10 @@ impl PodTokenIssuer {
 async fn issue_token(context: &PodContext, pod: &SlimPod, mesh: &str) -> Result<(), String> {
     let name = format!("{}.{}", pod.name_any(), pod.namespace_name());
     let role = pod.token_role();
-    let token = context.zone.proxy_token(mesh, &name, role, TOKEN_TTL).await;
+    let token = context
+        .zone
+        .proxy_token(mesh, &name, pod.namespace_name(), role, TOKEN_TTL)
+        .await;
     let secret = pod.token_secret(&token.map_err(|error| error.to_string())?, &context.ca);
     match cluster::apply(&context.client, &secret).await {
         // The namespace is being deleted, and the pod with it.

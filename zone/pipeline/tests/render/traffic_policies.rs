@@ -755,7 +755,7 @@ spec: {parentRefs: [{name: edge}], rules: [{backendRefs: [{name: pay, port: 80},
         ),
         (
             "MeshAccessLog",
-            "default: {backends: [{type: File, file: {path: /tmp/log}}]}",
+            "default: {backends: [{type: File, file: {path: /dev/stdout}}]}",
         ),
         (
             "MeshHTTPRoute",

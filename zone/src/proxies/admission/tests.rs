@@ -354,6 +354,27 @@ async fn name_only_token_cannot_self_register() {
 }
 
 #[tokio::test]
+async fn token_of_pod_cannot_register_outside_its_namespace() {
+    let zone = TestZone::synced().await;
+    let token = crate::testing::tags_token([("k8s.kuma.io/namespace", "tenant")]);
+    for (labels, inbounds) in [
+        ("", ""),
+        ("", "{port: 80, tags: {k8s.kuma.io/namespace: tenant}}"),
+        (
+            "k8s.kuma.io/namespace: bank",
+            "{port: 80, tags: {k8s.kuma.io/namespace: tenant}}",
+        ),
+    ] {
+        let text = format!(
+            "{{type: Dataplane, name: a, labels: {{{labels}}}, networking: {{address: 10.0.0.1, inbound: [{inbounds}]}}}}"
+        );
+        let admitted = admit(&zone, &call("a", Some(&token), Some(&text))).await;
+        assert_eq!(admitted.err(), Some(Code::Unauthenticated), "{text}");
+    }
+    zone.shutdown().await;
+}
+
+#[tokio::test]
 async fn duplicate_name_is_rejected_and_operator_edit_survives_reconnect() {
     let zone = TestZone::synced().await;
     let first = gateway("gw", "edge");

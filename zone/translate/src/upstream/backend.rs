@@ -92,6 +92,15 @@ impl<'a> ServiceInfo<'a> {
         all
     }
 
+    /// Returns an ExternalService whose client key the proxies may not receive. They then cannot
+    /// connect to the service directly.
+    pub(super) fn withheld(
+        &self,
+        upstream: &UpstreamView,
+    ) -> Option<&'a Arc<IndexedExternalService>> {
+        self.external?.withheld_from(upstream.namespace.as_deref())
+    }
+
     /// Returns the ExternalServices that have all tags of the destination.
     pub fn matching_externals(&self, destination: &Tags) -> Vec<&'a Arc<IndexedExternalService>> {
         let all = self.external.into_iter().flat_map(|entry| &entry.services);
@@ -110,6 +119,19 @@ pub fn external_protocol(services: &[&Arc<IndexedExternalService>]) -> Option<Pr
 /// Returns how a destination is reached and which protocol it uses.
 pub fn destination_info(upstream: &UpstreamView, destination: &Tags) -> DestinationInfo {
     let info = ServiceInfo::lookup(upstream, destination);
+    let mut found = unrestricted_info(upstream, destination, info);
+    // Only a direct connection needs the key. Without it, the service has no endpoints.
+    if found.kind == UpstreamKind::External && info.withheld(upstream).is_some() {
+        found.kind = UpstreamKind::Mesh;
+    }
+    found
+}
+
+fn unrestricted_info(
+    upstream: &UpstreamView,
+    destination: &Tags,
+    info: ServiceInfo<'_>,
+) -> DestinationInfo {
     if let Some(backend) = info.backend {
         return service_backend::destination_info(upstream, backend);
     }

@@ -11,6 +11,7 @@ use torii_ir::{
     DiagnosticLocation, Diagnostics, Endpoint, Endpoints, NoEndpointsReason, ResourceRef,
 };
 use torii_proto::kuma::mesh::v1alpha1::mesh::mesh_services::Mode;
+use torii_resource::namespace::NAMESPACES_LABEL;
 use torii_resource::tags::{Tags, match_rank};
 use torii_resource::{CompactMap, kinds};
 
@@ -31,7 +32,23 @@ pub(super) fn endpoints(
     let endpoints = addresses(upstream, cluster, destination, kind, report);
     let info = ServiceInfo::lookup(upstream, destination);
     let prefers_zone = info.prefers_local_zone(upstream);
+    let withheld = info.withheld(upstream);
+    let withheld = withheld.filter(|_| endpoints.is_empty() && !upstream.mesh.uses_zone_egress());
+    // A list that omits the namespace is deliberate, but a missing list may be an oversight.
+    if let Some(service) = withheld.filter(|service| service.namespaces.is_none()) {
+        let location = DiagnosticLocation {
+            xds_name: cluster,
+            resource: &service.key,
+        };
+        let reason = format!(
+            "has a client key, so proxies in Kubernetes namespaces cannot connect to it: list those that may receive the key in the label {NAMESPACES_LABEL}, or use a ZoneEgress"
+        );
+        report.note(location, "labels", reason);
+    }
     let reason = || match info.backend {
+        _ if withheld.is_some() => NoEndpointsReason {
+            reason: "the service has a client key, and its label torii.io/namespaces does not list the proxy's namespace",
+        },
         Some(backend) => service_backend::no_endpoints_reason(upstream, backend),
         None => no_endpoints_reason(upstream, info),
     };

@@ -223,7 +223,11 @@ impl MeshIndex {
             let Some(mut group) = self.groups.remove(&name) else {
                 continue;
             };
-            let selected = self.tables.gateways.select(group.tags()).cloned();
+            let selected = self
+                .tables
+                .gateways
+                .select(group.tags(), group.namespace())
+                .cloned();
             if selected.as_ref() != group.gateway() {
                 self.unlink(&name, &group);
                 let was_cross_mesh = group.is_cross_mesh();

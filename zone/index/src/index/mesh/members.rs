@@ -42,7 +42,11 @@ impl MeshIndex {
         let group_name = GatewayGroup::name_for(&proxy);
         if !self.groups.contains_key(&group_name) {
             let mut group = GatewayGroup::new(&proxy);
-            let gateway = self.tables.gateways.select(&proxy.tags).cloned();
+            let gateway = self
+                .tables
+                .gateways
+                .select(&proxy.tags, group.namespace())
+                .cloned();
             group.bind(gateway, &self.tables);
             self.link(&group_name, &group);
             self.groups.insert(group_name.clone(), group);

@@ -50,7 +50,8 @@ impl MeshIndex {
         let cross_mesh = destinations.filter_map(|(service, mesh)| Some((service, mesh?)));
         let cross_mesh: BTreeSet<_> = cross_mesh.collect();
         let addresses = self.addresses.reachable(&reachable);
-        let upstreams = self.upstreams(proxy, &reachable, &hostnames, &addresses, context);
+        let mut upstreams = self.upstreams(proxy, &reachable, &hostnames, &addresses, context);
+        upstreams.namespace = proxy.identity.namespace().map(Arc::from);
         Some(OutboundView {
             cross_mesh: cross_mesh_upstreams(&cross_mesh, &upstreams, context, cross_mesh_gateways),
             hostnames: hostnames.clone(),

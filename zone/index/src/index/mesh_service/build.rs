@@ -143,7 +143,7 @@ fn external_view(
         tls: previous.tls.clone(),
         ..spec.clone()
     });
-    let convert = |spec| IndexedExternalService::for_endpoints(&port.key, spec, &port.service);
+    let convert = |spec| IndexedExternalService::for_endpoints(port, spec);
     let mut previous = previous.iter().flat_map(convert);
     let services = convert(spec).map(|current| {
         Arc::new(IndexedExternalService {
