@@ -228,3 +228,132 @@ fn service_selects_only_in_its_namespace() {
         );
     }
 }
+
+#[test]
+fn item_uses_only_operators_that_describe_request() {
+    for (value, is_allowed) in [
+        (
+            "%REQ(x-a)% %DOWNSTREAM_REMOTE_ADDRESS% %START_TIME(%Y-%m-%d)%",
+            true,
+        ),
+        ("/caf%C3%A9/%EF%BB%BF 100%", true),
+        ("%ENVIRONMENT(HOME)%", false),
+        ("%PROTOCOL%%ENVIRONMENT(HOME):9%", false),
+        ("%HOSTNAME%", false),
+        ("%FILTER_STATE(key)%", false),
+        ("%REQUIRED_BY_NEWER_ENVOY%", false),
+    ] {
+        let spec = format!(
+            "{{to: [{{targetRef: {{kind: MeshService, name: b}}, \
+             default: {{http: {{requestHeadersToAdd: {{set: [{{name: a, value: '{value}'}}]}}}}}}}}]}}"
+        );
+        let error = admitted("MeshHealthCheck", "shop", &spec).err();
+        let field = "spec.to[0].default.http.requestHeadersToAdd.set[0].value";
+        assert_eq!(
+            error.map(|error| error.contains(field)),
+            (!is_allowed).then_some(true),
+            "{value}"
+        );
+    }
+}
+
+#[test]
+fn producer_uses_no_file_or_service_of_others() {
+    let route = |backend: &str| {
+        let rest = format!("rules: [{{default: {{backendRefs: [{{{backend}}}]}}}}]");
+        ("MeshTCPRoute", rest)
+    };
+    let log = |backend: &str| {
+        (
+            "MeshAccessLog",
+            format!("default: {{backends: [{{{backend}}}]}}"),
+        )
+    };
+    for ((kind, rest), is_allowed) in [
+        (route("kind: MeshService, name: c, port: 80"), true),
+        (route("kind: MeshService, name: c_shop_svc_80"), true),
+        (
+            route("kind: MeshService, labels: {k8s.kuma.io/namespace: shop}, port: 80"),
+            true,
+        ),
+        (
+            route("kind: MeshService, labels: {app: c}, port: 80"),
+            false,
+        ),
+        (
+            route("kind: MeshService, name: c, namespace: bank, port: 80"),
+            false,
+        ),
+        (route("kind: MeshService, name: c_bank_svc_80"), false),
+        (route("kind: MeshService, name: c"), false),
+        (route("kind: MeshExternalService, name: c"), false),
+        (log("type: File, file: {path: /dev/stdout}"), true),
+        (log("type: File, file: {path: /tmp/log}"), false),
+        (log("type: Tcp, tcp: {address: 'logs:5000'}"), false),
+    ] {
+        let spec =
+            |target| format!("{{to: [{{targetRef: {{kind: MeshService, {target}}}, {rest}}}]}}");
+        assert_eq!(
+            admitted(kind, "shop", &spec("name: b")).is_ok(),
+            is_allowed,
+            "{rest}"
+        );
+        assert!(
+            admitted(kind, "shop", &spec("labels: {app: b}")).is_ok(),
+            "{rest}"
+        );
+
+        let mut stored = admitted(kind, "kuma-system", &spec("name: b")).unwrap();
+        stored
+            .labels
+            .extend([(label::NAMESPACE, "shop"), (label::POLICY_ROLE, PRODUCER)]);
+        assert_eq!(is_producer_policy(&stored), is_allowed, "{rest}");
+        assert_eq!(check_stored(&stored).is_ok(), is_allowed, "{rest}");
+    }
+}
+
+#[test]
+fn proxy_stays_in_its_namespace() {
+    let sidecar = |tags: &str| {
+        format!("{{networking: {{address: 10.0.0.1, inbound: [{{port: 80, tags: {{{tags}}}}}]}}}}")
+    };
+    let gateway = |service: &str| {
+        format!(
+            "{{networking: {{address: 10.0.0.1, gateway: {{type: BUILTIN, tags: {{kuma.io/service: {service}}}}}}}}}"
+        )
+    };
+    let zone_proxy = "{networking: {address: 10.0.0.1, port: 10001}}".to_owned();
+    for (kind, spec, is_allowed) in [
+        ("Dataplane", sidecar("kuma.io/service: a_shop_svc_80"), true),
+        (
+            "Dataplane",
+            sidecar("kuma.io/service: a_bank_svc_80"),
+            false,
+        ),
+        (
+            "Dataplane",
+            sidecar("kuma.io/service: a_bank_svc_80_shop_svc"),
+            false,
+        ),
+        ("Dataplane", sidecar("kuma.io/service: vm"), false),
+        (
+            "Dataplane",
+            sidecar("kuma.io/service: a_shop_svc, k8s.kuma.io/namespace: bank"),
+            false,
+        ),
+        ("Dataplane", gateway("edge"), true),
+        ("Dataplane", gateway("edge_bank_gateway"), false),
+        ("ZoneIngress", zone_proxy.clone(), false),
+        ("ZoneEgress", zone_proxy, false),
+    ] {
+        assert_eq!(admitted(kind, "shop", &spec).is_ok(), is_allowed, "{spec}");
+        let mut stored = admitted(kind, "kuma-system", &spec).unwrap();
+        assert_eq!(check_stored(&stored), Ok(()));
+        "a.shop".clone_into(&mut stored.key.name);
+        stored
+            .labels
+            .extend([(label::NAMESPACE, "shop"), (label::DISPLAY_NAME, "a")]);
+        let is_ignored = matches!(check_stored(&stored), Err(ForbiddenResource::Ignored(_)));
+        assert_eq!(is_ignored, !is_allowed, "{spec}");
+    }
+}
