@@ -49,6 +49,7 @@ make test-NAME   run a longer test suite:
   advisories     check the dependencies against the RustSec database (downloads it)
   package        package the debug binaries and install the Debian package (needs root)
   conformance    compare the route engine with Envoy: 500 gateways, 30,000 requests
+  isolation      check that generated objects of one namespace change no other (CASES=400 per kind; SEED=n)
   status         compare --wait, status and explain with real requests in 200 scenarios (SEED=n replays one)
   soak           check that memory, file descriptors, threads and disk use level off under churn
                  (MINUTES=60; RATE=15 rounds of churn per minute)
@@ -194,6 +195,8 @@ test-conformance = TORII_CONFORMANCE_GATEWAYS=$(or $(TORII_CONFORMANCE_GATEWAYS)
 	TORII_CONFORMANCE_REQUESTS=$(or $(TORII_CONFORMANCE_REQUESTS),30000) \
 	$(CARGO) test -p torii-pipeline --test conformance -- --include-ignored --nocapture \
 	--skip gateway_api::manifests --skip gateway_api::browser
+test-isolation = TORII_ISOLATION_CASES=$(or $(CASES),400) TORII_ISOLATION_SEED=$(or $(SEED),$$(date +%s)) \
+	$(CARGO) test -p torii-pipeline --test render isolation:: -- --nocapture
 test-status = $(BUILD) && $(if $(SEED),TORII_STATUS_SEED=$(SEED)) \
 	$(CARGO) test -p torii-system-tests --test status generated_scenarios -- --ignored --nocapture
 test-load = TORII_LOAD_SECONDS=$(or $(TORII_LOAD_SECONDS),60) $(CARGO) test -p torii-cli --test e2e load:: -- --include-ignored --nocapture

@@ -78,6 +78,7 @@ SUITES = [
         short=f"make test {OLDEST_ENVOY} ARGS=\"--workspace -E 'package(torii-pipeline) | package(torii-ads)'\"",
     ),
     # `.ci/run` has the short forms of these for every commit.
+    Suite("isolation", "make test-isolation", None),
     Suite("openapi", "make test-openapi EXAMPLES=50", None),
     Suite("system", "make chaos-system MINUTES=5", None, FAULTS),
     Suite("simulation", "make chaos MINUTES=30", None),

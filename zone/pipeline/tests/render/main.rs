@@ -22,6 +22,7 @@ mod incremental;
 mod ingress;
 mod invalid_routes;
 mod ir;
+mod isolation;
 mod kuma_form;
 mod kuma_targetref;
 mod loop_guard;
