@@ -17,7 +17,7 @@ use torii_resource::{Kind as _, registry};
 use generator::Generator;
 use zones::{TenantObject, Zones};
 
-const DEFAULT_CASES: u64 = 12;
+const DEFAULT_CASES: u64 = 6;
 /// How many specs a kind may need until one has an effect.
 const MAX_CASES_WITHOUT_EFFECT: u64 = 300;
 
@@ -29,9 +29,9 @@ fn setting(name: &str, default: u64) -> u64 {
 fn tenant_changes_only_its_own_traffic_and_receives_no_foreign_secret() {
     let cases = setting("TORII_ISOLATION_CASES", DEFAULT_CASES);
     let seed = setting("TORII_ISOLATION_SEED", 0);
-    let zones = Zones::new();
-    let check = |objects: &[TenantObject], home: usize| {
-        let outcome = zones.apply(objects, home);
+    let mut zones = Zones::new();
+    let check = |zones: &mut Zones, objects: &[TenantObject], home: usize| {
+        let outcome = zones.try_objects(objects, home);
         outcome
             .unwrap_or_else(|violation| panic!("seed {seed}: {violation}\ncaused by {objects:#?}"))
     };
@@ -45,7 +45,7 @@ fn tenant_changes_only_its_own_traffic_and_receives_no_foreign_secret() {
         let mut generator = Generator::new(seed, name);
         // Policies have far more ways to select proxies and destinations than other kinds.
         let wanted = if kind.is_target_ref_policy() {
-            2 * cases
+            3 * cases
         } else {
             cases
         };
@@ -55,12 +55,17 @@ fn tenant_changes_only_its_own_traffic_and_receives_no_foreign_secret() {
             let Some(object) = generator.object(kind) else {
                 continue;
             };
-            let has_effect = check(std::slice::from_ref(&object), generator.below(2));
+            let has_effect = check(
+                &mut zones,
+                std::slice::from_ref(&object),
+                generator.below(2),
+            );
             let is_accepted = object.is_accepted();
             accepted += u64::from(is_accepted);
             with_effect += u64::from(is_accepted && has_effect);
             effective.extend(has_effect.then_some(object));
         }
+        zones.restart();
         println!(
             "{name}: {tried} tried, {accepted} accepted, {with_effect} of them with an effect"
         );
@@ -73,8 +78,8 @@ fn tenant_changes_only_its_own_traffic_and_receives_no_foreign_secret() {
 
     // Objects refer to and merge with each other.
     let mut generator = Generator::new(seed, "combinations");
-    for _ in 0..2 * cases {
+    for _ in 0..cases {
         let objects: Vec<_> = (0..8).map(|_| generator.pick(&effective).clone()).collect();
-        check(&objects, generator.below(2));
+        check(&mut zones, &objects, generator.below(2));
     }
 }

@@ -2,15 +2,15 @@
 
 use serde_json::{Value, json};
 use torii_index::{Index, ProxyId};
-use torii_pipeline::{render_gateway, render_sidecar};
-use torii_render::{DataplaneFeatures, Rendered, TypeUrl};
+use torii_render::{Rendered, TypeUrl};
 
-use super::zones::Zones;
-use crate::support::{parse_resources, problem_lines, resources_as_json};
+use super::zones::{self, Fixture};
+use crate::support::{changes, parse_resources, problem_lines, resources_as_json};
 
 fn zone_with(documents: &str) -> Index {
-    let added = parse_resources(documents).0.into_iter();
-    Zones::new().index(0, added.map(|resource| (*resource).clone()).collect())
+    let mut index = Fixture::new().index(0);
+    index.apply(changes(&parse_resources(documents).0));
+    index
 }
 
 fn render(index: &Index, name: &str) -> Rendered {
@@ -18,16 +18,7 @@ fn render(index: &Index, name: &str) -> Rendered {
         mesh: "default".to_owned(),
         name: name.to_owned(),
     };
-    index.view(&id).map_or_else(
-        || {
-            render_sidecar(
-                &index.sidecar(&id).unwrap(),
-                None,
-                &DataplaneFeatures::default(),
-            )
-        },
-        |view| render_gateway(&view),
-    )
+    zones::render(index, &id).unwrap().rendered
 }
 
 #[test]

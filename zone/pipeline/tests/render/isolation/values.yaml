@@ -22,6 +22,9 @@ Gateway.spec.metadata.name: [own, shared]
 spec.targetRef:
   - {kind: Mesh}
   - {kind: Mesh}
+  - {kind: Mesh}
+  - {kind: Mesh}
+  - {kind: Mesh}
   - {kind: Mesh, proxyTypes: [Gateway]}
   - {kind: Mesh, proxyTypes: [Sidecar]}
   - {kind: Dataplane}
@@ -30,7 +33,17 @@ spec.targetRef:
   - {kind: MeshGateway, name: edge}
   - {kind: MeshGateway, name: shared.infra}
   - {kind: MeshHTTPRoute, name: shared}
+  - {kind: Gateway, name: own}
+  - {kind: Gateway, name: shared, namespace: infra}
+  - {kind: HTTPRoute, name: app}
+  - {kind: HTTPRoute, name: pay, namespace: bank}
+  - {kind: Service, name: pay, namespace: bank}
 to.targetRef:
+  - {kind: Mesh}
+  - {kind: Service, name: app}
+  - {kind: Service, name: pay, namespace: bank}
+  - {kind: MeshService, name: pay_bank_svc_80}
+  - {kind: MeshService, name: app_tenant_svc_80}
   - {kind: Mesh}
   - {kind: MeshService, name: app}
   - {kind: MeshService, name: app}

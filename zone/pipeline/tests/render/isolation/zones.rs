@@ -13,8 +13,8 @@ use torii_resource::format::{self, FormatError, ReadOptions, universal};
 use torii_resource::kinds::HostnameGenerator;
 use torii_resource::meta::label;
 use torii_resource::{
-    KindEntry, Mode, ParsedResource, Resource, Stamp, Violations, admit, defaults, gateway_api,
-    name,
+    KindEntry, Mode, ParsedResource, Resource, ResourceKey, Stamp, Violations, admit, defaults,
+    gateway_api, name,
 };
 
 use super::changes::{self, TENANT};
@@ -148,8 +148,8 @@ impl TenantObject {
 }
 
 /// The configuration of a proxy.
-struct ProxyConfig {
-    rendered: Rendered,
+pub(super) struct ProxyConfig {
+    pub(super) rendered: Rendered,
     /// The entries of a sidecar's DNS table.
     hostnames: Value,
 }
@@ -161,16 +161,15 @@ impl ProxyConfig {
     }
 }
 
-type ZoneConfig = BTreeMap<ProxyId, ProxyConfig>;
-
-pub(super) struct Zones {
-    resources: [Vec<Arc<Resource>>; 2],
-    before: Vec<ZoneConfig>,
+/// The documents of `zone.yaml` with new keys.
+pub(super) struct Fixture {
+    /// The resources of each zone.
+    resources: [BTreeMap<ResourceKey, Arc<Resource>>; 2],
     /// A part of each secret that is not the tenant's, by owner.
     secrets: BTreeMap<&'static str, String>,
 }
 
-impl Zones {
+impl Fixture {
     pub(super) fn new() -> Self {
         let mut text = read_data("zone.yaml");
         let mut secrets = BTreeMap::from([("SHOP", PATCH_SECRET.to_owned())]);
@@ -185,94 +184,130 @@ impl Zones {
         }
         secrets.remove(TENANT);
         let texts = [text.clone(), format!("{text}---\n{EGRESS}")];
-        let mut zones = Self {
+        Self {
             resources: [0, 1].map(|zone| resources(&texts[zone], zone)),
-            before: Vec::new(),
             secrets,
-        };
-        zones.before = (0..2)
-            .map(|zone| render(&zones.index(zone, Vec::new())))
-            .collect();
-        for (proxy, config) in zones.before.iter().flatten() {
-            assert_eq!(config.rendered.errors, [], "{proxy}");
         }
-        for (owner, secret) in &zones.secrets {
-            let is_served = zones.before[0]
-                .values()
-                .any(|config| config.contains(secret));
+    }
+
+    pub(super) fn index(&self, zone: usize) -> Index {
+        let mut index = Index::new(ZONES[zone]).with_placeholders();
+        index.replace(self.resources[zone].values().cloned());
+        index
+    }
+
+    fn check_secrets(&self, proxy: &ProxyId, config: &ProxyConfig) -> Result<(), String> {
+        let mut secrets = self.secrets.iter().filter(|_| proxy.name.ends_with(TENANT));
+        let leaked = secrets.find(|(_, secret)| config.contains(secret));
+        leaked.map_or(Ok(()), |(owner, _)| {
+            Err(format!("receives the secret of {owner}"))
+        })
+    }
+}
+
+/// The running zones, and the configuration of their proxies without the generated objects.
+pub(super) struct Zones {
+    fixture: Fixture,
+    indexes: [Index; 2],
+    before: [BTreeMap<ProxyId, ProxyConfig>; 2],
+}
+
+impl Zones {
+    pub(super) fn new() -> Self {
+        let fixture = Fixture::new();
+        let indexes = [0, 1].map(|zone| fixture.index(zone));
+        let before = [0, 1].map(|zone| {
+            let dataplanes = fixture.resources[zone].keys().filter_map(ProxyId::from_key);
+            let rendered =
+                dataplanes.filter_map(|id| Some((id.clone(), render(&indexes[zone], &id)?)));
+            rendered.collect::<BTreeMap<_, _>>()
+        });
+        for (proxy, config) in before.iter().flatten() {
+            assert_eq!(config.rendered.errors, [], "{proxy}");
+            assert_eq!(fixture.check_secrets(proxy, config), Ok(()), "{proxy}");
+        }
+        for (owner, secret) in &fixture.secrets {
+            let is_served = before[0].values().any(|config| config.contains(secret));
             assert!(
                 is_served,
                 "no proxy has the secret of {owner}, so its absence proves nothing"
             );
         }
-        zones
+        Self {
+            fixture,
+            indexes,
+            before,
+        }
     }
 
-    /// Returns the index of a zone with these further resources.
-    pub(super) fn index(&self, zone: usize, added: Vec<Resource>) -> Index {
-        let mut index = Index::new(ZONES[zone]).with_placeholders();
-        let all = self.resources[zone]
-            .iter()
-            .cloned()
-            .chain(added.into_iter().map(Arc::new));
-        index.replace(all);
-        index
+    /// Forgets the services that earlier objects created, which an index remembers for a while.
+    pub(super) fn restart(&mut self) {
+        self.indexes = [0, 1].map(|zone| self.fixture.index(zone));
     }
 
-    /// Applies objects in the zone `home`. Returns whether any proxy changes, or how the objects
-    /// violate the model.
-    pub(super) fn apply(&self, objects: &[TenantObject], home: usize) -> Result<bool, String> {
+    /// Applies objects in the zone `home`, and removes them again. Returns whether any proxy there
+    /// changes, or how the objects violate the model.
+    pub(super) fn try_objects(
+        &mut self,
+        objects: &[TenantObject],
+        home: usize,
+    ) -> Result<bool, String> {
         let local = objects.iter().map(|object| object.resource(ZONES[home]));
-        let index = self.index(home, local.collect());
-        if let [object] = objects
-            && write(&object.document(TENANT), ZONES[home]).is_err()
-            && index.problems().next().is_none()
-        {
-            return Err("a stored object that a write would reject is not reported".to_owned());
-        }
-        let has_effect = self.compare(home, &index)?;
-        let copies: Vec<_> = objects
+        let mut documents = objects.iter().map(|object| object.document(TENANT));
+        let is_forbidden = documents
+            .next_back()
+            .is_some_and(|last| write(&last, ZONES[home]).is_err());
+        let has_effect = self.try_resources(home, local.collect(), is_forbidden)?;
+        let copies = objects
             .iter()
-            .filter_map(|object| object.forwarded(ZONES[home]))
-            .collect();
-        if !copies.is_empty() {
-            self.compare(1 - home, &self.index(1 - home, copies))?;
-        }
+            .filter_map(|object| object.forwarded(ZONES[home]));
+        self.try_resources(1 - home, copies.collect(), false)?;
         Ok(has_effect)
     }
 
-    fn compare(&self, zone: usize, index: &Index) -> Result<bool, String> {
-        let (before, after) = (&self.before[zone], render(index));
+    fn try_resources(
+        &mut self,
+        zone: usize,
+        added: Vec<Resource>,
+        must_report: bool,
+    ) -> Result<bool, String> {
+        let (index, fixture) = (&mut self.indexes[zone], &self.fixture);
+        let added: Vec<_> = added.into_iter().map(Arc::new).collect();
+        let affected = index.apply(crate::support::changes(&added));
+        if must_report && index.problems().next().is_none() {
+            return Err("a stored object that a write would reject is not reported".to_owned());
+        }
         let mut has_effect = false;
-        for (proxy, config) in &after {
-            let located = |violation| format!("{proxy} in {}: {violation}", ZONES[zone]);
-            let old = before.get(proxy);
-            has_effect |= old.is_none_or(|old| old.rendered.resources != config.rendered.resources);
-            if proxy.name.ends_with(TENANT) {
-                let leaked = self
-                    .secrets
-                    .iter()
-                    .find(|(_, secret)| config.contains(secret));
-                if let Some((owner, _)) = leaked {
-                    return Err(located(format!("receives the secret of {owner}")));
+        for proxy in affected
+            .proxies
+            .iter()
+            .chain(&affected.sidecars)
+            .chain(&affected.removed)
+        {
+            let (old, new) = (self.before[zone].get(proxy), render(index, proxy));
+            has_effect |= old
+                .zip(new.as_ref())
+                .is_none_or(|(old, new)| old.rendered.resources != new.rendered.resources);
+            let result = match (old, &new) {
+                (_, Some(new)) if proxy.name.ends_with(TENANT) => fixture.check_secrets(proxy, new),
+                (_, None) if proxy.name.ends_with(TENANT) => Ok(()),
+                (Some(old), Some(new)) => {
+                    changes::check(&old.hostnames, &new.hostnames).and_then(|()| {
+                        changes::check_snapshots(&old.rendered.resources, &new.rendered.resources)
+                    })
                 }
-            } else {
-                let old = old.unwrap();
-                changes::check(&old.hostnames, &config.hostnames).map_err(located)?;
-                changes::check_snapshots(&old.rendered.resources, &config.rendered.resources)
-                    .map_err(located)?;
-            }
+                _ => Err("is added or removed".to_owned()),
+            };
+            result.map_err(|violation| format!("{proxy} in {}: {violation}", ZONES[zone]))?;
         }
-        let mut removed = before.keys().filter(|proxy| !after.contains_key(proxy));
-        match removed.find(|proxy| !proxy.name.ends_with(TENANT)) {
-            Some(proxy) => Err(format!("{proxy} is removed")),
-            None => Ok(has_effect),
-        }
+        let keys = added.iter().map(|resource| &resource.key);
+        index.apply(keys.map(|key| (key.clone(), fixture.resources[zone].get(key).cloned())));
+        Ok(has_effect)
     }
 }
 
 /// Stores the documents as the zone would have them, with the default resources.
-fn resources(text: &str, zone: usize) -> Vec<Arc<Resource>> {
+fn resources(text: &str, zone: usize) -> BTreeMap<ResourceKey, Arc<Resource>> {
     let in_zone = Mode::Zone(ZONES[zone].to_owned());
     let documents =
         universal::parse(&text.replace("$OTHER_ZONE", ZONES[1 - zone]), "zone.yaml").unwrap();
@@ -299,53 +334,36 @@ fn resources(text: &str, zone: usize) -> Vec<Arc<Resource>> {
     written
         .chain(policies)
         .chain(generators)
-        .map(Arc::new)
+        .map(|resource| (resource.key.clone(), Arc::new(resource)))
         .collect()
 }
 
-fn render(index: &Index) -> ZoneConfig {
+/// Returns `None` if the zone has no such gateway, sidecar or egress.
+pub(super) fn render(index: &Index, id: &ProxyId) -> Option<ProxyConfig> {
+    let without_hostnames = |rendered| ProxyConfig {
+        rendered,
+        hostnames: Value::Null,
+    };
+    if let Some(view) = index.view(id) {
+        return Some(without_hostnames(render_gateway(&view)));
+    }
+    if let Some(view) = index.egress(id) {
+        return Some(without_hostnames(render_egress(
+            &view,
+            &BTreeMap::new(),
+            Some(DEFAULT_SYSTEM_CA),
+        )));
+    }
+    let view = index.sidecar(id)?;
     let features = DataplaneFeatures {
         log_pipe: Some("/run/logs".into()),
         system_ca: Some(DEFAULT_SYSTEM_CA.into()),
         ..DataplaneFeatures::default()
     };
-    let gateways = index
-        .proxies()
-        .map(|id| (id.clone(), render_gateway(&index.view(id).unwrap())));
-    let egresses = index.egresses().map(|id| {
-        let view = index.egress(id).unwrap();
-        (
-            id.clone(),
-            render_egress(&view, &BTreeMap::new(), Some(DEFAULT_SYSTEM_CA)),
-        )
-    });
-    let mut all: ZoneConfig = gateways
-        .chain(egresses)
-        .map(|(id, rendered)| {
-            (
-                id,
-                ProxyConfig {
-                    rendered,
-                    hostnames: Value::Null,
-                },
-            )
-        })
-        .collect();
-    for name in ["web.shop", "pay.bank", "vm", "app.tenant", "new.tenant"] {
-        let id = ProxyId {
-            mesh: "default".to_owned(),
-            name: name.to_owned(),
-        };
-        let Some(view) = index.sidecar(&id) else {
-            continue;
-        };
-        let vips = view.outbound.iter().flat_map(|outbound| outbound.vips());
-        let records: Vec<_> = vips.map(|vip| format!("{vip:?}")).collect();
-        let config = ProxyConfig {
-            rendered: render_sidecar(&view, None, &features),
-            hostnames: json!({ "records": records }),
-        };
-        all.insert(id, config);
-    }
-    all
+    let vips = view.outbound.iter().flat_map(|outbound| outbound.vips());
+    let records: Vec<_> = vips.map(|vip| format!("{vip:?}")).collect();
+    Some(ProxyConfig {
+        rendered: render_sidecar(&view, None, &features),
+        hostnames: json!({ "records": records }),
+    })
 }
