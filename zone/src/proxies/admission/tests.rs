@@ -356,7 +356,7 @@ async fn name_only_token_cannot_self_register() {
 #[tokio::test]
 async fn token_of_pod_cannot_register_outside_its_namespace() {
     let zone = TestZone::synced().await;
-    let token = crate::testing::tags_token([("k8s.kuma.io/namespace", "tenant")]);
+    let token = tags_token([("k8s.kuma.io/namespace", "tenant")]);
     for (labels, inbounds) in [
         ("", ""),
         ("", "{port: 80, tags: {k8s.kuma.io/namespace: tenant}}"),
