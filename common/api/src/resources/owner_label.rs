@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use jiff::Timestamp;
-use torii_auth::{Permissions, TokenFamily};
+use torii_auth::{AccessVerb, Permissions, Target, TokenFamily};
 use torii_resource::format::{DocumentLocation, gateway_api as manifest};
 use torii_resource::kinds::access_role::DEFAULT_BINDING;
 use torii_resource::kinds::{AccessRoleBinding, GlobalSecret, Mesh, Zone};
@@ -18,7 +18,8 @@ use torii_resource::labels::{
 };
 use torii_resource::meta::label;
 use torii_resource::{
-    Access, JsonKind as _, Kind as _, Mode, Outcome, Resource, ResourceKey, gateway_api, registry,
+    Access, JsonKind as _, Kind as _, KindEntry, Mode, Outcome, Resource, ResourceKey, gateway_api,
+    registry,
 };
 use torii_store::{Change, KeyPrecondition, Op, View};
 
@@ -83,7 +84,7 @@ impl BatchOwner {
     ) -> Result<Vec<WriteIntent>, Problem> {
         let skipped = BTreeSet::from_iter(self.skipped.iter().filter_map(kind_and_name));
         let absent = self.absent(scope, requested);
-        let deleted = absent.filter(|stored| bulk_delete_exemption(&stored.key).is_none());
+        let deleted = absent.filter(|stored| scope.exemption(stored).is_none());
         let deletes = deleted.map(|stored| {
             let key = &stored.key;
             let kind = manifest::object_kind(key.kind.as_str());
@@ -107,7 +108,7 @@ impl BatchOwner {
         requested: &[WriteIntent],
     ) -> Vec<String> {
         let kept = self.absent(scope, requested).filter_map(|stored| {
-            let reason = bulk_delete_exemption(&stored.key)?;
+            let reason = scope.exemption(stored)?;
             Some(format!(
                 "{}: not pruned, because {reason}. Delete it by name, or set its label {OWNER} to \"\" to keep it",
                 stored.key
@@ -117,7 +118,8 @@ impl BatchOwner {
     }
 
     /// Returns the owner's resources that are not in `requested`, or none without `prune`. Copies
-    /// from other control planes and resources that the caller may not read are left out.
+    /// from other control planes and resources that the caller may neither read nor delete are
+    /// left out.
     fn absent<'a>(
         &'a self,
         scope: PruneScope<'a>,
@@ -134,7 +136,7 @@ impl BatchOwner {
                 !requested.contains(&stored.key)
                     && owner_of(&stored.labels) == Some(self.name.as_str())
                     && ownership::check_owner(scope.mode, stored, Verb::Delete).is_ok()
-                    && scope.caller.can_read(stored)
+                    && (scope.caller.can_read(stored) || scope.allows(AccessVerb::Delete, stored))
             })
     }
 }
@@ -145,6 +147,27 @@ pub(crate) struct PruneScope<'a> {
     pub(crate) mode: &'a Mode,
     pub(crate) view: &'a View,
     pub(crate) caller: &'a Permissions,
+}
+
+impl PruneScope<'_> {
+    fn allows(&self, verb: AccessVerb, stored: &Resource) -> bool {
+        let target = Target::written(&stored.key, &stored.labels, &stored.spec, self.mode);
+        self.caller.allows(verb, &target)
+    }
+
+    /// Returns why pruning keeps a resource of the owner.
+    fn exemption(&self, stored: &Resource) -> Option<&'static str> {
+        // Any team can label its resources with another team's owner, which must not fail that team's
+        // deployments. A caller who writes nothing previews the deployment of someone who does.
+        let is_writer = |kind: &KindEntry| {
+            self.caller
+                .allows_some(AccessVerb::Update, kind.descriptor.name)
+        };
+        let is_foreign = !self.allows(AccessVerb::Delete, stored)
+            && !self.allows(AccessVerb::Update, stored)
+            && registry::KINDS.iter().any(is_writer);
+        bulk_delete_exemption(&stored.key).or(is_foreign.then_some("you may not change it"))
+    }
 }
 
 /// Splits the description of a skipped document, `KIND NAME` or `KIND MESH/NAME`.

@@ -2,6 +2,7 @@
 
 mod granting;
 mod kong_mesh;
+mod prune;
 mod reads;
 mod writes;
 
