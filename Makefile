@@ -86,6 +86,7 @@ make bench-NAME  run one benchmark:
   wan            the store against etcd across regions, for 13 minutes (TORII_BENCH_ONLY=wan or elections)
   dns            the DNS proxy against dnsmasq, and the propagation of a new hostname
   gateway-api    Gateway API on a real cluster, against Traefik (needs root, apt, micromamba and Go; BIN_DIR=directory)
+  access         writes and lists under 1,000 role bindings, and pruning among 5,000 routes (BIN_DIR=directory)
   services       the CPU cost of a new Kubernetes Service, with 100 and with 1,000 Services
   targetref      a changed MeshHTTPRoute among 500, and a policy for one service among 1,000 sidecars
   fleet          the cost of each zone against commit $(BEFORE), and a change to 1,000 zones (TORII_BENCH_ZONES=n)
@@ -251,6 +252,8 @@ bench-xds = $(BUILD_RELEASE) && $(BENCH) -p torii-bench --bench xds
 bench-store = $(MAKE) '$(ETCD)' && TORII_ETCD='$(ETCD)' $(BENCH) -p torii-store --bench against_etcd
 bench-wan = export TORII_BENCH_ONLY=$${TORII_BENCH_ONLY:-wan,elections} && $(bench-store)
 bench-dns = $(BENCH) -p torii-dns --bench against_dnsmasq && $(BUILD_RELEASE) && $(BENCH) -p torii-bench --bench dns
+bench-access = $(if $(BIN_DIR),TORII_BENCH_BINARY='$(abspath $(BIN_DIR))/torii',$(BUILD_RELEASE) &&) \
+	$(BENCH) -p torii-bench --bench access
 bench-services = $(BUILD_RELEASE) && $(BENCH) -p torii-bench --bench services
 bench-targetref = $(BUILD_RELEASE) && $(BENCH) -p torii-bench --bench targetref
 bench-fleet = $(call against,$(BEFORE)) && $(BUILD_RELEASE) && $(BENCH) -p torii-bench --bench fleet

@@ -1,0 +1,182 @@
+//! Measures what roles and pruning cost on a global control plane with 1,000 bindings and 5,000
+//! HTTPRoutes. Prints the medians and writes `target/bench/access.json`.
+//!
+//! Run it with `make bench-access`. The two sides of each ratio alternate, and take turns at going
+//! first.
+//!
+//! | Variable | Default | Meaning |
+//! | --- | --- | --- |
+//! | `TORII_BENCH_ROUNDS` | 10 | Pairs of lists and of applies. Writes have 50 times as many. |
+//! | `TORII_BENCH_BINARY` | The release build | The `torii` binary to measure |
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::time::Instant;
+
+use serde_json::{Value, json};
+
+use torii_bench::results::{Results, millis, quantile};
+use torii_bench::zone::{BenchResult, env_number};
+use torii_client::RestClient;
+use torii_client::context::RedactedString;
+use torii_local::{LocalDeployment, LocalOptions};
+use torii_resource::JsonKind as _;
+use torii_resource::gateway_api::HTTPRoute;
+
+const BINDINGS: usize = 1_000;
+const ROUTES: usize = 5_000;
+/// Each team has a namespace, a domain and a binding. The first teams have the routes.
+const TEAMS_WITH_ROUTES: usize = 40;
+/// The user is in the groups of the first teams.
+const TEAMS_OF_USER: usize = 20;
+const WRITES_PER_ROUND: usize = 50;
+
+fn main() -> BenchResult<()> {
+    // `cargo test --benches` and `cargo bench -- --list` must not start a run.
+    if std::env::args().any(|argument| argument == "--list" || argument == "--test") {
+        return Ok(());
+    }
+    torii_auth::tls::install_provider();
+    let mut results = Results::default();
+    tokio::runtime::Runtime::new()?.block_on(measure(&mut results))?;
+    let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../target/bench/access.json");
+    Ok(results.write(&file)?)
+}
+
+async fn measure(results: &mut Results) -> BenchResult<()> {
+    let rounds = env_number("TORII_BENCH_ROUNDS", 10).max(1);
+    let binary = std::env::var_os("TORII_BENCH_BINARY");
+    let binary = binary.map_or_else(torii_testing::torii_binary, PathBuf::from);
+    let options = LocalOptions::new(&binary).nodes(1).zones(&[]);
+    let deployment = LocalDeployment::start(options.without_gateways()).await?;
+    let admin = deployment.client()?;
+    let user = bind_user(&deployment).await?;
+
+    let dir = tempfile::tempdir()?;
+    for number in 0..ROUTES {
+        let team = dir.path().join(team_name(number % TEAMS_WITH_ROUTES));
+        fs::create_dir_all(&team)?;
+        let text = torii_resource::format::yaml::to_text(&route(number, 0))?;
+        fs::write(team.join(format!("route-{number}.yaml")), text)?;
+    }
+    let dir = dir.path().display().to_string();
+    let apply = ["apply", "-f", &dir, "--owner", "bench"];
+    let prune = [&apply[..], &["--prune"]].concat();
+    deployment.torii(&apply, "").await?;
+
+    let keys = ["prune_noop_ms", "apply_noop_ms", "prune_noop_ratio"];
+    compare(results, keys, rounds, async |side, _| {
+        let output = deployment.torii([&prune[..], &apply][side], "").await?;
+        expect_count(
+            "unchanged routes",
+            output.matches(" unchanged").count(),
+            ROUTES,
+        )
+    })
+    .await?;
+
+    let clients = [&user, &admin];
+    let keys = ["list_user_ms", "list_admin_ms", "list_ratio"];
+    compare(results, keys, rounds, async |side, _| {
+        let routes = clients[side].list(&HTTPRoute::DESCRIPTOR, None).await?;
+        let visible = [ROUTES * TEAMS_OF_USER / TEAMS_WITH_ROUTES, ROUTES][side];
+        expect_count("listed routes", routes.len(), visible)
+    })
+    .await?;
+
+    let keys = ["write_user_ms", "write_admin_ms", "write_ratio"];
+    compare(
+        results,
+        keys,
+        rounds * WRITES_PER_ROUND,
+        async |side, pair| {
+            let document = route(pair % TEAMS_OF_USER, 1 + 2 * pair + side).to_string();
+            let applied = clients[side].apply(document, |_, _| String::new()).await?;
+            let updated = applied
+                .outcomes
+                .iter()
+                .filter(|item| item.outcome == "updated");
+            expect_count("updated routes", updated.count(), 1)
+        },
+    )
+    .await?;
+    deployment.stop().await;
+    Ok(())
+}
+
+/// Times `run(side, pair)` for the sides 0 and 1, after one pair that warms up. Records the median
+/// time of each side, and the median ratio within a pair.
+async fn compare(
+    results: &mut Results,
+    keys: [&'static str; 3],
+    pairs: usize,
+    run: impl AsyncFn(usize, usize) -> BenchResult<()>,
+) -> BenchResult<()> {
+    let mut samples = Vec::new();
+    for pair in 0..=pairs {
+        let mut times = [0.0; 2];
+        for side in [pair % 2, 1 - pair % 2] {
+            let started = Instant::now();
+            run(side, pair).await?;
+            times[side] = millis(started.elapsed());
+        }
+        samples.push([times[0], times[1], times[0] / times[1]]);
+    }
+    for (index, key) in keys.into_iter().enumerate() {
+        let mut values = Vec::from_iter(samples.iter().skip(1).map(|sample| sample[index]));
+        values.sort_by(f64::total_cmp);
+        results.add(key, quantile(&values, 0.5));
+    }
+    Ok(())
+}
+
+fn expect_count(items: &str, actual: usize, expected: usize) -> BenchResult<()> {
+    if actual == expected {
+        return Ok(());
+    }
+    Err(format!("expected {expected} {items}, found {actual}").into())
+}
+
+/// Stores the bindings, and returns a client of the user.
+async fn bind_user(deployment: &LocalDeployment) -> BenchResult<RestClient> {
+    // It replaces the shipped binding, by which every user reads everything.
+    let default = json!({"type": "AccessRoleBinding", "name": "default", "roles": ["viewer"]});
+    let teams = (0..BINDINGS - 1).map(team_name).map(|team| {
+        json!({
+            "type": "AccessRoleBinding", "name": team,
+            "subjects": [{"type": "Group", "name": team}],
+            "roles": ["route-editor"],
+            "scope": {"namespaces": [team], "hostnames": [format!("*.{team}.example.com")]},
+        })
+    });
+    let bindings = Vec::from_iter(teams.chain([default]).map(|binding| binding.to_string()));
+    deployment.apply(&bindings.join("\n---\n")).await?;
+    let groups =
+        Vec::from_iter((0..TEAMS_OF_USER).map(|team| format!("--group={}", team_name(team))));
+    let mut generate = vec!["generate", "user-token", "--name=jo"];
+    generate.extend(groups.iter().map(String::as_str));
+    let token = deployment.torii(&generate, "").await?;
+    Ok(deployment
+        .client()?
+        .with_token(&RedactedString::new(&token)))
+}
+
+fn team_name(team: usize) -> String {
+    format!("team-{team}")
+}
+
+fn route(number: usize, change: usize) -> Value {
+    let team = team_name(number % TEAMS_WITH_ROUTES);
+    json!({
+        "apiVersion": "gateway.networking.k8s.io/v1", "kind": "HTTPRoute",
+        "metadata": {"name": format!("route-{number}"), "namespace": team},
+        "spec": {
+            "parentRefs": [{"name": "edge", "namespace": "platform"}],
+            "hostnames": [format!("route-{number}.{team}.example.com")],
+            "rules": [{
+                "matches": [{"path": {"type": "PathPrefix", "value": format!("/v{change}")}}],
+                "backendRefs": [{"name": "app", "port": 8080}],
+            }],
+        },
+    })
+}
