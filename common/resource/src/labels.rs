@@ -43,17 +43,17 @@ const USER_LABELS: [&str; 6] = [
     label::TUNNEL_PORT,
     label::INSECURE_SKIP_VERIFY,
 ];
-/// Torii labels that are set by zones, `torii-kube` and `torii get`.
-const SYSTEM_LABELS: [&str; 8] = [
+/// Torii labels that zones and `torii-kube` set, and that control planes trust.
+const SYSTEM_LABELS: [&str; 6] = [
     gateway_api::label::CREATED,
     gateway_api::label::GENERATION,
     label::DISCONNECTED,
     label::REGISTERED,
     label::TUNNEL_KEY,
-    "torii.io/cluster",
-    "torii.io/zone-namespace",
-    "torii.io/in-zones",
+    label::CLUSTER,
 ];
+/// Torii labels that only describe a resource.
+const DESCRIPTIVE_LABELS: [&str; 2] = ["torii.io/zone-namespace", "torii.io/in-zones"];
 
 /// A value of the [`OWNER`] label.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -83,12 +83,23 @@ pub(crate) fn warn_unknown(user_labels: &Labels, warnings: &mut Violations) {
         if label.starts_with("torii.io/")
             && !USER_LABELS.contains(&label)
             && !SYSTEM_LABELS.contains(&label)
+            && !DESCRIPTIVE_LABELS.contains(&label)
         {
             let known = USER_LABELS.join(", ");
             let reason = format!("unknown Torii label has no effect; known labels: {known}");
             warnings.add(label_path(label), reason);
         }
     }
+}
+
+/// Returns a label with which a write claims to come from a zone or from `torii-kube`. Keeping the
+/// stored value claims nothing, except for the generation, which turns off the validation of a spec.
+pub fn claimed_system_label(written: &Labels, stored: Option<&Labels>) -> Option<&'static str> {
+    SYSTEM_LABELS.into_iter().find(|&label| {
+        let is_kept = label != gateway_api::label::GENERATION
+            && written.get(label) == stored.and_then(|stored| stored.get(label));
+        written.contains_key(label) && !is_kept
+    })
 }
 
 /// Validates user-supplied labels.

@@ -18,7 +18,7 @@ use torii_resource::secret_refs::{self, SecretUse};
 use torii_resource::violation::MAX_LISTED;
 use torii_resource::{
     JsonKind as _, Kind as _, Mode, ParsedResource, Resource, ResourceKey, Scope, gateway_api,
-    served_hostnames,
+    labels, served_hostnames,
 };
 use torii_store::{Change, KeyPrecondition, Op, View};
 
@@ -240,6 +240,11 @@ impl<'a> Checker<'a> {
             || stored.is_some_and(|stored| !self.allows_stored(verb, stored))
         {
             return Err(denied());
+        }
+        let stored_labels = stored.map(|stored| &stored.labels);
+        if let Some(label) = labels::claimed_system_label(&new.labels, stored_labels) {
+            let hint = format!("only an admin may set the label {label}: remove it");
+            return Err(permissions.denied(&action(), hint));
         }
         let kind = new.key.kind.as_str();
         // Zones identify a policy or service by this label.

@@ -231,6 +231,31 @@ async fn namespace_label_does_not_put_policy_into_namespace() {
     pat.applies(&object("blog").replace("1s", "2s")).await;
 }
 
+/// These labels skip validation, and make a route older than the one that it competes with.
+#[tokio::test]
+async fn only_admin_sets_labels_of_kubernetes_metadata() {
+    let fixture = with_teams().await;
+    let (admin, blog) = (
+        User::admin(&fixture),
+        User::new(&fixture, "bo", &["team-blog"]),
+    );
+    let labeled = |label: &str| {
+        let labels = format!("{{labels: {{torii.io/{label}: '1'}}, ");
+        http_route("www.blog", "blog.example.com").replacen('{', &labels, 1)
+    };
+    for label in ["generation", "created", "cluster", "registered"] {
+        let reason = blog.is_denied(&labeled(label)).await;
+        assert!(reason.contains(label), "{reason}");
+    }
+    admin.applies(&labeled("created")).await;
+    blog.applies(&labeled("created").replace("app", "web"))
+        .await;
+    blog.is_denied(&labeled("created").replace("'1'", "'0'"))
+        .await;
+    admin.applies(&labeled("generation")).await;
+    blog.is_denied(&labeled("generation")).await;
+}
+
 #[tokio::test]
 async fn zone_decides_by_synced_bindings_and_cannot_write_them() {
     let (global, zone) = (with_teams().await, Fixture::zone().await);
