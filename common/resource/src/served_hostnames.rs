@@ -12,7 +12,7 @@ use crate::hostname::{covers, normalize};
 use crate::json_kind::JsonKind as _;
 use crate::kind::Kind as _;
 use crate::kinds::{MeshGateway, MeshGatewayRoute, MeshHTTPRoute};
-use crate::meta::Resource;
+use crate::meta::{Resource, ResourceKey};
 use crate::tags::{ANY, Tags};
 use crate::targetref::{TargetKind, TargetRef};
 
@@ -119,17 +119,26 @@ fn of_mesh_http_route(spec: &[u8]) -> Option<Vec<String>> {
     })
 }
 
-/// Returns the hostnames that a route of a MeshGateway affects besides those that it names. `list`
-/// returns the resources of a kind in the route's mesh.
+/// Returns the hostnames that a MeshGateway or its route affects besides those that it names. `list`
+/// returns the resources of a kind in the same mesh.
 ///
-/// As in Kuma, a MeshGatewayRoute on a wildcard listener serves all of the listener's hosts, and a
-/// MeshHTTPRoute turns off the MeshGatewayRoutes of its listeners.
+/// As in Kuma, a MeshGatewayRoute on a wildcard listener serves all of the listener's hosts, a
+/// MeshHTTPRoute turns off the MeshGatewayRoutes of its listeners, and a proxy serves only one of the
+/// MeshGateways that select it.
 pub fn also_affected<'a, I: Iterator<Item = &'a Resource>>(
-    kind: &str,
+    key: &ResourceKey,
     spec: &[u8],
     list: impl Fn(&str) -> I,
 ) -> Hostnames {
+    let kind = key.kind.as_str();
     let gateways = || list(MeshGateway::DESCRIPTOR.name);
+    if kind == MeshGateway::DESCRIPTOR.name {
+        let others =
+            gateways().filter(|other| other.key != *key && may_share_proxy(spec, &other.spec));
+        return others
+            .flat_map(|other| declared(kind, &other.spec))
+            .collect();
+    }
     if kind == MeshGatewayRoute::DESCRIPTOR.name {
         let listeners: Vec<_> = gateways().flat_map(listeners).collect();
         let served = served_on(spec, &listeners).into_iter();
@@ -151,6 +160,20 @@ pub fn also_affected<'a, I: Iterator<Item = &'a Resource>>(
     list(MeshGatewayRoute::DESCRIPTOR.name)
         .flat_map(|route| served_on(&route.spec, &listeners))
         .collect()
+}
+
+/// Returns whether two MeshGateways can select the same proxy.
+fn may_share_proxy(left: &[u8], right: &[u8]) -> bool {
+    let [left, right] = [left, right].map(|spec| {
+        kuma::MeshGateway::decode(spec)
+            .unwrap_or_default()
+            .selectors
+    });
+    left.iter().any(|left| {
+        right
+            .iter()
+            .any(|right| may_match(&left.r#match, &right.r#match))
+    })
 }
 
 /// A listener of a MeshGateway, with the tags that are known without its proxies.

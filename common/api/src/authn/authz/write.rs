@@ -11,7 +11,7 @@ use torii_auth::rbac::Grant;
 use torii_auth::{
     AccessPolicy, AccessVerb, Action, Identity, PermissionDenied, Permissions, Target,
 };
-use torii_resource::kinds::{AccessRoleBinding, Dataplane, Mesh, access_role};
+use torii_resource::kinds::{AccessRoleBinding, Dataplane, Mesh, MeshGateway, access_role};
 use torii_resource::meta::label;
 use torii_resource::registry::KINDS;
 use torii_resource::secret_refs::{self, SecretUse};
@@ -268,10 +268,14 @@ impl<'a> Checker<'a> {
                     .list_in(kind, &new.key.mesh)
                     .map(Arc::as_ref)
             };
-            let affected = served_hostnames::also_affected(kind, &new.spec, list);
+            let affected = served_hostnames::also_affected(&new.key, &new.spec, list);
             if !affected.is_empty() && !self.allows(verb, &target.clone().with_hostnames(affected))
             {
-                let hint = "requires a rule for the other hostnames of its listeners too, because a MeshGatewayRoute serves every host of a wildcard listener, and a MeshHTTPRoute turns off a listener's MeshGatewayRoutes. Use the kind of route that the listener already has, or a listener for your hostname";
+                let hint = if kind == MeshGateway::DESCRIPTOR.name {
+                    "requires a rule for the hostnames of the other MeshGateways that can select its proxies, because a proxy serves only one. Use a kuma.io/service of its own"
+                } else {
+                    "requires a rule for the other hostnames of its listeners too, because a MeshGatewayRoute serves every host of a wildcard listener, and a MeshHTTPRoute turns off a listener's MeshGatewayRoutes. Use the kind of route that the listener already has, or a listener for your hostname"
+                };
                 return Err(permissions.denied(&action(), hint));
             }
         }

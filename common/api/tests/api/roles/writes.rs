@@ -102,6 +102,27 @@ async fn route_cannot_affect_other_hosts_through_its_listener() {
 }
 
 #[tokio::test]
+async fn mesh_gateway_cannot_replace_that_of_other_hosts() {
+    let fixture = with_teams().await;
+    let rules = "[{access: [CREATE, UPDATE], types: [MeshGateway], hostnames: [shop.example.com]}]";
+    let (admin, pat) = (User::admin(&fixture), User::new(&fixture, "pat", &[]));
+    admin.applies(&role_for("pat", rules)).await;
+    admin
+        .applies(&mesh_gateway(
+            "edge",
+            "protocol: HTTP, hostname: blog.example.com",
+        ))
+        .await;
+    let own = mesh_gateway("shop", "protocol: HTTP, hostname: shop.example.com");
+    pat.applies(&own).await;
+    pat.applies(&own.replace("8080", "8081")).await;
+    for selector in ["service: edge, kuma.io/zone: east", "service: '*'"] {
+        let reason = pat.is_denied(&own.replace("service: shop", selector)).await;
+        assert!(!reason.contains("blog"), "{reason}");
+    }
+}
+
+#[tokio::test]
 async fn write_is_judged_by_stored_and_new_version() {
     let fixture = with_teams().await;
     let blog = User::new(&fixture, "bo", &["team-blog"]);
