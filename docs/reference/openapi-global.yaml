@@ -57,6 +57,742 @@ paths:
           $ref: "#/components/responses/Forbidden"
         "503":
           $ref: "#/components/responses/Unavailable"
+  /access-role-bindings:
+    get:
+      tags:
+      - AccessRoleBinding
+      summary: Lists AccessRoleBinding resources.
+      operationId: listAccessRoleBinding_access_role_bindings
+      parameters:
+      - $ref: "#/components/parameters/consistency"
+      - $ref: "#/components/parameters/revision"
+      - $ref: "#/components/parameters/size"
+      - $ref: "#/components/parameters/offset"
+      - $ref: "#/components/parameters/name"
+      - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
+      responses:
+        "200":
+          description: One page of resources.
+          headers:
+            X-Torii-Revision:
+              $ref: "#/components/headers/X-Torii-Revision"
+          content:
+            application/json:
+              schema:
+                $ref: openapi-schemas.yaml#/components/schemas/AccessRoleBindingList
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "406":
+          $ref: "#/components/responses/NotAcceptable"
+        "410":
+          $ref: "#/components/responses/Gone"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+      deprecated: true
+  "/access-role-bindings/{name}":
+    get:
+      tags:
+      - AccessRoleBinding
+      summary: Returns one AccessRoleBinding.
+      operationId: getAccessRoleBinding_access_role_bindings
+      parameters:
+      - $ref: "#/components/parameters/nameInPath"
+      - $ref: "#/components/parameters/consistency"
+      - $ref: "#/components/parameters/revision"
+      - $ref: "#/components/parameters/format"
+      responses:
+        "200":
+          description: The resource.
+          headers:
+            ETag:
+              $ref: "#/components/headers/ETag"
+            X-Torii-Revision:
+              $ref: "#/components/headers/X-Torii-Revision"
+          content:
+            application/json:
+              schema:
+                oneOf:
+                - $ref: openapi-schemas.yaml#/components/schemas/AccessRoleBinding
+                - $ref: openapi-schemas.yaml#/components/schemas/KubernetesObject
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "406":
+          $ref: "#/components/responses/NotAcceptable"
+        "410":
+          $ref: "#/components/responses/Gone"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+      deprecated: true
+    put:
+      tags:
+      - AccessRoleBinding
+      summary: Creates or replaces one AccessRoleBinding.
+      operationId: putAccessRoleBinding_access_role_bindings
+      parameters:
+      - $ref: "#/components/parameters/nameInPath"
+      - $ref: "#/components/parameters/If-Match"
+      - $ref: "#/components/parameters/If-None-Match"
+      - $ref: "#/components/parameters/Idempotency-Key"
+      - $ref: "#/components/parameters/Prefer"
+      requestBody:
+        content:
+          application/json:
+            schema:
+              $ref: openapi-schemas.yaml#/components/schemas/AccessRoleBinding
+        required: true
+      responses:
+        "200":
+          description: The resource was replaced, or is unchanged.
+          headers:
+            ETag:
+              $ref: "#/components/headers/ETag"
+            X-Torii-Revision:
+              $ref: "#/components/headers/X-Torii-Revision"
+          content:
+            application/json:
+              schema:
+                $ref: openapi-schemas.yaml#/components/schemas/WriteResponse
+        "201":
+          description: The resource was created.
+          headers:
+            ETag:
+              $ref: "#/components/headers/ETag"
+            X-Torii-Revision:
+              $ref: "#/components/headers/X-Torii-Revision"
+          content:
+            application/json:
+              schema:
+                $ref: openapi-schemas.yaml#/components/schemas/WriteResponse
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "405":
+          $ref: "#/components/responses/ReadOnly"
+        "406":
+          $ref: "#/components/responses/NotAcceptable"
+        "409":
+          $ref: "#/components/responses/Conflict"
+        "412":
+          $ref: "#/components/responses/PreconditionFailed"
+        "413":
+          $ref: "#/components/responses/ContentTooLarge"
+        "415":
+          $ref: "#/components/responses/UnsupportedMediaType"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+        "504":
+          $ref: "#/components/responses/OutcomeUnknown"
+      deprecated: true
+    delete:
+      tags:
+      - AccessRoleBinding
+      summary: Deletes one AccessRoleBinding.
+      operationId: deleteAccessRoleBinding_access_role_bindings
+      parameters:
+      - $ref: "#/components/parameters/nameInPath"
+      - $ref: "#/components/parameters/If-Match"
+      - $ref: "#/components/parameters/If-None-Match"
+      - $ref: "#/components/parameters/Idempotency-Key"
+      - $ref: "#/components/parameters/Prefer"
+      responses:
+        "200":
+          description: The resource was deleted.
+          headers:
+            X-Torii-Revision:
+              $ref: "#/components/headers/X-Torii-Revision"
+          content:
+            application/json:
+              schema:
+                $ref: openapi-schemas.yaml#/components/schemas/WriteResponse
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "405":
+          $ref: "#/components/responses/ReadOnly"
+        "406":
+          $ref: "#/components/responses/NotAcceptable"
+        "409":
+          $ref: "#/components/responses/Conflict"
+        "412":
+          $ref: "#/components/responses/PreconditionFailed"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+        "504":
+          $ref: "#/components/responses/OutcomeUnknown"
+      deprecated: true
+  /access-roles:
+    get:
+      tags:
+      - AccessRole
+      summary: Lists AccessRole resources.
+      operationId: listAccessRole_access_roles
+      parameters:
+      - $ref: "#/components/parameters/consistency"
+      - $ref: "#/components/parameters/revision"
+      - $ref: "#/components/parameters/size"
+      - $ref: "#/components/parameters/offset"
+      - $ref: "#/components/parameters/name"
+      - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
+      responses:
+        "200":
+          description: One page of resources.
+          headers:
+            X-Torii-Revision:
+              $ref: "#/components/headers/X-Torii-Revision"
+          content:
+            application/json:
+              schema:
+                $ref: openapi-schemas.yaml#/components/schemas/AccessRoleList
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "406":
+          $ref: "#/components/responses/NotAcceptable"
+        "410":
+          $ref: "#/components/responses/Gone"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+      deprecated: true
+  "/access-roles/{name}":
+    get:
+      tags:
+      - AccessRole
+      summary: Returns one AccessRole.
+      operationId: getAccessRole_access_roles
+      parameters:
+      - $ref: "#/components/parameters/nameInPath"
+      - $ref: "#/components/parameters/consistency"
+      - $ref: "#/components/parameters/revision"
+      - $ref: "#/components/parameters/format"
+      responses:
+        "200":
+          description: The resource.
+          headers:
+            ETag:
+              $ref: "#/components/headers/ETag"
+            X-Torii-Revision:
+              $ref: "#/components/headers/X-Torii-Revision"
+          content:
+            application/json:
+              schema:
+                oneOf:
+                - $ref: openapi-schemas.yaml#/components/schemas/AccessRole
+                - $ref: openapi-schemas.yaml#/components/schemas/KubernetesObject
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "406":
+          $ref: "#/components/responses/NotAcceptable"
+        "410":
+          $ref: "#/components/responses/Gone"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+      deprecated: true
+    put:
+      tags:
+      - AccessRole
+      summary: Creates or replaces one AccessRole.
+      operationId: putAccessRole_access_roles
+      parameters:
+      - $ref: "#/components/parameters/nameInPath"
+      - $ref: "#/components/parameters/If-Match"
+      - $ref: "#/components/parameters/If-None-Match"
+      - $ref: "#/components/parameters/Idempotency-Key"
+      - $ref: "#/components/parameters/Prefer"
+      requestBody:
+        content:
+          application/json:
+            schema:
+              $ref: openapi-schemas.yaml#/components/schemas/AccessRole
+        required: true
+      responses:
+        "200":
+          description: The resource was replaced, or is unchanged.
+          headers:
+            ETag:
+              $ref: "#/components/headers/ETag"
+            X-Torii-Revision:
+              $ref: "#/components/headers/X-Torii-Revision"
+          content:
+            application/json:
+              schema:
+                $ref: openapi-schemas.yaml#/components/schemas/WriteResponse
+        "201":
+          description: The resource was created.
+          headers:
+            ETag:
+              $ref: "#/components/headers/ETag"
+            X-Torii-Revision:
+              $ref: "#/components/headers/X-Torii-Revision"
+          content:
+            application/json:
+              schema:
+                $ref: openapi-schemas.yaml#/components/schemas/WriteResponse
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "405":
+          $ref: "#/components/responses/ReadOnly"
+        "406":
+          $ref: "#/components/responses/NotAcceptable"
+        "409":
+          $ref: "#/components/responses/Conflict"
+        "412":
+          $ref: "#/components/responses/PreconditionFailed"
+        "413":
+          $ref: "#/components/responses/ContentTooLarge"
+        "415":
+          $ref: "#/components/responses/UnsupportedMediaType"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+        "504":
+          $ref: "#/components/responses/OutcomeUnknown"
+      deprecated: true
+    delete:
+      tags:
+      - AccessRole
+      summary: Deletes one AccessRole.
+      operationId: deleteAccessRole_access_roles
+      parameters:
+      - $ref: "#/components/parameters/nameInPath"
+      - $ref: "#/components/parameters/If-Match"
+      - $ref: "#/components/parameters/If-None-Match"
+      - $ref: "#/components/parameters/Idempotency-Key"
+      - $ref: "#/components/parameters/Prefer"
+      responses:
+        "200":
+          description: The resource was deleted.
+          headers:
+            X-Torii-Revision:
+              $ref: "#/components/headers/X-Torii-Revision"
+          content:
+            application/json:
+              schema:
+                $ref: openapi-schemas.yaml#/components/schemas/WriteResponse
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "405":
+          $ref: "#/components/responses/ReadOnly"
+        "406":
+          $ref: "#/components/responses/NotAcceptable"
+        "409":
+          $ref: "#/components/responses/Conflict"
+        "412":
+          $ref: "#/components/responses/PreconditionFailed"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+        "504":
+          $ref: "#/components/responses/OutcomeUnknown"
+      deprecated: true
+  /accessrolebindings:
+    get:
+      tags:
+      - AccessRoleBinding
+      summary: Lists AccessRoleBinding resources.
+      operationId: listAccessRoleBinding
+      parameters:
+      - $ref: "#/components/parameters/consistency"
+      - $ref: "#/components/parameters/revision"
+      - $ref: "#/components/parameters/size"
+      - $ref: "#/components/parameters/offset"
+      - $ref: "#/components/parameters/name"
+      - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
+      responses:
+        "200":
+          description: One page of resources.
+          headers:
+            X-Torii-Revision:
+              $ref: "#/components/headers/X-Torii-Revision"
+          content:
+            application/json:
+              schema:
+                $ref: openapi-schemas.yaml#/components/schemas/AccessRoleBindingList
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "406":
+          $ref: "#/components/responses/NotAcceptable"
+        "410":
+          $ref: "#/components/responses/Gone"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+  "/accessrolebindings/{name}":
+    get:
+      tags:
+      - AccessRoleBinding
+      summary: Returns one AccessRoleBinding.
+      operationId: getAccessRoleBinding
+      parameters:
+      - $ref: "#/components/parameters/nameInPath"
+      - $ref: "#/components/parameters/consistency"
+      - $ref: "#/components/parameters/revision"
+      - $ref: "#/components/parameters/format"
+      responses:
+        "200":
+          description: The resource.
+          headers:
+            ETag:
+              $ref: "#/components/headers/ETag"
+            X-Torii-Revision:
+              $ref: "#/components/headers/X-Torii-Revision"
+          content:
+            application/json:
+              schema:
+                oneOf:
+                - $ref: openapi-schemas.yaml#/components/schemas/AccessRoleBinding
+                - $ref: openapi-schemas.yaml#/components/schemas/KubernetesObject
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "406":
+          $ref: "#/components/responses/NotAcceptable"
+        "410":
+          $ref: "#/components/responses/Gone"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+    put:
+      tags:
+      - AccessRoleBinding
+      summary: Creates or replaces one AccessRoleBinding.
+      operationId: putAccessRoleBinding
+      parameters:
+      - $ref: "#/components/parameters/nameInPath"
+      - $ref: "#/components/parameters/If-Match"
+      - $ref: "#/components/parameters/If-None-Match"
+      - $ref: "#/components/parameters/Idempotency-Key"
+      - $ref: "#/components/parameters/Prefer"
+      requestBody:
+        content:
+          application/json:
+            schema:
+              $ref: openapi-schemas.yaml#/components/schemas/AccessRoleBinding
+        required: true
+      responses:
+        "200":
+          description: The resource was replaced, or is unchanged.
+          headers:
+            ETag:
+              $ref: "#/components/headers/ETag"
+            X-Torii-Revision:
+              $ref: "#/components/headers/X-Torii-Revision"
+          content:
+            application/json:
+              schema:
+                $ref: openapi-schemas.yaml#/components/schemas/WriteResponse
+        "201":
+          description: The resource was created.
+          headers:
+            ETag:
+              $ref: "#/components/headers/ETag"
+            X-Torii-Revision:
+              $ref: "#/components/headers/X-Torii-Revision"
+          content:
+            application/json:
+              schema:
+                $ref: openapi-schemas.yaml#/components/schemas/WriteResponse
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "405":
+          $ref: "#/components/responses/ReadOnly"
+        "406":
+          $ref: "#/components/responses/NotAcceptable"
+        "409":
+          $ref: "#/components/responses/Conflict"
+        "412":
+          $ref: "#/components/responses/PreconditionFailed"
+        "413":
+          $ref: "#/components/responses/ContentTooLarge"
+        "415":
+          $ref: "#/components/responses/UnsupportedMediaType"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+        "504":
+          $ref: "#/components/responses/OutcomeUnknown"
+    delete:
+      tags:
+      - AccessRoleBinding
+      summary: Deletes one AccessRoleBinding.
+      operationId: deleteAccessRoleBinding
+      parameters:
+      - $ref: "#/components/parameters/nameInPath"
+      - $ref: "#/components/parameters/If-Match"
+      - $ref: "#/components/parameters/If-None-Match"
+      - $ref: "#/components/parameters/Idempotency-Key"
+      - $ref: "#/components/parameters/Prefer"
+      responses:
+        "200":
+          description: The resource was deleted.
+          headers:
+            X-Torii-Revision:
+              $ref: "#/components/headers/X-Torii-Revision"
+          content:
+            application/json:
+              schema:
+                $ref: openapi-schemas.yaml#/components/schemas/WriteResponse
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "405":
+          $ref: "#/components/responses/ReadOnly"
+        "406":
+          $ref: "#/components/responses/NotAcceptable"
+        "409":
+          $ref: "#/components/responses/Conflict"
+        "412":
+          $ref: "#/components/responses/PreconditionFailed"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+        "504":
+          $ref: "#/components/responses/OutcomeUnknown"
+  /accessroles:
+    get:
+      tags:
+      - AccessRole
+      summary: Lists AccessRole resources.
+      operationId: listAccessRole
+      parameters:
+      - $ref: "#/components/parameters/consistency"
+      - $ref: "#/components/parameters/revision"
+      - $ref: "#/components/parameters/size"
+      - $ref: "#/components/parameters/offset"
+      - $ref: "#/components/parameters/name"
+      - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
+      responses:
+        "200":
+          description: One page of resources.
+          headers:
+            X-Torii-Revision:
+              $ref: "#/components/headers/X-Torii-Revision"
+          content:
+            application/json:
+              schema:
+                $ref: openapi-schemas.yaml#/components/schemas/AccessRoleList
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "406":
+          $ref: "#/components/responses/NotAcceptable"
+        "410":
+          $ref: "#/components/responses/Gone"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+  "/accessroles/{name}":
+    get:
+      tags:
+      - AccessRole
+      summary: Returns one AccessRole.
+      operationId: getAccessRole
+      parameters:
+      - $ref: "#/components/parameters/nameInPath"
+      - $ref: "#/components/parameters/consistency"
+      - $ref: "#/components/parameters/revision"
+      - $ref: "#/components/parameters/format"
+      responses:
+        "200":
+          description: The resource.
+          headers:
+            ETag:
+              $ref: "#/components/headers/ETag"
+            X-Torii-Revision:
+              $ref: "#/components/headers/X-Torii-Revision"
+          content:
+            application/json:
+              schema:
+                oneOf:
+                - $ref: openapi-schemas.yaml#/components/schemas/AccessRole
+                - $ref: openapi-schemas.yaml#/components/schemas/KubernetesObject
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "406":
+          $ref: "#/components/responses/NotAcceptable"
+        "410":
+          $ref: "#/components/responses/Gone"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+    put:
+      tags:
+      - AccessRole
+      summary: Creates or replaces one AccessRole.
+      operationId: putAccessRole
+      parameters:
+      - $ref: "#/components/parameters/nameInPath"
+      - $ref: "#/components/parameters/If-Match"
+      - $ref: "#/components/parameters/If-None-Match"
+      - $ref: "#/components/parameters/Idempotency-Key"
+      - $ref: "#/components/parameters/Prefer"
+      requestBody:
+        content:
+          application/json:
+            schema:
+              $ref: openapi-schemas.yaml#/components/schemas/AccessRole
+        required: true
+      responses:
+        "200":
+          description: The resource was replaced, or is unchanged.
+          headers:
+            ETag:
+              $ref: "#/components/headers/ETag"
+            X-Torii-Revision:
+              $ref: "#/components/headers/X-Torii-Revision"
+          content:
+            application/json:
+              schema:
+                $ref: openapi-schemas.yaml#/components/schemas/WriteResponse
+        "201":
+          description: The resource was created.
+          headers:
+            ETag:
+              $ref: "#/components/headers/ETag"
+            X-Torii-Revision:
+              $ref: "#/components/headers/X-Torii-Revision"
+          content:
+            application/json:
+              schema:
+                $ref: openapi-schemas.yaml#/components/schemas/WriteResponse
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "405":
+          $ref: "#/components/responses/ReadOnly"
+        "406":
+          $ref: "#/components/responses/NotAcceptable"
+        "409":
+          $ref: "#/components/responses/Conflict"
+        "412":
+          $ref: "#/components/responses/PreconditionFailed"
+        "413":
+          $ref: "#/components/responses/ContentTooLarge"
+        "415":
+          $ref: "#/components/responses/UnsupportedMediaType"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+        "504":
+          $ref: "#/components/responses/OutcomeUnknown"
+    delete:
+      tags:
+      - AccessRole
+      summary: Deletes one AccessRole.
+      operationId: deleteAccessRole
+      parameters:
+      - $ref: "#/components/parameters/nameInPath"
+      - $ref: "#/components/parameters/If-Match"
+      - $ref: "#/components/parameters/If-None-Match"
+      - $ref: "#/components/parameters/Idempotency-Key"
+      - $ref: "#/components/parameters/Prefer"
+      responses:
+        "200":
+          description: The resource was deleted.
+          headers:
+            X-Torii-Revision:
+              $ref: "#/components/headers/X-Torii-Revision"
+          content:
+            application/json:
+              schema:
+                $ref: openapi-schemas.yaml#/components/schemas/WriteResponse
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "405":
+          $ref: "#/components/responses/ReadOnly"
+        "406":
+          $ref: "#/components/responses/NotAcceptable"
+        "409":
+          $ref: "#/components/responses/Conflict"
+        "412":
+          $ref: "#/components/responses/PreconditionFailed"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+        "504":
+          $ref: "#/components/responses/OutcomeUnknown"
   /backendservices:
     get:
       tags:
@@ -70,6 +806,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -222,6 +959,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -403,6 +1141,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -584,6 +1323,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -642,6 +1382,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       - $ref: "#/components/parameters/tag"
       - $ref: "#/components/parameters/gateway"
       responses:
@@ -679,6 +1420,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       - $ref: "#/components/parameters/tag"
       - $ref: "#/components/parameters/gateway"
       - $ref: "#/components/parameters/consistency"
@@ -714,6 +1456,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       - $ref: "#/components/parameters/tag"
       - $ref: "#/components/parameters/gateway"
       - $ref: "#/components/parameters/consistency"
@@ -751,6 +1494,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -788,6 +1532,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -825,6 +1570,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -1006,6 +1752,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -1187,6 +1934,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -1372,6 +2120,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -1553,6 +2302,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -1734,6 +2484,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -1771,6 +2522,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -1952,6 +2704,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -2133,6 +2886,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -2314,6 +3068,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -2466,6 +3221,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -2700,6 +3456,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -2737,6 +3494,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -2774,6 +3532,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -2812,6 +3571,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -2997,6 +3757,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       - $ref: "#/components/parameters/tag"
       - $ref: "#/components/parameters/gateway"
       responses:
@@ -3035,6 +3796,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       - $ref: "#/components/parameters/tag"
       - $ref: "#/components/parameters/gateway"
       - $ref: "#/components/parameters/consistency"
@@ -3102,6 +3864,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       - $ref: "#/components/parameters/tag"
       - $ref: "#/components/parameters/gateway"
       - $ref: "#/components/parameters/consistency"
@@ -3612,6 +4375,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -3797,6 +4561,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -3982,6 +4747,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -4167,6 +4933,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -4352,6 +5119,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -4537,6 +5305,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -4722,6 +5491,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -4907,6 +5677,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -5092,6 +5863,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -5308,6 +6080,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -5493,6 +6266,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -5678,6 +6452,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -5863,6 +6638,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -6048,6 +6824,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -6233,6 +7010,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -6418,6 +7196,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -6603,6 +7382,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -6788,6 +7568,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -6973,6 +7754,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -7158,6 +7940,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -7343,6 +8126,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -7499,6 +8283,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -7684,6 +8469,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -7869,6 +8655,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -8054,6 +8841,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -8239,6 +9027,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -8424,6 +9213,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -8609,6 +9399,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -8765,6 +9556,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -8950,6 +9742,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -9135,6 +9928,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -9320,6 +10114,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -9566,6 +10361,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -9751,6 +10547,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -9936,6 +10733,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -10121,6 +10919,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -10306,6 +11105,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -10491,6 +11291,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -10676,6 +11477,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -11086,6 +11888,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -11123,6 +11926,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -11160,6 +11964,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -11197,6 +12002,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -11234,6 +12040,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -11271,6 +12078,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -11308,6 +12116,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -11345,6 +12154,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -11382,6 +12192,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -11419,6 +12230,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -11456,6 +12268,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -11493,6 +12306,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -11530,6 +12344,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -11567,6 +12382,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -11604,6 +12420,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -11641,6 +12458,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -11678,6 +12496,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -11715,6 +12534,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -11752,6 +12572,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -11789,6 +12610,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -11826,6 +12648,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -11863,6 +12686,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -11900,6 +12724,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -11937,6 +12762,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -11974,6 +12800,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -12011,6 +12838,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -12192,6 +13020,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -12229,6 +13058,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -12295,6 +13125,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -12476,6 +13307,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -12513,6 +13345,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -12694,6 +13527,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -12997,6 +13831,120 @@ paths:
           $ref: "#/components/responses/Unavailable"
         "504":
           $ref: "#/components/responses/OutcomeUnknown"
+  /torii/access:
+    get:
+      tags:
+      - System
+      summary: Returns the groups and rules of the caller, or of another user.
+      operationId: getAccess
+      parameters:
+      - name: user
+        in: query
+        description: Name of the user.
+        required: false
+        schema:
+          type: string
+      - name: groups
+        in: query
+        description: Groups of the user, separated by commas.
+        required: false
+        schema:
+          type: string
+      responses:
+        "200":
+          description: What the user may do.
+          content:
+            application/json:
+              schema:
+                $ref: openapi-schemas.yaml#/components/schemas/UserAccess
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+  /torii/access/check:
+    get:
+      tags:
+      - System
+      summary: Returns whether the caller, or another user, may perform an action.
+      operationId: checkAccess
+      parameters:
+      - name: access
+        in: query
+        description: The action, such as `UPDATE`.
+        required: true
+        schema:
+          type: string
+        example: READ
+      - name: kind
+        in: query
+        description: The kind. Required for `READ`, `CREATE`, `UPDATE`, `DELETE` and `USE`.
+        required: false
+        schema:
+          type: string
+        example: HTTPRoute
+      - name: mesh
+        in: query
+        description: The mesh.
+        required: false
+        schema:
+          type: string
+      - name: name
+        in: query
+        description: >-
+          The name. Without `hostnames`, a stored resource that the caller may read is
+          judged as it is.
+        required: false
+        schema:
+          type: string
+      - name: namespace
+        in: query
+        description: The namespace.
+        required: false
+        schema:
+          type: string
+      - name: zone
+        in: query
+        description: The zone. Defaults to that of this control plane.
+        required: false
+        schema:
+          type: string
+      - name: hostnames
+        in: query
+        description: The hostnames of a route or listener, separated by commas.
+        required: false
+        schema:
+          type: string
+      - name: user
+        in: query
+        description: Name of the user.
+        required: false
+        schema:
+          type: string
+      - name: groups
+        in: query
+        description: Groups of the user, separated by commas.
+        required: false
+        schema:
+          type: string
+      responses:
+        "200":
+          description: The decision.
+          content:
+            application/json:
+              schema:
+                $ref: openapi-schemas.yaml#/components/schemas/AccessDecision
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "503":
+          $ref: "#/components/responses/Unavailable"
   /torii/audit:
     get:
       tags:
@@ -13392,6 +14340,32 @@ paths:
             application/json:
               schema:
                 $ref: openapi-schemas.yaml#/components/schemas/ProblemDocument
+        "503":
+          $ref: "#/components/responses/Unavailable"
+        "504":
+          $ref: "#/components/responses/OutcomeUnknown"
+  /torii/logout:
+    post:
+      tags:
+      - Tokens
+      summary: Revokes the caller's token if it is from a login.
+      description: A zone revokes a token of the global control plane only for itself.
+      operationId: logOut
+      responses:
+        "200":
+          description: Whether the token was revoked.
+          content:
+            application/json:
+              schema:
+                $ref: openapi-schemas.yaml#/components/schemas/LogoutResponse
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "409":
+          $ref: "#/components/responses/Conflict"
         "503":
           $ref: "#/components/responses/Unavailable"
         "504":
@@ -13794,6 +14768,29 @@ paths:
       - name: dryRun
         in: query
         description: Returns the outcome, with each resource before and after, and writes nothing.
+        required: false
+        schema:
+          type: boolean
+      - name: owner
+        in: query
+        description: |-
+          Sets the label `torii.io/owner` of every document. The request fails if a resource belongs to
+          another owner.
+        required: false
+        schema:
+          type: string
+          pattern: ^[A-Za-z0-9]([A-Za-z0-9_.-]{0,61}[A-Za-z0-9])?$
+      - name: prune
+        in: query
+        description: |-
+          Deletes the owner's other resources in the same revision, except Meshes, Zones and
+          credentials. Requires `owner`.
+        required: false
+        schema:
+          type: boolean
+      - name: takeOver
+        in: query
+        description: Takes over resources that belong to another owner. Requires `owner`.
         required: false
         schema:
           type: boolean
@@ -14527,6 +15524,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -14564,6 +15562,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -14601,6 +15600,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -14638,6 +15638,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -14675,6 +15676,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -14856,6 +15858,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -14914,6 +15917,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -14951,6 +15955,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -15107,6 +16112,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -15510,6 +16516,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -15913,6 +16920,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -16794,6 +17802,15 @@ components:
         - "false"
         - builtin
         - delegated
+    labelSelector:
+      name: labelSelector
+      in: query
+      description: |-
+        Includes only resources that match this Kubernetes label selector, such as
+        `team=shop,env notin (dev,test)`.
+      required: false
+      schema:
+        type: string
     meshInPath:
       name: mesh
       in: path

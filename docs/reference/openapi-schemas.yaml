@@ -9,6 +9,20 @@ info:
   version: "0.1.0"
 components:
   schemas:
+    AccessDecision:
+      type: object
+      description: Response to `GET /torii/access/check`.
+      properties:
+        allowed:
+          type: boolean
+          description: >-
+            Whether a rule allows the action. A write can still be denied for the secrets
+            that it uses.
+          default: false
+        reason:
+          type: string
+          description: The bindings that allow it, or the rule that is missing.
+          default: ""
     AgentVersionInfo:
       type: object
       description: Version of a data plane agent.
@@ -71,7 +85,9 @@ components:
           type: array
           items:
             $ref: "#/components/schemas/AppliedDocument"
-          description: Outcome of each document, in request order.
+          description: >-
+            Outcome of each document, in request order, followed by that of each pruned
+            resource.
         warnings:
           type: array
           items:
@@ -88,7 +104,9 @@ components:
       properties:
         document:
           type: integer
-          description: Zero-based index of the document in the batch.
+          description: |-
+            Zero-based index of the document in the batch. Pruned resources are numbered after the
+            documents.
           minimum: 0
         type:
           type: string
@@ -257,6 +275,38 @@ components:
           - $ref: "#/components/schemas/CrossMeshTrace"
             description: Set if the backend is a cross-mesh gateway, which routes the request again.
           - type: "null"
+    BoundRule:
+      type: object
+      description: A rule of a role, as a binding gives it.
+      properties:
+        binding:
+          type: string
+          description: Name of the AccessRoleBinding.
+          default: ""
+        role:
+          type: string
+          description: Name of the AccessRole.
+          default: ""
+        access:
+          type: array
+          items:
+            type: string
+          description: The actions, such as `READ`.
+          default: []
+        types:
+          type: array
+          items:
+            type: string
+          description: The kinds. Empty if the rule lists none.
+          default: []
+        limits:
+          type: array
+          items:
+            type: string
+          description: >-
+            The limits of the rule and the binding, such as `namespaces=blog`. All must
+            hold.
+          default: []
     Choice:
       type: object
       description: A candidate of a selection step.
@@ -1286,6 +1336,15 @@ components:
           items:
             $ref: "#/components/schemas/EditTrace"
           description: Mutations of the response headers.
+    LogoutResponse:
+      type: object
+      description: Response to `POST /torii/logout`.
+      required:
+      - revoked
+      properties:
+        revoked:
+          type: boolean
+          description: False if the token is not from a login, and therefore stays valid.
     MatchedDataplane:
       type: object
       description: >-
@@ -3621,6 +3680,54 @@ components:
     Unreported:
       type: object
       description: An object that Kuma fills in and Torii leaves empty.
+    UserAccess:
+      type: object
+      description: Response to `GET /torii/access`.
+      properties:
+        name:
+          type: string
+          description: Name of the user.
+          default: ""
+        groups:
+          type: array
+          items:
+            type: string
+          description: Groups of the user.
+          default: []
+        unboundGroups:
+          type: array
+          items:
+            type: string
+          description: The groups that no binding gives anything to.
+          default: []
+        admin:
+          type: boolean
+          description: Whether the user may do everything.
+          default: false
+        readsAuditLog:
+          type: boolean
+          description: Whether the user may read the audit log.
+          default: false
+        readableKinds:
+          type: array
+          items:
+            type: string
+          description: The kinds of which the user may read at least some resources.
+          default: []
+        writableKinds:
+          type: array
+          items:
+            type: string
+          description: >-
+            The kinds of which the user may create, update or delete at least some
+            resources.
+          default: []
+        rules:
+          type: array
+          items:
+            $ref: "#/components/schemas/BoundRule"
+          description: The rules that bindings give to the user.
+          default: []
     UserTokenRequest:
       type: object
       description: Body of `POST /tokens/user`.
@@ -3897,6 +4004,520 @@ components:
         kumaCp:
           $ref: "#/components/schemas/ZoneVersionInfo"
           description: Version of the control plane.
+    AccessRole:
+      type: object
+      properties:
+        type:
+          type: string
+          enum:
+          - AccessRole
+        mesh:
+          readOnly: true
+          description: Ignored.
+        name:
+          type: string
+          minLength: 1
+        labels:
+          type:
+          - object
+          - "null"
+          additionalProperties:
+            type: string
+        creationTime:
+          type:
+          - string
+          - "null"
+          format: date-time
+          readOnly: true
+        modificationTime:
+          type:
+          - string
+          - "null"
+          format: date-time
+          readOnly: true
+        kri:
+          type: string
+          readOnly: true
+          description: Kuma resource identifier.
+        status:
+          readOnly: true
+          description: Ignored.
+        rules:
+          type:
+          - array
+          - "null"
+          items:
+            type: object
+            properties:
+              access:
+                type:
+                - array
+                - "null"
+                items:
+                  type: string
+                  enum:
+                  - READ
+                  - CREATE
+                  - UPDATE
+                  - DELETE
+                  - USE
+                  - VIEW_CONFIG_DUMP
+                  - VIEW_STATS
+                  - VIEW_CLUSTERS
+                  - VIEW_AUDIT_LOG
+                  - GENERATE_DATAPLANE_TOKEN
+                  - GENERATE_USER_TOKEN
+                  - GENERATE_ZONE_TOKEN
+                  - GENERATE_ZONE_CP_TOKEN
+                  - ADMINISTER
+                  description: An action that a rule allows.
+                description: The actions. At least one.
+              types:
+                type:
+                - array
+                - "null"
+                items:
+                  type: string
+                description: >-
+                  Kinds, such as `HTTPRoute`, or `*`. `READ` applies to secrets only if this is
+                  not empty.
+              names:
+                type:
+                - array
+                - "null"
+                items:
+                  type: string
+                description: Names of resources, without their namespace. A name may end with `*`.
+              mesh:
+                type:
+                - string
+                - "null"
+                description: The name of a mesh, or `*` for any. Gateway API objects are in no mesh.
+              namespaces:
+                type:
+                - array
+                - "null"
+                items:
+                  type: string
+                description: >-
+                  Namespaces of Gateway API objects, and of policies and services in Kubernetes
+                  format.
+              zones:
+                type:
+                - array
+                - "null"
+                items:
+                  type: string
+                description: The zones in which the resources are written.
+              hostnames:
+                type:
+                - array
+                - "null"
+                items:
+                  type: string
+                description: >-
+                  The hostnames that routes and listeners may have. A hostname may start with
+                  `*.`.
+              when:
+                type:
+                - array
+                - "null"
+                items:
+                  type: object
+                  properties:
+                    targetRef:
+                      type:
+                      - object
+                      - "null"
+                      properties:
+                        kind:
+                          type: string
+                          enum:
+                          - Mesh
+                          - Dataplane
+                          - MeshSubset
+                          - MeshGateway
+                          - Gateway
+                          - MeshService
+                          - Service
+                          - MeshExternalService
+                          - MeshMultiZoneService
+                          - MeshServiceSubset
+                          - MeshHTTPRoute
+                          - HTTPRoute
+                          - GRPCRoute
+                          description: The kind that it must have.
+                        name:
+                          type:
+                          - string
+                          - "null"
+                          description: The name that it must have. Defaults to any.
+                        namespace:
+                          type:
+                          - string
+                          - "null"
+                          description: >-
+                            The namespace that it must name. With a `name`, defaults to none, and otherwise
+                            to any.
+                        tags:
+                          type:
+                          - object
+                          - "null"
+                          additionalProperties:
+                            type: string
+                          description: Tags that it must have.
+                        labels:
+                          type:
+                          - object
+                          - "null"
+                          additionalProperties:
+                            type: string
+                          description: Labels that it must have.
+                      required:
+                      - kind
+                      description: The top-level target of a targetRef policy.
+                    to:
+                      type:
+                      - object
+                      - "null"
+                      properties:
+                        targetRef:
+                          type: object
+                          properties:
+                            kind:
+                              type: string
+                              enum:
+                              - Mesh
+                              - Dataplane
+                              - MeshSubset
+                              - MeshGateway
+                              - Gateway
+                              - MeshService
+                              - Service
+                              - MeshExternalService
+                              - MeshMultiZoneService
+                              - MeshServiceSubset
+                              - MeshHTTPRoute
+                              - HTTPRoute
+                              - GRPCRoute
+                              description: The kind that it must have.
+                            name:
+                              type:
+                              - string
+                              - "null"
+                              description: The name that it must have. Defaults to any.
+                            namespace:
+                              type:
+                              - string
+                              - "null"
+                              description: >-
+                                The namespace that it must name. With a `name`, defaults to none, and otherwise
+                                to any.
+                            tags:
+                              type:
+                              - object
+                              - "null"
+                              additionalProperties:
+                                type: string
+                              description: Tags that it must have.
+                            labels:
+                              type:
+                              - object
+                              - "null"
+                              additionalProperties:
+                                type: string
+                              description: Labels that it must have.
+                          required:
+                          - kind
+                          description: The target of the item.
+                      required:
+                      - targetRef
+                      description: The target of a `to` item. Every item of a policy must meet some qualifier.
+                    from:
+                      type:
+                      - object
+                      - "null"
+                      properties:
+                        targetRef:
+                          type: object
+                          properties:
+                            kind:
+                              type: string
+                              enum:
+                              - Mesh
+                              - Dataplane
+                              - MeshSubset
+                              - MeshGateway
+                              - Gateway
+                              - MeshService
+                              - Service
+                              - MeshExternalService
+                              - MeshMultiZoneService
+                              - MeshServiceSubset
+                              - MeshHTTPRoute
+                              - HTTPRoute
+                              - GRPCRoute
+                              description: The kind that it must have.
+                            name:
+                              type:
+                              - string
+                              - "null"
+                              description: The name that it must have. Defaults to any.
+                            namespace:
+                              type:
+                              - string
+                              - "null"
+                              description: >-
+                                The namespace that it must name. With a `name`, defaults to none, and otherwise
+                                to any.
+                            tags:
+                              type:
+                              - object
+                              - "null"
+                              additionalProperties:
+                                type: string
+                              description: Tags that it must have.
+                            labels:
+                              type:
+                              - object
+                              - "null"
+                              additionalProperties:
+                                type: string
+                              description: Labels that it must have.
+                          required:
+                          - kind
+                          description: The target of the item.
+                      required:
+                      - targetRef
+                      description: The target of a `from` item. Every item of a policy must meet some qualifier.
+                    sources:
+                      type:
+                      - object
+                      - "null"
+                      properties:
+                        match:
+                          type: object
+                          additionalProperties:
+                            type: string
+                          description: Tags that it must have.
+                      required:
+                      - match
+                      description: Every source of a source/destination policy.
+                    destinations:
+                      type:
+                      - object
+                      - "null"
+                      properties:
+                        match:
+                          type: object
+                          additionalProperties:
+                            type: string
+                          description: Tags that it must have.
+                      required:
+                      - match
+                      description: Every destination of a source/destination policy.
+                    selectors:
+                      type:
+                      - object
+                      - "null"
+                      properties:
+                        match:
+                          type: object
+                          additionalProperties:
+                            type: string
+                          description: Tags that it must have.
+                      required:
+                      - match
+                      description: Every selector of a resource that selects proxies.
+                    dpToken:
+                      type:
+                      - object
+                      - "null"
+                      properties:
+                        tags:
+                          type: array
+                          items:
+                            type: object
+                            properties:
+                              name:
+                                type: string
+                                description: The name of the tag.
+                              value:
+                                type: string
+                                description: Its only value.
+                            required:
+                            - name
+                            - value
+                            description: A tag of a dataplane token.
+                          description: Tags to which the token must be limited.
+                      required:
+                      - tags
+                      description: The tags of a dataplane token.
+                  description: Conditions that must all hold. In a tag value, a final `*` matches any text.
+                description: Conditions on the content of a policy or dataplane token, any of which may hold.
+            description: >-
+              Allows actions on the resources that meet all of its limits. An empty field
+              does not limit.
+          description: A request is allowed if any rule allows it.
+      description: >-
+        A named set of permissions. It has no effect until an AccessRoleBinding gives
+        it to someone.
+      required:
+      - type
+      - name
+    AccessRoleList:
+      type: object
+      description: One page of a list.
+      required:
+      - total
+      - items
+      properties:
+        total:
+          type: integer
+          description: Number of matches on all pages.
+          minimum: 0
+        items:
+          type: array
+          items:
+            $ref: "#/components/schemas/AccessRole"
+          description: The items of this page.
+        next:
+          type:
+          - string
+          - "null"
+          description: URL of the next page, or null on the last page.
+    AccessRoleBinding:
+      type: object
+      properties:
+        type:
+          type: string
+          enum:
+          - AccessRoleBinding
+        mesh:
+          readOnly: true
+          description: Ignored.
+        name:
+          type: string
+          minLength: 1
+        labels:
+          type:
+          - object
+          - "null"
+          additionalProperties:
+            type: string
+        creationTime:
+          type:
+          - string
+          - "null"
+          format: date-time
+          readOnly: true
+        modificationTime:
+          type:
+          - string
+          - "null"
+          format: date-time
+          readOnly: true
+        kri:
+          type: string
+          readOnly: true
+          description: Kuma resource identifier.
+        status:
+          readOnly: true
+          description: Ignored.
+        subjects:
+          type:
+          - array
+          - "null"
+          items:
+            type: object
+            properties:
+              type:
+                type: string
+                enum:
+                - User
+                - Group
+                description: What the name refers to.
+              name:
+                type: string
+                description: The name, as in the user's token.
+            required:
+            - type
+            - name
+            description: A user or a group.
+          description: Who gets the roles.
+        roles:
+          type:
+          - array
+          - "null"
+          items:
+            type: string
+          description: Names of AccessRoles. `viewer`, `route-editor` and `admin` always exist.
+        scope:
+          type:
+          - object
+          - "null"
+          properties:
+            names:
+              type:
+              - array
+              - "null"
+              items:
+                type: string
+              description: Names of resources, without their namespace. A name may end with `*`.
+            mesh:
+              type:
+              - string
+              - "null"
+              description: The name of a mesh, or `*` for any.
+            namespaces:
+              type:
+              - array
+              - "null"
+              items:
+                type: string
+              description: Names of namespaces.
+            zones:
+              type:
+              - array
+              - "null"
+              items:
+                type: string
+              description: The zones in which the resources are written.
+            hostnames:
+              type:
+              - array
+              - "null"
+              items:
+                type: string
+              description: >-
+                The hostnames that routes and listeners may have. A hostname may start with
+                `*.`.
+          description: Limits that are added to every rule of the roles.
+      description: Gives roles to users and groups.
+      required:
+      - type
+      - name
+    AccessRoleBindingList:
+      type: object
+      description: One page of a list.
+      required:
+      - total
+      - items
+      properties:
+        total:
+          type: integer
+          description: Number of matches on all pages.
+          minimum: 0
+        items:
+          type: array
+          items:
+            $ref: "#/components/schemas/AccessRoleBinding"
+          description: The items of this page.
+        next:
+          type:
+          - string
+          - "null"
+          description: URL of the next page, or null on the last page.
     BackendService:
       type: object
       properties:
@@ -9563,11 +10184,15 @@ components:
                   - Dataplane
                   - MeshSubset
                   - MeshGateway
+                  - Gateway
                   - MeshService
+                  - Service
                   - MeshExternalService
                   - MeshMultiZoneService
                   - MeshServiceSubset
                   - MeshHTTPRoute
+                  - HTTPRoute
+                  - GRPCRoute
                   description: The kind of the target.
                 name:
                   type:
@@ -9597,7 +10222,9 @@ components:
                   type:
                   - string
                   - "null"
-                  description: The name of one port of a service, or of one inbound of a Dataplane.
+                  description: >-
+                    The name of one port of a service, inbound of a Dataplane, listener of a
+                    Gateway or rule of a route. For a Service, the number of a port.
                 proxyTypes:
                   type:
                   - array
@@ -9634,11 +10261,15 @@ components:
                         - Dataplane
                         - MeshSubset
                         - MeshGateway
+                        - Gateway
                         - MeshService
+                        - Service
                         - MeshExternalService
                         - MeshMultiZoneService
                         - MeshServiceSubset
                         - MeshHTTPRoute
+                        - HTTPRoute
+                        - GRPCRoute
                         description: The kind of the target.
                       name:
                         type:
@@ -9668,7 +10299,9 @@ components:
                         type:
                         - string
                         - "null"
-                        description: The name of one port of a service, or of one inbound of a Dataplane.
+                        description: >-
+                          The name of one port of a service, inbound of a Dataplane, listener of a
+                          Gateway or rule of a route. For a Service, the number of a port.
                       proxyTypes:
                         type:
                         - array
@@ -9892,11 +10525,15 @@ components:
                         - Dataplane
                         - MeshSubset
                         - MeshGateway
+                        - Gateway
                         - MeshService
+                        - Service
                         - MeshExternalService
                         - MeshMultiZoneService
                         - MeshServiceSubset
                         - MeshHTTPRoute
+                        - HTTPRoute
+                        - GRPCRoute
                         description: The kind of the target.
                       name:
                         type:
@@ -9926,7 +10563,9 @@ components:
                         type:
                         - string
                         - "null"
-                        description: The name of one port of a service, or of one inbound of a Dataplane.
+                        description: >-
+                          The name of one port of a service, inbound of a Dataplane, listener of a
+                          Gateway or rule of a route. For a Service, the number of a port.
                       proxyTypes:
                         type:
                         - array
@@ -10448,11 +11087,15 @@ components:
                   - Dataplane
                   - MeshSubset
                   - MeshGateway
+                  - Gateway
                   - MeshService
+                  - Service
                   - MeshExternalService
                   - MeshMultiZoneService
                   - MeshServiceSubset
                   - MeshHTTPRoute
+                  - HTTPRoute
+                  - GRPCRoute
                   description: The kind of the target.
                 name:
                   type:
@@ -10482,7 +11125,9 @@ components:
                   type:
                   - string
                   - "null"
-                  description: The name of one port of a service, or of one inbound of a Dataplane.
+                  description: >-
+                    The name of one port of a service, inbound of a Dataplane, listener of a
+                    Gateway or rule of a route. For a Service, the number of a port.
                 proxyTypes:
                   type:
                   - array
@@ -10519,11 +11164,15 @@ components:
                         - Dataplane
                         - MeshSubset
                         - MeshGateway
+                        - Gateway
                         - MeshService
+                        - Service
                         - MeshExternalService
                         - MeshMultiZoneService
                         - MeshServiceSubset
                         - MeshHTTPRoute
+                        - HTTPRoute
+                        - GRPCRoute
                         description: The kind of the target.
                       name:
                         type:
@@ -10553,7 +11202,9 @@ components:
                         type:
                         - string
                         - "null"
-                        description: The name of one port of a service, or of one inbound of a Dataplane.
+                        description: >-
+                          The name of one port of a service, inbound of a Dataplane, listener of a
+                          Gateway or rule of a route. For a Service, the number of a port.
                       proxyTypes:
                         type:
                         - array
@@ -10772,11 +11423,15 @@ components:
                         - Dataplane
                         - MeshSubset
                         - MeshGateway
+                        - Gateway
                         - MeshService
+                        - Service
                         - MeshExternalService
                         - MeshMultiZoneService
                         - MeshServiceSubset
                         - MeshHTTPRoute
+                        - HTTPRoute
+                        - GRPCRoute
                         description: The kind of the target.
                       name:
                         type:
@@ -10806,7 +11461,9 @@ components:
                         type:
                         - string
                         - "null"
-                        description: The name of one port of a service, or of one inbound of a Dataplane.
+                        description: >-
+                          The name of one port of a service, inbound of a Dataplane, listener of a
+                          Gateway or rule of a route. For a Service, the number of a port.
                       proxyTypes:
                         type:
                         - array
@@ -11570,11 +12227,15 @@ components:
                   - Dataplane
                   - MeshSubset
                   - MeshGateway
+                  - Gateway
                   - MeshService
+                  - Service
                   - MeshExternalService
                   - MeshMultiZoneService
                   - MeshServiceSubset
                   - MeshHTTPRoute
+                  - HTTPRoute
+                  - GRPCRoute
                   description: The kind of the target.
                 name:
                   type:
@@ -11604,7 +12265,9 @@ components:
                   type:
                   - string
                   - "null"
-                  description: The name of one port of a service, or of one inbound of a Dataplane.
+                  description: >-
+                    The name of one port of a service, inbound of a Dataplane, listener of a
+                    Gateway or rule of a route. For a Service, the number of a port.
                 proxyTypes:
                   type:
                   - array
@@ -11641,11 +12304,15 @@ components:
                         - Dataplane
                         - MeshSubset
                         - MeshGateway
+                        - Gateway
                         - MeshService
+                        - Service
                         - MeshExternalService
                         - MeshMultiZoneService
                         - MeshServiceSubset
                         - MeshHTTPRoute
+                        - HTTPRoute
+                        - GRPCRoute
                         description: The kind of the target.
                       name:
                         type:
@@ -11675,7 +12342,9 @@ components:
                         type:
                         - string
                         - "null"
-                        description: The name of one port of a service, or of one inbound of a Dataplane.
+                        description: >-
+                          The name of one port of a service, inbound of a Dataplane, listener of a
+                          Gateway or rule of a route. For a Service, the number of a port.
                       proxyTypes:
                         type:
                         - array
@@ -11787,11 +12456,15 @@ components:
                         - Dataplane
                         - MeshSubset
                         - MeshGateway
+                        - Gateway
                         - MeshService
+                        - Service
                         - MeshExternalService
                         - MeshMultiZoneService
                         - MeshServiceSubset
                         - MeshHTTPRoute
+                        - HTTPRoute
+                        - GRPCRoute
                         description: The kind of the target.
                       name:
                         type:
@@ -11821,7 +12494,9 @@ components:
                         type:
                         - string
                         - "null"
-                        description: The name of one port of a service, or of one inbound of a Dataplane.
+                        description: >-
+                          The name of one port of a service, inbound of a Dataplane, listener of a
+                          Gateway or rule of a route. For a Service, the number of a port.
                       proxyTypes:
                         type:
                         - array
@@ -12773,11 +13448,15 @@ components:
                   - Dataplane
                   - MeshSubset
                   - MeshGateway
+                  - Gateway
                   - MeshService
+                  - Service
                   - MeshExternalService
                   - MeshMultiZoneService
                   - MeshServiceSubset
                   - MeshHTTPRoute
+                  - HTTPRoute
+                  - GRPCRoute
                   description: The kind of the target.
                 name:
                   type:
@@ -12807,7 +13486,9 @@ components:
                   type:
                   - string
                   - "null"
-                  description: The name of one port of a service, or of one inbound of a Dataplane.
+                  description: >-
+                    The name of one port of a service, inbound of a Dataplane, listener of a
+                    Gateway or rule of a route. For a Service, the number of a port.
                 proxyTypes:
                   type:
                   - array
@@ -12846,11 +13527,15 @@ components:
                         - Dataplane
                         - MeshSubset
                         - MeshGateway
+                        - Gateway
                         - MeshService
+                        - Service
                         - MeshExternalService
                         - MeshMultiZoneService
                         - MeshServiceSubset
                         - MeshHTTPRoute
+                        - HTTPRoute
+                        - GRPCRoute
                         description: The kind of the target.
                       name:
                         type:
@@ -12880,7 +13565,9 @@ components:
                         type:
                         - string
                         - "null"
-                        description: The name of one port of a service, or of one inbound of a Dataplane.
+                        description: >-
+                          The name of one port of a service, inbound of a Dataplane, listener of a
+                          Gateway or rule of a route. For a Service, the number of a port.
                       proxyTypes:
                         type:
                         - array
@@ -13244,11 +13931,15 @@ components:
                                             - Dataplane
                                             - MeshSubset
                                             - MeshGateway
+                                            - Gateway
                                             - MeshService
+                                            - Service
                                             - MeshExternalService
                                             - MeshMultiZoneService
                                             - MeshServiceSubset
                                             - MeshHTTPRoute
+                                            - HTTPRoute
+                                            - GRPCRoute
                                             description: The kind of the target.
                                           name:
                                             type:
@@ -13278,7 +13969,9 @@ components:
                                             type:
                                             - string
                                             - "null"
-                                            description: The name of one port of a service, or of one inbound of a Dataplane.
+                                            description: >-
+                                              The name of one port of a service, inbound of a Dataplane, listener of a
+                                              Gateway or rule of a route. For a Service, the number of a port.
                                           proxyTypes:
                                             type:
                                             - array
@@ -13331,11 +14024,15 @@ components:
                                     - Dataplane
                                     - MeshSubset
                                     - MeshGateway
+                                    - Gateway
                                     - MeshService
+                                    - Service
                                     - MeshExternalService
                                     - MeshMultiZoneService
                                     - MeshServiceSubset
                                     - MeshHTTPRoute
+                                    - HTTPRoute
+                                    - GRPCRoute
                                     description: The kind of the target.
                                   name:
                                     type:
@@ -13365,7 +14062,9 @@ components:
                                     type:
                                     - string
                                     - "null"
-                                    description: The name of one port of a service, or of one inbound of a Dataplane.
+                                    description: >-
+                                      The name of one port of a service, inbound of a Dataplane, listener of a
+                                      Gateway or rule of a route. For a Service, the number of a port.
                                   proxyTypes:
                                     type:
                                     - array
@@ -13492,11 +14191,15 @@ components:
                   - Dataplane
                   - MeshSubset
                   - MeshGateway
+                  - Gateway
                   - MeshService
+                  - Service
                   - MeshExternalService
                   - MeshMultiZoneService
                   - MeshServiceSubset
                   - MeshHTTPRoute
+                  - HTTPRoute
+                  - GRPCRoute
                   description: The kind of the target.
                 name:
                   type:
@@ -13526,7 +14229,9 @@ components:
                   type:
                   - string
                   - "null"
-                  description: The name of one port of a service, or of one inbound of a Dataplane.
+                  description: >-
+                    The name of one port of a service, inbound of a Dataplane, listener of a
+                    Gateway or rule of a route. For a Service, the number of a port.
                 proxyTypes:
                   type:
                   - array
@@ -13563,11 +14268,15 @@ components:
                         - Dataplane
                         - MeshSubset
                         - MeshGateway
+                        - Gateway
                         - MeshService
+                        - Service
                         - MeshExternalService
                         - MeshMultiZoneService
                         - MeshServiceSubset
                         - MeshHTTPRoute
+                        - HTTPRoute
+                        - GRPCRoute
                         description: The kind of the target.
                       name:
                         type:
@@ -13597,7 +14306,9 @@ components:
                         type:
                         - string
                         - "null"
-                        description: The name of one port of a service, or of one inbound of a Dataplane.
+                        description: >-
+                          The name of one port of a service, inbound of a Dataplane, listener of a
+                          Gateway or rule of a route. For a Service, the number of a port.
                       proxyTypes:
                         type:
                         - array
@@ -13972,11 +14683,15 @@ components:
                   - Dataplane
                   - MeshSubset
                   - MeshGateway
+                  - Gateway
                   - MeshService
+                  - Service
                   - MeshExternalService
                   - MeshMultiZoneService
                   - MeshServiceSubset
                   - MeshHTTPRoute
+                  - HTTPRoute
+                  - GRPCRoute
                   description: The kind of the target.
                 name:
                   type:
@@ -14006,7 +14721,9 @@ components:
                   type:
                   - string
                   - "null"
-                  description: The name of one port of a service, or of one inbound of a Dataplane.
+                  description: >-
+                    The name of one port of a service, inbound of a Dataplane, listener of a
+                    Gateway or rule of a route. For a Service, the number of a port.
                 proxyTypes:
                   type:
                   - array
@@ -14043,11 +14760,15 @@ components:
                         - Dataplane
                         - MeshSubset
                         - MeshGateway
+                        - Gateway
                         - MeshService
+                        - Service
                         - MeshExternalService
                         - MeshMultiZoneService
                         - MeshServiceSubset
                         - MeshHTTPRoute
+                        - HTTPRoute
+                        - GRPCRoute
                         description: The kind of the target.
                       name:
                         type:
@@ -14077,7 +14798,9 @@ components:
                         type:
                         - string
                         - "null"
-                        description: The name of one port of a service, or of one inbound of a Dataplane.
+                        description: >-
+                          The name of one port of a service, inbound of a Dataplane, listener of a
+                          Gateway or rule of a route. For a Service, the number of a port.
                       proxyTypes:
                         type:
                         - array
@@ -14661,11 +15384,15 @@ components:
                   - Dataplane
                   - MeshSubset
                   - MeshGateway
+                  - Gateway
                   - MeshService
+                  - Service
                   - MeshExternalService
                   - MeshMultiZoneService
                   - MeshServiceSubset
                   - MeshHTTPRoute
+                  - HTTPRoute
+                  - GRPCRoute
                   description: The kind of the target.
                 name:
                   type:
@@ -14695,7 +15422,9 @@ components:
                   type:
                   - string
                   - "null"
-                  description: The name of one port of a service, or of one inbound of a Dataplane.
+                  description: >-
+                    The name of one port of a service, inbound of a Dataplane, listener of a
+                    Gateway or rule of a route. For a Service, the number of a port.
                 proxyTypes:
                   type:
                   - array
@@ -15252,11 +15981,15 @@ components:
                   - Dataplane
                   - MeshSubset
                   - MeshGateway
+                  - Gateway
                   - MeshService
+                  - Service
                   - MeshExternalService
                   - MeshMultiZoneService
                   - MeshServiceSubset
                   - MeshHTTPRoute
+                  - HTTPRoute
+                  - GRPCRoute
                   description: The kind of the target.
                 name:
                   type:
@@ -15286,7 +16019,9 @@ components:
                   type:
                   - string
                   - "null"
-                  description: The name of one port of a service, or of one inbound of a Dataplane.
+                  description: >-
+                    The name of one port of a service, inbound of a Dataplane, listener of a
+                    Gateway or rule of a route. For a Service, the number of a port.
                 proxyTypes:
                   type:
                   - array
@@ -15444,11 +16179,15 @@ components:
                   - Dataplane
                   - MeshSubset
                   - MeshGateway
+                  - Gateway
                   - MeshService
+                  - Service
                   - MeshExternalService
                   - MeshMultiZoneService
                   - MeshServiceSubset
                   - MeshHTTPRoute
+                  - HTTPRoute
+                  - GRPCRoute
                   description: The kind of the target.
                 name:
                   type:
@@ -15478,7 +16217,9 @@ components:
                   type:
                   - string
                   - "null"
-                  description: The name of one port of a service, or of one inbound of a Dataplane.
+                  description: >-
+                    The name of one port of a service, inbound of a Dataplane, listener of a
+                    Gateway or rule of a route. For a Service, the number of a port.
                 proxyTypes:
                   type:
                   - array
@@ -15987,11 +16728,15 @@ components:
                   - Dataplane
                   - MeshSubset
                   - MeshGateway
+                  - Gateway
                   - MeshService
+                  - Service
                   - MeshExternalService
                   - MeshMultiZoneService
                   - MeshServiceSubset
                   - MeshHTTPRoute
+                  - HTTPRoute
+                  - GRPCRoute
                   description: The kind of the target.
                 name:
                   type:
@@ -16021,7 +16766,9 @@ components:
                   type:
                   - string
                   - "null"
-                  description: The name of one port of a service, or of one inbound of a Dataplane.
+                  description: >-
+                    The name of one port of a service, inbound of a Dataplane, listener of a
+                    Gateway or rule of a route. For a Service, the number of a port.
                 proxyTypes:
                   type:
                   - array
@@ -16058,11 +16805,15 @@ components:
                         - Dataplane
                         - MeshSubset
                         - MeshGateway
+                        - Gateway
                         - MeshService
+                        - Service
                         - MeshExternalService
                         - MeshMultiZoneService
                         - MeshServiceSubset
                         - MeshHTTPRoute
+                        - HTTPRoute
+                        - GRPCRoute
                         description: The kind of the target.
                       name:
                         type:
@@ -16092,7 +16843,9 @@ components:
                         type:
                         - string
                         - "null"
-                        description: The name of one port of a service, or of one inbound of a Dataplane.
+                        description: >-
+                          The name of one port of a service, inbound of a Dataplane, listener of a
+                          Gateway or rule of a route. For a Service, the number of a port.
                       proxyTypes:
                         type:
                         - array
@@ -16257,11 +17010,15 @@ components:
                         - Dataplane
                         - MeshSubset
                         - MeshGateway
+                        - Gateway
                         - MeshService
+                        - Service
                         - MeshExternalService
                         - MeshMultiZoneService
                         - MeshServiceSubset
                         - MeshHTTPRoute
+                        - HTTPRoute
+                        - GRPCRoute
                         description: The kind of the target.
                       name:
                         type:
@@ -16291,7 +17048,9 @@ components:
                         type:
                         - string
                         - "null"
-                        description: The name of one port of a service, or of one inbound of a Dataplane.
+                        description: >-
+                          The name of one port of a service, inbound of a Dataplane, listener of a
+                          Gateway or rule of a route. For a Service, the number of a port.
                       proxyTypes:
                         type:
                         - array
@@ -16691,11 +17450,15 @@ components:
                   - Dataplane
                   - MeshSubset
                   - MeshGateway
+                  - Gateway
                   - MeshService
+                  - Service
                   - MeshExternalService
                   - MeshMultiZoneService
                   - MeshServiceSubset
                   - MeshHTTPRoute
+                  - HTTPRoute
+                  - GRPCRoute
                   description: The kind of the target.
                 name:
                   type:
@@ -16725,7 +17488,9 @@ components:
                   type:
                   - string
                   - "null"
-                  description: The name of one port of a service, or of one inbound of a Dataplane.
+                  description: >-
+                    The name of one port of a service, inbound of a Dataplane, listener of a
+                    Gateway or rule of a route. For a Service, the number of a port.
                 proxyTypes:
                   type:
                   - array
@@ -16762,11 +17527,15 @@ components:
                         - Dataplane
                         - MeshSubset
                         - MeshGateway
+                        - Gateway
                         - MeshService
+                        - Service
                         - MeshExternalService
                         - MeshMultiZoneService
                         - MeshServiceSubset
                         - MeshHTTPRoute
+                        - HTTPRoute
+                        - GRPCRoute
                         description: The kind of the target.
                       name:
                         type:
@@ -16796,7 +17565,9 @@ components:
                         type:
                         - string
                         - "null"
-                        description: The name of one port of a service, or of one inbound of a Dataplane.
+                        description: >-
+                          The name of one port of a service, inbound of a Dataplane, listener of a
+                          Gateway or rule of a route. For a Service, the number of a port.
                       proxyTypes:
                         type:
                         - array
@@ -17093,7 +17864,9 @@ components:
                             description: >-
                               The statuses to retry. Defaults to `Canceled`, `ResourceExhausted`,
                               `Unavailable`, connection failures, resets and gateway errors.
-                        description: Retries of a sidecar's gRPC calls.
+                        description: >-
+                          Retries of a sidecar's gRPC calls, and of those of a GRPCRoute that the policy
+                          names.
                     description: The configuration.
                 required:
                 - targetRef
@@ -17353,11 +18126,15 @@ components:
                   - Dataplane
                   - MeshSubset
                   - MeshGateway
+                  - Gateway
                   - MeshService
+                  - Service
                   - MeshExternalService
                   - MeshMultiZoneService
                   - MeshServiceSubset
                   - MeshHTTPRoute
+                  - HTTPRoute
+                  - GRPCRoute
                   description: The kind of the target.
                 name:
                   type:
@@ -17387,7 +18164,9 @@ components:
                   type:
                   - string
                   - "null"
-                  description: The name of one port of a service, or of one inbound of a Dataplane.
+                  description: >-
+                    The name of one port of a service, inbound of a Dataplane, listener of a
+                    Gateway or rule of a route. For a Service, the number of a port.
                 proxyTypes:
                   type:
                   - array
@@ -17426,11 +18205,15 @@ components:
                         - Dataplane
                         - MeshSubset
                         - MeshGateway
+                        - Gateway
                         - MeshService
+                        - Service
                         - MeshExternalService
                         - MeshMultiZoneService
                         - MeshServiceSubset
                         - MeshHTTPRoute
+                        - HTTPRoute
+                        - GRPCRoute
                         description: The kind of the target.
                       name:
                         type:
@@ -17460,7 +18243,9 @@ components:
                         type:
                         - string
                         - "null"
-                        description: The name of one port of a service, or of one inbound of a Dataplane.
+                        description: >-
+                          The name of one port of a service, inbound of a Dataplane, listener of a
+                          Gateway or rule of a route. For a Service, the number of a port.
                       proxyTypes:
                         type:
                         - array
@@ -17502,11 +18287,15 @@ components:
                                     - Dataplane
                                     - MeshSubset
                                     - MeshGateway
+                                    - Gateway
                                     - MeshService
+                                    - Service
                                     - MeshExternalService
                                     - MeshMultiZoneService
                                     - MeshServiceSubset
                                     - MeshHTTPRoute
+                                    - HTTPRoute
+                                    - GRPCRoute
                                     description: The kind of the target.
                                   name:
                                     type:
@@ -17536,7 +18325,9 @@ components:
                                     type:
                                     - string
                                     - "null"
-                                    description: The name of one port of a service, or of one inbound of a Dataplane.
+                                    description: >-
+                                      The name of one port of a service, inbound of a Dataplane, listener of a
+                                      Gateway or rule of a route. For a Service, the number of a port.
                                   proxyTypes:
                                     type:
                                     - array
@@ -17662,11 +18453,15 @@ components:
                   - Dataplane
                   - MeshSubset
                   - MeshGateway
+                  - Gateway
                   - MeshService
+                  - Service
                   - MeshExternalService
                   - MeshMultiZoneService
                   - MeshServiceSubset
                   - MeshHTTPRoute
+                  - HTTPRoute
+                  - GRPCRoute
                   description: The kind of the target.
                 name:
                   type:
@@ -17696,7 +18491,9 @@ components:
                   type:
                   - string
                   - "null"
-                  description: The name of one port of a service, or of one inbound of a Dataplane.
+                  description: >-
+                    The name of one port of a service, inbound of a Dataplane, listener of a
+                    Gateway or rule of a route. For a Service, the number of a port.
                 proxyTypes:
                   type:
                   - array
@@ -17733,11 +18530,15 @@ components:
                         - Dataplane
                         - MeshSubset
                         - MeshGateway
+                        - Gateway
                         - MeshService
+                        - Service
                         - MeshExternalService
                         - MeshMultiZoneService
                         - MeshServiceSubset
                         - MeshHTTPRoute
+                        - HTTPRoute
+                        - GRPCRoute
                         description: The kind of the target.
                       name:
                         type:
@@ -17767,7 +18568,9 @@ components:
                         type:
                         - string
                         - "null"
-                        description: The name of one port of a service, or of one inbound of a Dataplane.
+                        description: >-
+                          The name of one port of a service, inbound of a Dataplane, listener of a
+                          Gateway or rule of a route. For a Service, the number of a port.
                       proxyTypes:
                         type:
                         - array
@@ -18005,11 +18808,15 @@ components:
                   - Dataplane
                   - MeshSubset
                   - MeshGateway
+                  - Gateway
                   - MeshService
+                  - Service
                   - MeshExternalService
                   - MeshMultiZoneService
                   - MeshServiceSubset
                   - MeshHTTPRoute
+                  - HTTPRoute
+                  - GRPCRoute
                   description: The kind of the target.
                 name:
                   type:
@@ -18039,7 +18846,9 @@ components:
                   type:
                   - string
                   - "null"
-                  description: The name of one port of a service, or of one inbound of a Dataplane.
+                  description: >-
+                    The name of one port of a service, inbound of a Dataplane, listener of a
+                    Gateway or rule of a route. For a Service, the number of a port.
                 proxyTypes:
                   type:
                   - array
@@ -18076,11 +18885,15 @@ components:
                         - Dataplane
                         - MeshSubset
                         - MeshGateway
+                        - Gateway
                         - MeshService
+                        - Service
                         - MeshExternalService
                         - MeshMultiZoneService
                         - MeshServiceSubset
                         - MeshHTTPRoute
+                        - HTTPRoute
+                        - GRPCRoute
                         description: The kind of the target.
                       name:
                         type:
@@ -18110,7 +18923,9 @@ components:
                         type:
                         - string
                         - "null"
-                        description: The name of one port of a service, or of one inbound of a Dataplane.
+                        description: >-
+                          The name of one port of a service, inbound of a Dataplane, listener of a
+                          Gateway or rule of a route. For a Service, the number of a port.
                       proxyTypes:
                         type:
                         - array
@@ -18214,11 +19029,15 @@ components:
                         - Dataplane
                         - MeshSubset
                         - MeshGateway
+                        - Gateway
                         - MeshService
+                        - Service
                         - MeshExternalService
                         - MeshMultiZoneService
                         - MeshServiceSubset
                         - MeshHTTPRoute
+                        - HTTPRoute
+                        - GRPCRoute
                         description: The kind of the target.
                       name:
                         type:
@@ -18248,7 +19067,9 @@ components:
                         type:
                         - string
                         - "null"
-                        description: The name of one port of a service, or of one inbound of a Dataplane.
+                        description: >-
+                          The name of one port of a service, inbound of a Dataplane, listener of a
+                          Gateway or rule of a route. For a Service, the number of a port.
                       proxyTypes:
                         type:
                         - array
@@ -18530,11 +19351,15 @@ components:
                   - Dataplane
                   - MeshSubset
                   - MeshGateway
+                  - Gateway
                   - MeshService
+                  - Service
                   - MeshExternalService
                   - MeshMultiZoneService
                   - MeshServiceSubset
                   - MeshHTTPRoute
+                  - HTTPRoute
+                  - GRPCRoute
                   description: The kind of the target.
                 name:
                   type:
@@ -18564,7 +19389,9 @@ components:
                   type:
                   - string
                   - "null"
-                  description: The name of one port of a service, or of one inbound of a Dataplane.
+                  description: >-
+                    The name of one port of a service, inbound of a Dataplane, listener of a
+                    Gateway or rule of a route. For a Service, the number of a port.
                 proxyTypes:
                   type:
                   - array
@@ -18827,11 +19654,15 @@ components:
                   - Dataplane
                   - MeshSubset
                   - MeshGateway
+                  - Gateway
                   - MeshService
+                  - Service
                   - MeshExternalService
                   - MeshMultiZoneService
                   - MeshServiceSubset
                   - MeshHTTPRoute
+                  - HTTPRoute
+                  - GRPCRoute
                   description: The kind of the target.
                 name:
                   type:
@@ -18861,7 +19692,9 @@ components:
                   type:
                   - string
                   - "null"
-                  description: The name of one port of a service, or of one inbound of a Dataplane.
+                  description: >-
+                    The name of one port of a service, inbound of a Dataplane, listener of a
+                    Gateway or rule of a route. For a Service, the number of a port.
                 proxyTypes:
                   type:
                   - array
@@ -18898,11 +19731,15 @@ components:
                         - Dataplane
                         - MeshSubset
                         - MeshGateway
+                        - Gateway
                         - MeshService
+                        - Service
                         - MeshExternalService
                         - MeshMultiZoneService
                         - MeshServiceSubset
                         - MeshHTTPRoute
+                        - HTTPRoute
+                        - GRPCRoute
                         description: The kind of the target.
                       name:
                         type:
@@ -18932,7 +19769,9 @@ components:
                         type:
                         - string
                         - "null"
-                        description: The name of one port of a service, or of one inbound of a Dataplane.
+                        description: >-
+                          The name of one port of a service, inbound of a Dataplane, listener of a
+                          Gateway or rule of a route. For a Service, the number of a port.
                       proxyTypes:
                         type:
                         - array
@@ -22265,6 +23104,8 @@ components:
       additionalProperties: false
     Resource:
       oneOf:
+      - $ref: "#/components/schemas/AccessRole"
+      - $ref: "#/components/schemas/AccessRoleBinding"
       - $ref: "#/components/schemas/BackendService"
       - $ref: "#/components/schemas/BackendTLSPolicy"
       - $ref: "#/components/schemas/CABundle"

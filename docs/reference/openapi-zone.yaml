@@ -57,6 +57,626 @@ paths:
           $ref: "#/components/responses/Forbidden"
         "503":
           $ref: "#/components/responses/Unavailable"
+  /access-role-bindings:
+    get:
+      tags:
+      - AccessRoleBinding
+      summary: Lists AccessRoleBinding resources.
+      operationId: listAccessRoleBinding_access_role_bindings
+      parameters:
+      - $ref: "#/components/parameters/consistency"
+      - $ref: "#/components/parameters/revision"
+      - $ref: "#/components/parameters/size"
+      - $ref: "#/components/parameters/offset"
+      - $ref: "#/components/parameters/name"
+      - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
+      responses:
+        "200":
+          description: One page of resources.
+          headers:
+            X-Torii-Revision:
+              $ref: "#/components/headers/X-Torii-Revision"
+          content:
+            application/json:
+              schema:
+                $ref: openapi-schemas.yaml#/components/schemas/AccessRoleBindingList
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "406":
+          $ref: "#/components/responses/NotAcceptable"
+        "410":
+          $ref: "#/components/responses/Gone"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+      deprecated: true
+  "/access-role-bindings/{name}":
+    get:
+      tags:
+      - AccessRoleBinding
+      summary: Returns one AccessRoleBinding.
+      operationId: getAccessRoleBinding_access_role_bindings
+      parameters:
+      - $ref: "#/components/parameters/nameInPath"
+      - $ref: "#/components/parameters/consistency"
+      - $ref: "#/components/parameters/revision"
+      - $ref: "#/components/parameters/format"
+      responses:
+        "200":
+          description: The resource.
+          headers:
+            ETag:
+              $ref: "#/components/headers/ETag"
+            X-Torii-Revision:
+              $ref: "#/components/headers/X-Torii-Revision"
+          content:
+            application/json:
+              schema:
+                oneOf:
+                - $ref: openapi-schemas.yaml#/components/schemas/AccessRoleBinding
+                - $ref: openapi-schemas.yaml#/components/schemas/KubernetesObject
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "406":
+          $ref: "#/components/responses/NotAcceptable"
+        "410":
+          $ref: "#/components/responses/Gone"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+      deprecated: true
+    put:
+      tags:
+      - AccessRoleBinding
+      summary: Creates or replaces one AccessRoleBinding.
+      description: Always fails, because the kind is read-only on this control plane.
+      operationId: putAccessRoleBinding_access_role_bindings
+      parameters:
+      - $ref: "#/components/parameters/nameInPath"
+      - $ref: "#/components/parameters/If-Match"
+      - $ref: "#/components/parameters/If-None-Match"
+      - $ref: "#/components/parameters/Idempotency-Key"
+      - $ref: "#/components/parameters/Prefer"
+      requestBody:
+        content:
+          application/json:
+            schema:
+              $ref: openapi-schemas.yaml#/components/schemas/AccessRoleBinding
+        required: true
+      responses:
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "405":
+          $ref: "#/components/responses/ReadOnly"
+        "406":
+          $ref: "#/components/responses/NotAcceptable"
+        "409":
+          $ref: "#/components/responses/Conflict"
+        "412":
+          $ref: "#/components/responses/PreconditionFailed"
+        "413":
+          $ref: "#/components/responses/ContentTooLarge"
+        "415":
+          $ref: "#/components/responses/UnsupportedMediaType"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+        "504":
+          $ref: "#/components/responses/OutcomeUnknown"
+      deprecated: true
+    delete:
+      tags:
+      - AccessRoleBinding
+      summary: Deletes one AccessRoleBinding.
+      description: Always fails, because the kind is read-only on this control plane.
+      operationId: deleteAccessRoleBinding_access_role_bindings
+      parameters:
+      - $ref: "#/components/parameters/nameInPath"
+      - $ref: "#/components/parameters/If-Match"
+      - $ref: "#/components/parameters/If-None-Match"
+      - $ref: "#/components/parameters/Idempotency-Key"
+      - $ref: "#/components/parameters/Prefer"
+      responses:
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "405":
+          $ref: "#/components/responses/ReadOnly"
+        "406":
+          $ref: "#/components/responses/NotAcceptable"
+        "409":
+          $ref: "#/components/responses/Conflict"
+        "412":
+          $ref: "#/components/responses/PreconditionFailed"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+        "504":
+          $ref: "#/components/responses/OutcomeUnknown"
+      deprecated: true
+  /access-roles:
+    get:
+      tags:
+      - AccessRole
+      summary: Lists AccessRole resources.
+      operationId: listAccessRole_access_roles
+      parameters:
+      - $ref: "#/components/parameters/consistency"
+      - $ref: "#/components/parameters/revision"
+      - $ref: "#/components/parameters/size"
+      - $ref: "#/components/parameters/offset"
+      - $ref: "#/components/parameters/name"
+      - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
+      responses:
+        "200":
+          description: One page of resources.
+          headers:
+            X-Torii-Revision:
+              $ref: "#/components/headers/X-Torii-Revision"
+          content:
+            application/json:
+              schema:
+                $ref: openapi-schemas.yaml#/components/schemas/AccessRoleList
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "406":
+          $ref: "#/components/responses/NotAcceptable"
+        "410":
+          $ref: "#/components/responses/Gone"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+      deprecated: true
+  "/access-roles/{name}":
+    get:
+      tags:
+      - AccessRole
+      summary: Returns one AccessRole.
+      operationId: getAccessRole_access_roles
+      parameters:
+      - $ref: "#/components/parameters/nameInPath"
+      - $ref: "#/components/parameters/consistency"
+      - $ref: "#/components/parameters/revision"
+      - $ref: "#/components/parameters/format"
+      responses:
+        "200":
+          description: The resource.
+          headers:
+            ETag:
+              $ref: "#/components/headers/ETag"
+            X-Torii-Revision:
+              $ref: "#/components/headers/X-Torii-Revision"
+          content:
+            application/json:
+              schema:
+                oneOf:
+                - $ref: openapi-schemas.yaml#/components/schemas/AccessRole
+                - $ref: openapi-schemas.yaml#/components/schemas/KubernetesObject
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "406":
+          $ref: "#/components/responses/NotAcceptable"
+        "410":
+          $ref: "#/components/responses/Gone"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+      deprecated: true
+    put:
+      tags:
+      - AccessRole
+      summary: Creates or replaces one AccessRole.
+      description: Always fails, because the kind is read-only on this control plane.
+      operationId: putAccessRole_access_roles
+      parameters:
+      - $ref: "#/components/parameters/nameInPath"
+      - $ref: "#/components/parameters/If-Match"
+      - $ref: "#/components/parameters/If-None-Match"
+      - $ref: "#/components/parameters/Idempotency-Key"
+      - $ref: "#/components/parameters/Prefer"
+      requestBody:
+        content:
+          application/json:
+            schema:
+              $ref: openapi-schemas.yaml#/components/schemas/AccessRole
+        required: true
+      responses:
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "405":
+          $ref: "#/components/responses/ReadOnly"
+        "406":
+          $ref: "#/components/responses/NotAcceptable"
+        "409":
+          $ref: "#/components/responses/Conflict"
+        "412":
+          $ref: "#/components/responses/PreconditionFailed"
+        "413":
+          $ref: "#/components/responses/ContentTooLarge"
+        "415":
+          $ref: "#/components/responses/UnsupportedMediaType"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+        "504":
+          $ref: "#/components/responses/OutcomeUnknown"
+      deprecated: true
+    delete:
+      tags:
+      - AccessRole
+      summary: Deletes one AccessRole.
+      description: Always fails, because the kind is read-only on this control plane.
+      operationId: deleteAccessRole_access_roles
+      parameters:
+      - $ref: "#/components/parameters/nameInPath"
+      - $ref: "#/components/parameters/If-Match"
+      - $ref: "#/components/parameters/If-None-Match"
+      - $ref: "#/components/parameters/Idempotency-Key"
+      - $ref: "#/components/parameters/Prefer"
+      responses:
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "405":
+          $ref: "#/components/responses/ReadOnly"
+        "406":
+          $ref: "#/components/responses/NotAcceptable"
+        "409":
+          $ref: "#/components/responses/Conflict"
+        "412":
+          $ref: "#/components/responses/PreconditionFailed"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+        "504":
+          $ref: "#/components/responses/OutcomeUnknown"
+      deprecated: true
+  /accessrolebindings:
+    get:
+      tags:
+      - AccessRoleBinding
+      summary: Lists AccessRoleBinding resources.
+      operationId: listAccessRoleBinding
+      parameters:
+      - $ref: "#/components/parameters/consistency"
+      - $ref: "#/components/parameters/revision"
+      - $ref: "#/components/parameters/size"
+      - $ref: "#/components/parameters/offset"
+      - $ref: "#/components/parameters/name"
+      - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
+      responses:
+        "200":
+          description: One page of resources.
+          headers:
+            X-Torii-Revision:
+              $ref: "#/components/headers/X-Torii-Revision"
+          content:
+            application/json:
+              schema:
+                $ref: openapi-schemas.yaml#/components/schemas/AccessRoleBindingList
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "406":
+          $ref: "#/components/responses/NotAcceptable"
+        "410":
+          $ref: "#/components/responses/Gone"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+  "/accessrolebindings/{name}":
+    get:
+      tags:
+      - AccessRoleBinding
+      summary: Returns one AccessRoleBinding.
+      operationId: getAccessRoleBinding
+      parameters:
+      - $ref: "#/components/parameters/nameInPath"
+      - $ref: "#/components/parameters/consistency"
+      - $ref: "#/components/parameters/revision"
+      - $ref: "#/components/parameters/format"
+      responses:
+        "200":
+          description: The resource.
+          headers:
+            ETag:
+              $ref: "#/components/headers/ETag"
+            X-Torii-Revision:
+              $ref: "#/components/headers/X-Torii-Revision"
+          content:
+            application/json:
+              schema:
+                oneOf:
+                - $ref: openapi-schemas.yaml#/components/schemas/AccessRoleBinding
+                - $ref: openapi-schemas.yaml#/components/schemas/KubernetesObject
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "406":
+          $ref: "#/components/responses/NotAcceptable"
+        "410":
+          $ref: "#/components/responses/Gone"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+    put:
+      tags:
+      - AccessRoleBinding
+      summary: Creates or replaces one AccessRoleBinding.
+      description: Always fails, because the kind is read-only on this control plane.
+      operationId: putAccessRoleBinding
+      parameters:
+      - $ref: "#/components/parameters/nameInPath"
+      - $ref: "#/components/parameters/If-Match"
+      - $ref: "#/components/parameters/If-None-Match"
+      - $ref: "#/components/parameters/Idempotency-Key"
+      - $ref: "#/components/parameters/Prefer"
+      requestBody:
+        content:
+          application/json:
+            schema:
+              $ref: openapi-schemas.yaml#/components/schemas/AccessRoleBinding
+        required: true
+      responses:
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "405":
+          $ref: "#/components/responses/ReadOnly"
+        "406":
+          $ref: "#/components/responses/NotAcceptable"
+        "409":
+          $ref: "#/components/responses/Conflict"
+        "412":
+          $ref: "#/components/responses/PreconditionFailed"
+        "413":
+          $ref: "#/components/responses/ContentTooLarge"
+        "415":
+          $ref: "#/components/responses/UnsupportedMediaType"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+        "504":
+          $ref: "#/components/responses/OutcomeUnknown"
+    delete:
+      tags:
+      - AccessRoleBinding
+      summary: Deletes one AccessRoleBinding.
+      description: Always fails, because the kind is read-only on this control plane.
+      operationId: deleteAccessRoleBinding
+      parameters:
+      - $ref: "#/components/parameters/nameInPath"
+      - $ref: "#/components/parameters/If-Match"
+      - $ref: "#/components/parameters/If-None-Match"
+      - $ref: "#/components/parameters/Idempotency-Key"
+      - $ref: "#/components/parameters/Prefer"
+      responses:
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "405":
+          $ref: "#/components/responses/ReadOnly"
+        "406":
+          $ref: "#/components/responses/NotAcceptable"
+        "409":
+          $ref: "#/components/responses/Conflict"
+        "412":
+          $ref: "#/components/responses/PreconditionFailed"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+        "504":
+          $ref: "#/components/responses/OutcomeUnknown"
+  /accessroles:
+    get:
+      tags:
+      - AccessRole
+      summary: Lists AccessRole resources.
+      operationId: listAccessRole
+      parameters:
+      - $ref: "#/components/parameters/consistency"
+      - $ref: "#/components/parameters/revision"
+      - $ref: "#/components/parameters/size"
+      - $ref: "#/components/parameters/offset"
+      - $ref: "#/components/parameters/name"
+      - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
+      responses:
+        "200":
+          description: One page of resources.
+          headers:
+            X-Torii-Revision:
+              $ref: "#/components/headers/X-Torii-Revision"
+          content:
+            application/json:
+              schema:
+                $ref: openapi-schemas.yaml#/components/schemas/AccessRoleList
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "406":
+          $ref: "#/components/responses/NotAcceptable"
+        "410":
+          $ref: "#/components/responses/Gone"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+  "/accessroles/{name}":
+    get:
+      tags:
+      - AccessRole
+      summary: Returns one AccessRole.
+      operationId: getAccessRole
+      parameters:
+      - $ref: "#/components/parameters/nameInPath"
+      - $ref: "#/components/parameters/consistency"
+      - $ref: "#/components/parameters/revision"
+      - $ref: "#/components/parameters/format"
+      responses:
+        "200":
+          description: The resource.
+          headers:
+            ETag:
+              $ref: "#/components/headers/ETag"
+            X-Torii-Revision:
+              $ref: "#/components/headers/X-Torii-Revision"
+          content:
+            application/json:
+              schema:
+                oneOf:
+                - $ref: openapi-schemas.yaml#/components/schemas/AccessRole
+                - $ref: openapi-schemas.yaml#/components/schemas/KubernetesObject
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "406":
+          $ref: "#/components/responses/NotAcceptable"
+        "410":
+          $ref: "#/components/responses/Gone"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+    put:
+      tags:
+      - AccessRole
+      summary: Creates or replaces one AccessRole.
+      description: Always fails, because the kind is read-only on this control plane.
+      operationId: putAccessRole
+      parameters:
+      - $ref: "#/components/parameters/nameInPath"
+      - $ref: "#/components/parameters/If-Match"
+      - $ref: "#/components/parameters/If-None-Match"
+      - $ref: "#/components/parameters/Idempotency-Key"
+      - $ref: "#/components/parameters/Prefer"
+      requestBody:
+        content:
+          application/json:
+            schema:
+              $ref: openapi-schemas.yaml#/components/schemas/AccessRole
+        required: true
+      responses:
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "405":
+          $ref: "#/components/responses/ReadOnly"
+        "406":
+          $ref: "#/components/responses/NotAcceptable"
+        "409":
+          $ref: "#/components/responses/Conflict"
+        "412":
+          $ref: "#/components/responses/PreconditionFailed"
+        "413":
+          $ref: "#/components/responses/ContentTooLarge"
+        "415":
+          $ref: "#/components/responses/UnsupportedMediaType"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+        "504":
+          $ref: "#/components/responses/OutcomeUnknown"
+    delete:
+      tags:
+      - AccessRole
+      summary: Deletes one AccessRole.
+      description: Always fails, because the kind is read-only on this control plane.
+      operationId: deleteAccessRole
+      parameters:
+      - $ref: "#/components/parameters/nameInPath"
+      - $ref: "#/components/parameters/If-Match"
+      - $ref: "#/components/parameters/If-None-Match"
+      - $ref: "#/components/parameters/Idempotency-Key"
+      - $ref: "#/components/parameters/Prefer"
+      responses:
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "405":
+          $ref: "#/components/responses/ReadOnly"
+        "406":
+          $ref: "#/components/responses/NotAcceptable"
+        "409":
+          $ref: "#/components/responses/Conflict"
+        "412":
+          $ref: "#/components/responses/PreconditionFailed"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+        "504":
+          $ref: "#/components/responses/OutcomeUnknown"
   /backendservices:
     get:
       tags:
@@ -70,6 +690,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -251,6 +872,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -432,6 +1054,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -613,6 +1236,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -671,6 +1295,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       - $ref: "#/components/parameters/tag"
       - $ref: "#/components/parameters/gateway"
       responses:
@@ -708,6 +1333,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       - $ref: "#/components/parameters/tag"
       - $ref: "#/components/parameters/gateway"
       - $ref: "#/components/parameters/consistency"
@@ -743,6 +1369,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       - $ref: "#/components/parameters/tag"
       - $ref: "#/components/parameters/gateway"
       - $ref: "#/components/parameters/consistency"
@@ -780,6 +1407,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -817,6 +1445,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -854,6 +1483,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -1035,6 +1665,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -1216,6 +1847,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -1401,6 +2033,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -1582,6 +2215,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -1763,6 +2397,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -1800,6 +2435,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -1981,6 +2617,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -2162,6 +2799,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -2343,6 +2981,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -2524,6 +3163,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -2758,6 +3398,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -2795,6 +3436,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -2832,6 +3474,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -2870,6 +3513,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -3026,6 +3670,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       - $ref: "#/components/parameters/tag"
       - $ref: "#/components/parameters/gateway"
       responses:
@@ -3064,6 +3709,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       - $ref: "#/components/parameters/tag"
       - $ref: "#/components/parameters/gateway"
       - $ref: "#/components/parameters/consistency"
@@ -3131,6 +3777,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       - $ref: "#/components/parameters/tag"
       - $ref: "#/components/parameters/gateway"
       - $ref: "#/components/parameters/consistency"
@@ -3670,6 +4317,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -3826,6 +4474,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -3982,6 +4631,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -4138,6 +4788,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -4323,6 +4974,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -4508,6 +5160,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -4693,6 +5346,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -4878,6 +5532,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -5034,6 +5689,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -5250,6 +5906,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -5435,6 +6092,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -5620,6 +6278,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -5805,6 +6464,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -5990,6 +6650,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -6175,6 +6836,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -6331,6 +6993,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -6516,6 +7179,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -6701,6 +7365,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -6886,6 +7551,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -7071,6 +7737,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -7256,6 +7923,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -7441,6 +8109,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -7626,6 +8295,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -7811,6 +8481,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -7996,6 +8667,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -8181,6 +8853,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -8366,6 +9039,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -8551,6 +9225,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -8736,6 +9411,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -8892,6 +9568,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -9048,6 +9725,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -9204,6 +9882,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -9450,6 +10129,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -9606,6 +10286,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -9762,6 +10443,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -9918,6 +10600,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -10074,6 +10757,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -10230,6 +10914,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -10386,6 +11071,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -10796,6 +11482,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -10833,6 +11520,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -10870,6 +11558,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -10907,6 +11596,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -10944,6 +11634,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -10981,6 +11672,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -11018,6 +11710,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -11055,6 +11748,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -11092,6 +11786,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -11129,6 +11824,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -11166,6 +11862,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -11203,6 +11900,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -11240,6 +11938,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -11277,6 +11976,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -11314,6 +12014,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -11351,6 +12052,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -11388,6 +12090,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -11425,6 +12128,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -11462,6 +12166,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -11499,6 +12204,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -11536,6 +12242,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -11573,6 +12280,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -11610,6 +12318,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -11647,6 +12356,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -11684,6 +12394,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -11721,6 +12432,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -11902,6 +12614,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -11939,6 +12652,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -12005,6 +12719,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -12186,6 +12901,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -12223,6 +12939,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -12404,6 +13121,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -12732,6 +13450,120 @@ paths:
           $ref: "#/components/responses/Unavailable"
         "504":
           $ref: "#/components/responses/OutcomeUnknown"
+  /torii/access:
+    get:
+      tags:
+      - System
+      summary: Returns the groups and rules of the caller, or of another user.
+      operationId: getAccess
+      parameters:
+      - name: user
+        in: query
+        description: Name of the user.
+        required: false
+        schema:
+          type: string
+      - name: groups
+        in: query
+        description: Groups of the user, separated by commas.
+        required: false
+        schema:
+          type: string
+      responses:
+        "200":
+          description: What the user may do.
+          content:
+            application/json:
+              schema:
+                $ref: openapi-schemas.yaml#/components/schemas/UserAccess
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+  /torii/access/check:
+    get:
+      tags:
+      - System
+      summary: Returns whether the caller, or another user, may perform an action.
+      operationId: checkAccess
+      parameters:
+      - name: access
+        in: query
+        description: The action, such as `UPDATE`.
+        required: true
+        schema:
+          type: string
+        example: READ
+      - name: kind
+        in: query
+        description: The kind. Required for `READ`, `CREATE`, `UPDATE`, `DELETE` and `USE`.
+        required: false
+        schema:
+          type: string
+        example: HTTPRoute
+      - name: mesh
+        in: query
+        description: The mesh.
+        required: false
+        schema:
+          type: string
+      - name: name
+        in: query
+        description: >-
+          The name. Without `hostnames`, a stored resource that the caller may read is
+          judged as it is.
+        required: false
+        schema:
+          type: string
+      - name: namespace
+        in: query
+        description: The namespace.
+        required: false
+        schema:
+          type: string
+      - name: zone
+        in: query
+        description: The zone. Defaults to that of this control plane.
+        required: false
+        schema:
+          type: string
+      - name: hostnames
+        in: query
+        description: The hostnames of a route or listener, separated by commas.
+        required: false
+        schema:
+          type: string
+      - name: user
+        in: query
+        description: Name of the user.
+        required: false
+        schema:
+          type: string
+      - name: groups
+        in: query
+        description: Groups of the user, separated by commas.
+        required: false
+        schema:
+          type: string
+      responses:
+        "200":
+          description: The decision.
+          content:
+            application/json:
+              schema:
+                $ref: openapi-schemas.yaml#/components/schemas/AccessDecision
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "503":
+          $ref: "#/components/responses/Unavailable"
   /torii/audit:
     get:
       tags:
@@ -13081,6 +13913,32 @@ paths:
           $ref: "#/components/responses/Unavailable"
         "504":
           $ref: "#/components/responses/OutcomeUnknown"
+  /torii/logout:
+    post:
+      tags:
+      - Tokens
+      summary: Revokes the caller's token if it is from a login.
+      description: A zone revokes a token of the global control plane only for itself.
+      operationId: logOut
+      responses:
+        "200":
+          description: Whether the token was revoked.
+          content:
+            application/json:
+              schema:
+                $ref: openapi-schemas.yaml#/components/schemas/LogoutResponse
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "409":
+          $ref: "#/components/responses/Conflict"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+        "504":
+          $ref: "#/components/responses/OutcomeUnknown"
   /torii/openapi.json:
     get:
       tags:
@@ -13267,6 +14125,29 @@ paths:
       - name: dryRun
         in: query
         description: Returns the outcome, with each resource before and after, and writes nothing.
+        required: false
+        schema:
+          type: boolean
+      - name: owner
+        in: query
+        description: |-
+          Sets the label `torii.io/owner` of every document. The request fails if a resource belongs to
+          another owner.
+        required: false
+        schema:
+          type: string
+          pattern: ^[A-Za-z0-9]([A-Za-z0-9_.-]{0,61}[A-Za-z0-9])?$
+      - name: prune
+        in: query
+        description: |-
+          Deletes the owner's other resources in the same revision, except Meshes, Zones and
+          credentials. Requires `owner`.
+        required: false
+        schema:
+          type: boolean
+      - name: takeOver
+        in: query
+        description: Takes over resources that belong to another owner. Requires `owner`.
         required: false
         schema:
           type: boolean
@@ -13798,6 +14679,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -13835,6 +14717,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -13872,6 +14755,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -13909,6 +14793,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -13946,6 +14831,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -14127,6 +15013,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -14185,6 +15072,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -14222,6 +15110,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -14407,6 +15296,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -14839,6 +15729,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -15271,6 +16162,7 @@ paths:
       - $ref: "#/components/parameters/offset"
       - $ref: "#/components/parameters/name"
       - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
       responses:
         "200":
           description: One page of resources.
@@ -15740,6 +16632,15 @@ components:
         - "false"
         - builtin
         - delegated
+    labelSelector:
+      name: labelSelector
+      in: query
+      description: |-
+        Includes only resources that match this Kubernetes label selector, such as
+        `team=shop,env notin (dev,test)`.
+      required: false
+      schema:
+        type: string
     meshInPath:
       name: mesh
       in: path
