@@ -10,6 +10,7 @@ pub mod defaults;
 pub mod format;
 pub mod gateway_api;
 pub mod gateway_warnings;
+pub mod ignored_fields;
 pub mod json_kind;
 pub mod kind;
 pub mod kinds;

@@ -6,6 +6,7 @@ use prost::Message;
 use serde_json::Value;
 
 use crate::format::proto_json::nearest;
+use crate::format::spec::decode_fields;
 use crate::json_kind::JsonKind;
 use crate::kind::{Access, AdmissionContext, Descriptor, Kind, ValidatedSpec};
 use crate::meta::{KindName, Resource};
@@ -13,7 +14,7 @@ use crate::namespace::NamespaceAccess;
 use crate::policy::{PolicyEntry, PolicyKind};
 use crate::targetref::{TargetRefKind, TargetRefPolicy};
 use crate::violation::Violations;
-use crate::{gateway_api, json_kind, kinds};
+use crate::{gateway_api, ignored_fields, json_kind, kinds};
 
 /// Every kind that this build supports, sorted by name.
 // Not a `const`, because each crate that used it would compile every decoder again.
@@ -328,17 +329,33 @@ impl KindEntry {
         }
     }
 
-    /// Returns the warnings for an encoded spec (see [`Kind::warnings`]).
+    /// Returns the warnings for an encoded spec: the kind's own (see [`Kind::warnings`]), and one
+    /// for each [ignored field](ignored_fields) that is set.
     ///
     /// # Errors
     /// Fails if the bytes do not decode as the kind's message.
     pub fn warnings(&self, spec: &[u8]) -> Result<Violations, prost::DecodeError> {
-        match self.validator {
-            Validator::Message { warnings, .. } => warnings(spec),
+        let mut warnings = match self.validator {
+            Validator::Message { warnings, .. } => warnings(spec)?,
             Validator::Json { warnings, .. } => {
-                Ok(self.universal_paths(warnings(spec, self.json_schema())))
+                self.universal_paths(warnings(spec, self.json_schema()))
             }
+        };
+        warnings.extend(self.ignored_fields(spec));
+        Ok(warnings)
+    }
+
+    /// Returns a warning for each ignored field that an encoded spec sets.
+    fn ignored_fields(&self, spec: &[u8]) -> Violations {
+        let name = self.descriptor.name;
+        if ignored_fields::of_kind(name).next().is_none() {
+            return Violations::new();
         }
+        let mut document = Value::Object(decode_fields(self, spec).unwrap_or_default());
+        if self.has_spec_field() {
+            document = Value::from_iter([("spec", document)]);
+        }
+        ignored_fields::find(name, &document)
     }
 
     /// Removes `spec.` from the field paths of a JSON kind that has no such field.

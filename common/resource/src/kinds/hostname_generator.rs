@@ -105,9 +105,4 @@ impl JsonKind for HostnameGenerator {
             }
         })
     }
-
-    fn warnings(spec: &Self::Spec) -> Violations {
-        let reason = "has no effect in Torii zones";
-        check_spec(|checker| checker.reject_if(spec.extension.is_some(), "extension", reason))
-    }
 }

@@ -3,6 +3,7 @@
 mod prometheus;
 #[cfg(test)]
 mod tests;
+mod unknown_keys;
 mod validate;
 
 use torii_proto::kuma::mesh::v1alpha1::Mesh as Spec;
@@ -54,5 +55,9 @@ impl Kind for Mesh {
     /// Applies the second stage of Kuma's validation, except for checks that need certificates.
     fn validate_strict(spec: &Self::Spec, context: &AdmissionContext<'_>) -> Violations {
         check_root(|checker| mesh_ca::check(context.name, spec, checker))
+    }
+
+    fn warnings(spec: &Self::Spec) -> Violations {
+        check_root(|checker| unknown_keys::check(spec, checker))
     }
 }

@@ -207,35 +207,6 @@ impl MetricPrometheus {
     }
 }
 
-impl MetricConf {
-    /// Returns the fields that have no effect in Torii zones, each with what happens instead.
-    pub fn unsupported(&self) -> Vec<(&'static str, &'static str)> {
-        let profiles = &self.sidecar.profiles;
-        let mut names = profiles.append_profiles.iter().map(|profile| profile.name);
-        let has_all = names.len() == 0 || names.any(|name| name == MetricProfileName::All);
-        let mut types = self.backends.iter().map(|backend| backend.backend_type);
-        let all = [
-            (
-                !has_all || !profiles.exclude.is_empty(),
-                "sidecar.profiles",
-                "has no effect in Torii zones, whose proxies serve all statistics: filter them with metric_relabel_configs in Prometheus",
-            ),
-            (
-                !self.applications.is_empty(),
-                "applications",
-                "has no effect in Torii zones, whose proxies serve only their own statistics: scrape the application directly",
-            ),
-            (
-                types.any(|found| found == MetricBackendType::OpenTelemetry),
-                "backends",
-                "an OpenTelemetry backend has no effect in Torii zones: add a Prometheus backend, and scrape it with the collector's Prometheus receiver",
-            ),
-        ];
-        let used = all.into_iter().filter(|(is_used, ..)| *is_used);
-        used.map(|(_, field, reason)| (field, reason)).collect()
-    }
-}
-
 impl TargetRefKind for MeshMetric {
     type Conf = MetricConf;
 
@@ -294,9 +265,6 @@ impl JsonKind for MeshMetric {
                     backend.target.warn(&mut checker.at("openTelemetry"));
                 }
             });
-            for (field, reason) in conf.unsupported() {
-                checker.at("default").reject(field, reason);
-            }
             checker.deprecated_target(spec.target_ref.as_ref());
         })
     }

@@ -111,10 +111,6 @@ impl JsonKind for MeshOpenTelemetryBackend {
 
     fn warnings(spec: &OtlpBackendSpec) -> Violations {
         check_spec(|checker| {
-            if let Some(env) = &spec.env {
-                let reason = "has no effect in Torii zones: Envoy exports to spec.endpoint, and does not read OTEL_EXPORTER_OTLP_* variables";
-                checker.reject_if(env.mode != OtlpEnvironmentMode::Disabled, "env", reason);
-            }
             let reason = "is not set, so proxies export to 127.0.0.1 unless their agent has the variable HOST_IP, which Torii does not set in pods";
             checker.reject_if(spec.endpoint.address.is_none(), "endpoint.address", reason);
         })

@@ -96,13 +96,6 @@ impl JsonKind for MeshTimeout {
         check_spec(|checker| {
             checker.deprecated_from(!spec.from.is_empty());
             checker.deprecated_target(spec.target_ref.as_ref());
-            checker.each("rules", &spec.rules, |rule, checker| {
-                checker.each("matches", &rule.matches, |conditions, checker| {
-                    let reason =
-                        "has no effect in Torii zones, which select timeouts only by spiffeID";
-                    checker.reject_if(conditions.sni.is_some(), "sni", reason);
-                });
-            });
         })
     }
 }

@@ -119,14 +119,27 @@ fn check_rule(rule: &PermissionRule, checker: &mut FieldChecker<'_>) {
     }
 }
 
+/// Rejects the fields of a reference in `from` that are ignored, where that would admit a client
+/// that the author meant to keep out.
+fn check_clients(target: &TargetRef, denies: bool, checker: &mut FieldChecker<'_>) {
+    let reason = "would deny no client, because certificates have tags and not labels: use MeshSubset with tags";
+    checker.reject_if(denies && !target.labels.is_empty(), "labels", reason);
+    let reason =
+        "would be ignored, so the entry would allow all types of proxy: use MeshSubset with tags";
+    checker.reject_if(
+        !denies && target.proxy_types.is_some(),
+        "proxyTypes",
+        reason,
+    );
+    let reason = "would be ignored, because a client is matched by its kuma.io/service tag: remove the field, and put that tag's value in name";
+    checker.reject_if(!target.namespace.is_empty(), "namespace", reason);
+    checker.reject_if(!target.section_name.is_empty(), "sectionName", reason);
+}
+
 /// Adds the warnings about a reference in `from`.
 fn warn_about_clients(target: &TargetRef, checker: &mut FieldChecker<'_>) {
     let reason = "MeshService value for 'from[].targetRef.kind' is deprecated, use MeshSubset with 'kuma.io/service' instead";
     checker.reject_if(target.kind == TargetKind::MeshService, "kind", reason);
-    let reason = "matches no client, because certificates have tags and not labels: use MeshSubset with tags";
-    checker.reject_if(!target.labels.is_empty(), "labels", reason);
-    let reason = "is ignored, so the entry matches all types of proxy: use MeshSubset with tags";
-    checker.reject_if(target.proxy_types.is_some(), "proxyTypes", reason);
     let has_asterisk = target.tags.values().any(|value| value == "*");
     let reason =
         "matches no client, because * is not a wildcard here: remove the tag, or list its values";
@@ -152,10 +165,7 @@ impl JsonKind for MeshTrafficPermission {
         check_spec(|checker| {
             checker.each("from", &spec.from, |item, checker| {
                 let denies = item.default.action == Some(PermissionAction::Deny);
-                if denies && !item.target_ref.labels.is_empty() {
-                    let reason = "would deny no client, because certificates have tags and not labels: use MeshSubset with tags";
-                    checker.reject("targetRef.labels", reason);
-                }
+                check_clients(&item.target_ref, denies, &mut checker.at("targetRef"));
             });
         })
     }
@@ -180,7 +190,37 @@ impl TargetRefKind for MeshTrafficPermission {
 
 #[cfg(test)]
 mod tests {
-    use crate::kinds::test_util::kuma_fields;
+    use crate::kinds::test_util::{kuma_fields, strict_fields};
+
+    #[test]
+    fn ignored_field_is_rejected_if_it_would_admit_clients() {
+        for (target, action, field) in [
+            (
+                "kind: Mesh, proxyTypes: [Gateway]",
+                "Allow",
+                Some("proxyTypes"),
+            ),
+            ("kind: Mesh, proxyTypes: [Gateway]", "Deny", None),
+            ("kind: MeshService, labels: {a: b}", "Allow", None),
+            ("kind: MeshService, labels: {a: b}", "Deny", Some("labels")),
+            (
+                "kind: MeshService, name: a, namespace: b",
+                "Deny",
+                Some("namespace"),
+            ),
+            (
+                "kind: MeshService, name: a, sectionName: b",
+                "Allow",
+                Some("sectionName"),
+            ),
+        ] {
+            let yaml = format!(
+                "type: MeshTrafficPermission\nname: p\nspec: {{from: [{{targetRef: {{{target}}}, default: {{action: {action}}}}}]}}"
+            );
+            let expected = field.map(|field| format!("spec.from[0].targetRef.{field}"));
+            assert_eq!(strict_fields(&yaml), expected.as_slice(), "{yaml}");
+        }
+    }
 
     #[test]
     fn violations_have_kumas_field_paths() {

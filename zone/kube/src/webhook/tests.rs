@@ -72,6 +72,18 @@ fn invalid_field_is_reported_with_its_path() {
 }
 
 #[test]
+fn ignored_field_causes_warning() {
+    let mesh = json!({
+        "apiVersion": "kuma.io/v1alpha1", "kind": "Mesh", "metadata": { "name": "default" },
+        "spec": { "metrics": { "backends": [{ "name": "a", "type": "prometheus" }] } },
+    });
+    let response = review(Mode::Global, false, "CREATE", mesh);
+    assert_eq!(response["allowed"], true, "{response}");
+    let warning = response["warnings"][0].as_str().unwrap();
+    assert!(warning.starts_with("metrics: has no effect"), "{warning}");
+}
+
+#[test]
 fn zone_rejects_global_kinds_unless_terminating() {
     let mut route = gateway(8080);
     route["kind"] = "MeshGatewayRoute".into();

@@ -103,8 +103,10 @@ impl AdmissionValidator {
             FormatError::Syntax { .. } => invalid(&error.to_string()),
         })?;
         warnings.extend(parsed.warnings.iter().map(ToString::to_string));
-        admit(&parsed.resource, None, mode)
-            .map_err(|violations| invalid_fields(violations.iter()))?;
+        let resource = &parsed.resource;
+        admit(resource, None, mode).map_err(|violations| invalid_fields(violations.iter()))?;
+        let spec_warnings = resource.kind.warnings(&resource.spec).unwrap_or_default();
+        warnings.extend(spec_warnings.iter().map(ToString::to_string));
         // Clients of the webhook are not authenticated, and must learn nothing about Secrets.
         let custom = crate::crds::kinds().find(|custom| custom.name == kind.kind);
         Ok(custom.map(|custom| PendingWrite {

@@ -1,7 +1,9 @@
 //! Translates the MeshMetrics of a proxy into the ports that Prometheus scrapes (targetref §4.9).
 
+use serde_json::json;
 use torii_ir::name::METRICS_PREFIX;
-use torii_ir::{Diagnostics, MetricsListener, Source};
+use torii_ir::{Diagnostics, MetricsListener, ResourceRef, Source};
+use torii_resource::ignored_fields;
 use torii_resource::kinds::MeshMetric;
 use torii_resource::kinds::mesh_metric::{MetricBackendType, MetricPrometheus, MetricTlsMode};
 use torii_resource::targetref::MatchedPolicies;
@@ -19,8 +21,12 @@ pub fn listeners(
     let Some(merged) = matched.proxy::<MeshMetric>() else {
         return Vec::new();
     };
-    for (field, reason) in merged.conf.unsupported() {
-        report_note(&merged.origin(field).into(), reason, report);
+    for layer in merged.layers() {
+        let document = json!({"spec": {"default": layer.item.default}});
+        for warning in ignored_fields::find(layer.policy.kind, &document) {
+            let source = ResourceRef::from(&**layer.policy).field(warning.field);
+            report_note(&source, &warning.reason, report);
+        }
     }
     let list = Source::from(merged.origin("backends"));
     let mut listeners: Vec<MetricsListener> = Vec::new();

@@ -76,10 +76,7 @@ pub(super) fn check_strict(spec: &MeshExternalServiceSpec, checker: &mut FieldCh
 }
 
 pub(super) fn warn(spec: &MeshExternalServiceSpec, checker: &mut FieldChecker<'_>) {
-    if spec.extension.is_some() {
-        let reason = "has no effect in Torii zones, which use only spec.endpoints";
-        checker.reject("extension", reason);
-    } else if spec.endpoints.is_empty() {
+    if spec.extension.is_none() && spec.endpoints.is_empty() {
         checker.reject("endpoints", "is empty, so requests to the service fail");
     }
     let mode = verification(spec).map(|settings| settings.mode);
