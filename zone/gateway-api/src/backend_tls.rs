@@ -47,6 +47,7 @@ impl CheckedTlsPolicy {
                 ca,
                 dns_names,
                 uris,
+                options: (!policy.spec.options.is_empty()).then(|| policy.field("spec.options")),
             }))
         });
         let targets = policy.spec.target_refs.iter();

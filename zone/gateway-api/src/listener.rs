@@ -97,6 +97,11 @@ impl CheckedListener {
                     hostname: listener.rules.hostname.clone(),
                     certificates: Vec::new(),
                     client_validation: None,
+                    tls_options: spec
+                        .tls
+                        .as_ref()
+                        .filter(|tls| !tls.options.is_empty())
+                        .map(|_| owner.field(format!("{field}.tls.options"))),
                     routes: OrdMap::new(),
                 };
                 if terminates_tls(protocol) {

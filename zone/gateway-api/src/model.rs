@@ -50,6 +50,8 @@ pub struct ResolvedListener {
     pub certificates: Vec<Arc<ResolvedCertificate>>,
     /// The requirements for client certificates. Only for `Https`.
     pub client_validation: Option<ClientValidation>,
+    /// The listener's `tls.options`, if it has any. They are only reported.
+    pub tls_options: Option<Source>,
     /// The accepted routes. Of several TCPRoutes or UDPRoutes, or TLSRoutes with the same hostname,
     /// the first by [`SourceMeta::precedence`] gets the traffic.
     pub routes: OrdMap<ResourceRef, Arc<ResolvedRoute>>,
@@ -374,4 +376,6 @@ pub struct ResolvedBackendTls {
     pub dns_names: Vec<String>,
     /// The accepted URIs.
     pub uris: Vec<String>,
+    /// The policy's `spec.options`, if it has any. They are only reported.
+    pub options: Option<Source>,
 }

@@ -259,6 +259,8 @@ pub struct ListenerView {
     pub tags: Arc<Tags>,
     /// Attached routes that support the listener's protocol, sorted by name.
     pub routes: Vec<Arc<IndexedRoute>>,
+    /// Routes that select the listener but are for another protocol, by name. They are only reported.
+    pub mismatched_routes: OrdMap<Arc<str>, Arc<IndexedRoute>>,
     /// The MeshHTTPRoutes and MeshTCPRoutes that select the listener, whatever its protocol.
     pub target_ref_routes: MatchedPolicies,
     /// Policies whose sources match the listener's tags. Shared by listeners with the same tags.

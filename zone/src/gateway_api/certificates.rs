@@ -111,6 +111,7 @@ mod tests {
             hostname: "a.test".into(),
             certificates: vec![Arc::new(certificate)],
             client_validation: None,
+            tls_options: None,
             routes: imbl::OrdMap::new(),
         }
     }

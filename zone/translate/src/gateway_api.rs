@@ -20,6 +20,7 @@ use torii_gateway_api::{ResolvedCertificate, ResolvedGateway};
 use torii_index::{ApiGatewayView, GatewayGroupView, ListenerPolicies};
 use torii_ir::{self as ir, Diagnostics, ResourceRef, SecretContent, SecretName};
 use torii_resource::gateway_api;
+use torii_resource::ignored_fields::NO_TLS_OPTIONS;
 use torii_resource::json_kind::JsonKind as _;
 
 use crate::routing::{GatewayListeners, RoutingCache};
@@ -129,4 +130,16 @@ fn trust_bundle(source: &ir::Source, ca: &ir::tls::CaBundle) -> Arc<ir::Secret> 
         source: source.clone(),
         content: SecretContent::TrustBundle(ir::SecretString::new(ca.as_str())),
     })
+}
+
+/// Warns about the TLS options of a listener or a BackendTLSPolicy. No webhook does so when they are
+/// written to Kubernetes.
+fn report_tls_options(options: Option<&ir::Source>, report: &mut Diagnostics) {
+    if let Some(source) = options {
+        let location = ir::DiagnosticLocation {
+            xds_name: "all resources",
+            resource: &source.resource.key(),
+        };
+        report.note(location, &*source.field, NO_TLS_OPTIONS);
+    }
 }

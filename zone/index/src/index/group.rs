@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::{Arc, OnceLock};
 
+use imbl::OrdMap;
 use torii_gateway_api::ResolvedGateway;
 use torii_proto::torii::status::v1::{ServedGateway, ServedListener};
 use torii_resource::gateway_api::{NamespacedName, claimed_gateway};
@@ -26,10 +27,14 @@ use crate::model::{
 use crate::select;
 use crate::view::{ApiGatewayView, GatewayGroupView, GatewayView, ListenerView};
 
+type RoutesByName = OrdMap<Arc<str>, Arc<IndexedRoute>>;
+
 #[derive(Debug)]
 struct BoundListener {
     tags: Arc<Tags>,
     routes: BTreeMap<Arc<str>, Arc<IndexedRoute>>,
+    /// The routes that select the listener, but are for another protocol.
+    mismatched_routes: RoutesByName,
     target_ref_routes: MatchedPolicies,
 }
 
@@ -128,16 +133,15 @@ impl GatewayGroup {
                     &gateway.tags,
                     &listener.tags,
                 ));
-                let attached = routes
+                let (attached, mismatched): (Vec<_>, Vec<_>) = routes
                     .candidates(&tags)
-                    .filter(|route| {
-                        route.supports(listener.protocol()) && select::attaches(route, &tags)
-                    })
+                    .filter(|route| select::attaches(route, &tags))
                     .map(|route| (route.name.clone(), route.clone()))
-                    .collect();
+                    .partition(|(_, route)| route.supports(listener.protocol()));
                 BoundListener {
                     tags,
-                    routes: attached,
+                    routes: attached.into_iter().collect(),
+                    mismatched_routes: mismatched.into_iter().collect(),
                     target_ref_routes: MatchedPolicies::default(),
                 }
             })
@@ -146,6 +150,7 @@ impl GatewayGroup {
             .extend(self.api_name.as_ref().map(|_| BoundListener {
                 tags: self.tags.clone(),
                 routes: BTreeMap::new(),
+                mismatched_routes: RoutesByName::new(),
                 target_ref_routes: MatchedPolicies::default(),
             }));
         for listener in &self.listeners {
@@ -437,10 +442,19 @@ impl GatewayGroup {
         };
         for (listener, spec) in self.listeners.iter_mut().zip(&gateway.listeners) {
             let before = listener.routes.remove(name);
-            let after = route.filter(|route| {
-                route.supports(spec.protocol()) && select::attaches(route, &listener.tags)
-            });
+            let selecting = route.filter(|route| select::attaches(route, &listener.tags));
+            let after = selecting.filter(|route| route.supports(spec.protocol()));
             change.affected |= before.as_ref() != after;
+            let mismatched = selecting.filter(|_| after.is_none());
+            if listener.mismatched_routes.get(name) != mismatched {
+                change.affected = true;
+                match mismatched {
+                    Some(route) => listener
+                        .mismatched_routes
+                        .insert(name.clone(), route.clone()),
+                    None => listener.mismatched_routes.remove(name),
+                };
+            }
             if let Some(after) = after {
                 listener.routes.insert(name.clone(), after.clone());
                 for service in &after.services {
@@ -532,6 +546,7 @@ impl GatewayGroup {
                     spec: spec.clone(),
                     tags: bound.tags.clone(),
                     routes: bound.routes.values().cloned().collect(),
+                    mismatched_routes: bound.mismatched_routes.clone(),
                     target_ref_routes: bound.target_ref_routes.clone(),
                     policies: self.policies.get(&bound.tags).cloned().unwrap_or_default(),
                 })

@@ -205,8 +205,7 @@ fn unsupported_metrics_backend_is_reported() {
     let mesh = "type: Mesh\nname: default\nmetrics: {enabledBackend: p, backends: [{name: p, type: prometheus}]}";
     index.apply(changes(&parse_resources(mesh).0));
     let note_lines = problem_lines(&rendered(&index, "gateway").unwrap().notes);
-    let is_metrics_note =
-        |line: &String| line.contains("metrics.backends") && line.contains("no effect");
+    let is_metrics_note = |line: &String| line.contains("metrics: has no effect");
     assert!(note_lines.iter().any(is_metrics_note), "{note_lines:#?}");
 }
 

@@ -3,8 +3,9 @@
 
 use torii_index::{Index, ProxyId};
 use torii_pipeline::Renderer;
+use torii_resource::ignored_fields::NO_TLS_OPTIONS;
 
-use crate::support::{changes, parse_resources};
+use crate::support::{changes, parse_resources, render_gateway_proxy};
 
 const BASE: &str = "type: Mesh
 name: default
@@ -63,6 +64,8 @@ fn warning_appears_with_its_cause_and_disappears_with_it() {
             .collect()
     };
     let grpc = policy("Timeout", "gw", "app") + "\nconf: {grpc: {maxStreamDuration: 1h}}";
+    let tcp_route = "type: MeshGatewayRoute\nname: r\nselectors: [{match: {kuma.io/service: gw}}]
+conf: {tcp: {rules: [{backends: [{destination: {kuma.io/service: app}}]}]}}";
     for (document, expected) in [
         (
             route("r", "wild", "x.a.com", "/"),
@@ -76,6 +79,7 @@ fn warning_appears_with_its_cause_and_disappears_with_it() {
         (policy("TrafficLog", "gw", "app"), "p destinations"),
         (policy("TrafficLog", "gw, l: any", "'*'"), "p sources"),
         (grpc, "p conf.grpc"),
+        (tcp_route.to_owned(), "r selectors"),
     ] {
         let resources = parse_resources(&document).0;
         index.apply(changes(&resources));
@@ -86,4 +90,40 @@ fn warning_appears_with_its_cause_and_disappears_with_it() {
     let ambiguous = format!("{BASE}\n  - {{port: 83, protocol: HTTP, crossMesh: true}}");
     index.apply(changes(&parse_resources(&ambiguous).0));
     assert_eq!(notes(&index), ["gw conf.listeners[3].tags"]);
+}
+
+#[test]
+fn tls_options_of_gateway_api_are_reported() {
+    let documents = "type: GatewayClass\nname: torii\nspec: {controllerName: torii.io/gateway-controller}
+---
+type: Dataplane
+name: gw
+networking: {address: 10.0.0.1, gateway: {type: BUILTIN, tags: {kuma.io/service: edge_ns_gateway, torii.io/gateway: ns/edge}}}
+---
+type: Gateway
+name: edge.ns
+spec:
+  gatewayClassName: torii
+  listeners:
+  - {name: http, port: 80, protocol: HTTP}
+  - {name: tls, port: 443, protocol: TLS, tls: {mode: Passthrough, options: {a.example/a: b}}}
+---
+type: BackendService
+name: app.ns
+spec: {ports: [{port: 443, endpoints: [{address: 10.0.0.2, port: 443}]}]}
+---
+type: BackendTLSPolicy
+name: app.ns
+spec:
+  targetRefs: [{kind: Service, name: app}]
+  validation: {wellKnownCACertificates: System, hostname: app.example}
+  options: {a.example/a: b}
+---
+type: HTTPRoute
+name: app.ns
+spec: {parentRefs: [{name: edge}], rules: [{backendRefs: [{name: app, port: 443}]}]}";
+    let notes = render_gateway_proxy(&parse_resources(documents).0, "gw").notes;
+    let notes = notes.iter().filter(|note| note.reason == NO_TLS_OPTIONS);
+    let fields: Vec<_> = notes.map(|note| &note.field).collect();
+    assert_eq!(fields, ["spec.options", "spec.listeners[1].tls.options"]);
 }

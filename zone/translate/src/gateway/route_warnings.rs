@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use imbl::ordmap::DiffItem;
 use torii_index::GatewayGroupView;
 use torii_ir::{Diagnostic, Diagnostics};
 use torii_resource::gateway_warnings;
@@ -32,10 +33,20 @@ impl RouteWarnings {
             previous.listeners.len() == view.listeners.len() && previous.gateway == view.gateway
         });
         let mut names: BTreeSet<&Arc<str>> = changes.iter().map(|(name, _)| name).collect();
-        if previous.is_none() {
+        if let Some(previous) = previous {
+            for (before, after) in previous.listeners.iter().zip(&view.listeners) {
+                let (before, after) = (&before.mismatched_routes, &after.mismatched_routes);
+                names.extend(before.diff(after).map(|change| match change {
+                    DiffItem::Add(name, _) | DiffItem::Remove(name, _) => name,
+                    DiffItem::Update { new: (name, _), .. } => name,
+                }));
+            }
+        } else {
             self.unmatched.clear();
-            let routes = view.listeners.iter().flat_map(|listener| &listener.routes);
-            names.extend(routes.map(|route| &route.name));
+            for listener in &view.listeners {
+                names.extend(listener.routes.iter().map(|route| &route.name));
+                names.extend(listener.mismatched_routes.keys());
+            }
         }
         for name in names {
             let mut found = Diagnostics::default();

@@ -14,7 +14,10 @@ use torii_ir::{self as ir, DiagnosticLocation, Diagnostics};
 use torii_proto::torii::status::v1::{Category, Severity};
 use torii_resource::tags::Tags;
 
-use super::{ApiInput, backends, certificate_name, port, service, stream, trust_bundle};
+use super::{
+    ApiInput, backends, certificate_name, port, report_tls_options, service, stream, trust_bundle,
+};
+use crate::policy::load_balancer::locality;
 use crate::routing::{ClusterCache, ClusterParts, changed_services};
 use crate::upstream::backend::{DestinationInfo, UpstreamKind, destination_info};
 use crate::upstream::cluster::ClusterSpec;
@@ -191,8 +194,11 @@ fn translate_service(
         let category = Category::Endpoints;
         report_unusable(spec.name, &service.source, category, reason, &mut report);
     }
+    let (upstreams, policies) = (&input.view.upstreams, spec.policy_source);
+    locality::report_untagged_endpoints(upstreams, spec.destination, policies, &mut report);
     let cluster = service::cluster(input, spec, service, &mut report);
     let tls = service.tls.as_deref();
+    report_tls_options(tls.and_then(|tls| tls.options.as_ref()), &mut report);
     ClusterParts {
         endpoints: cluster.is_some().then_some(endpoints),
         cluster,

@@ -12,7 +12,7 @@ use torii_proto::torii::status::v1::Severity;
 use torii_resource::hostname::specificity;
 
 use super::port::{is_http, is_udp, port_name};
-use super::{ApiInput, Secrets, certificate, stream, trust_bundle};
+use super::{ApiInput, Secrets, certificate, report_tls_options, stream, trust_bundle};
 use crate::policy::{fault_injection, rate_limit, timeout};
 use crate::tls::listener_mismatch;
 
@@ -39,12 +39,13 @@ pub(super) fn have_changed(before: ApiInput<'_>, after: ApiInput<'_>) -> bool {
             hostname,
             certificates,
             client_validation,
+            tls_options,
             routes,
         } = before;
         (source, name) == (&after.source, &after.name)
             && (port, protocol) == (&after.port, &after.protocol)
             && (hostname, certificates) == (&after.hostname, &after.certificates)
-            && *client_validation == after.client_validation
+            && (client_validation, tls_options) == (&after.client_validation, &after.tls_options)
             && (is_http(after) || routes.diff(&after.routes).next().is_none())
     };
     let (old, new) = (&before.gateway.listeners, &after.gateway.listeners);
@@ -64,6 +65,9 @@ impl TranslatedPorts {
             port.or_default().push((index, listener));
         }
         let (mut ports, mut report) = (Self::default(), Diagnostics::default());
+        for listener in &input.gateway.listeners {
+            report_tls_options(listener.tls_options.as_ref(), &mut report);
+        }
         let listeners = by_port
             .values()
             .filter_map(|port| ports.add_port(input, port, &mut report));

@@ -4,9 +4,9 @@
 use torii_index::{GatewayGroupView, IndexedRoute, MeshSettings};
 use torii_ir::{DiagnosticLocation, Diagnostics};
 use torii_proto::kuma::mesh::v1alpha1::mesh_gateway::Listener;
-use torii_proto::kuma::mesh::v1alpha1::mesh_gateway::listener::Protocol;
 use torii_proto::torii::status::v1::{Category, Severity};
 use torii_resource::gateway_warnings::{GatewayBinding, ListenerBinding};
+use torii_resource::ignored_fields::MESH_METRICS;
 use torii_resource::kinds::{self, TrafficLog, TrafficRoute, VirtualOutbound};
 use torii_resource::policy::Policy;
 use torii_resource::tags::{ANY, SERVICE, Tags, match_rank};
@@ -179,20 +179,18 @@ pub(crate) fn report_route(view: &GatewayGroupView, name: &str, report: &mut Dia
     for listener in &view.listeners {
         let routes = &listener.routes;
         if let Ok(index) = routes.binary_search_by(|route| (*route.name).cmp(name)) {
-            let route = &routes[index];
-            let http = matches!(listener.spec.protocol(), Protocol::Http | Protocol::Https);
             let hostname = hostname::normalize(&listener.spec.hostname);
-            let attachment = found.get_or_insert_with(|| Attachment::new(route));
-            if http == route.http().is_some() {
-                attachment.protocol_matches = true;
-                attachment.unmatched.retain(|(_, route_hostname)| {
-                    let is_disjoint = |hostname: &String| {
-                        !hostname::covers(route_hostname, hostname)
-                            && !hostname::covers(hostname, route_hostname)
-                    };
-                    hostname.as_ref().is_some_and(is_disjoint)
-                });
-            }
+            let attachment = found.get_or_insert_with(|| Attachment::new(&routes[index]));
+            attachment.protocol_matches = true;
+            attachment.unmatched.retain(|(_, route_hostname)| {
+                let is_disjoint = |hostname: &String| {
+                    !hostname::covers(route_hostname, hostname)
+                        && !hostname::covers(hostname, route_hostname)
+                };
+                hostname.as_ref().is_some_and(is_disjoint)
+            });
+        } else if let Some(route) = listener.mismatched_routes.get(name) {
+            found.get_or_insert_with(|| Attachment::new(route));
         }
     }
     if let Some(Attachment {
@@ -271,6 +269,5 @@ fn report_mesh(mesh: &MeshSettings, report: &mut Diagnostics) {
         xds_name: "all resources",
         resource: &ResourceKey::of::<kinds::Mesh>("", &mesh.name),
     };
-    let reason = "has no effect: use a MeshMetric to open a metrics port";
-    report.note(location, "metrics.backends", reason);
+    report.note(location, MESH_METRICS.path, MESH_METRICS.reason);
 }

@@ -48,6 +48,7 @@ fn group_hosts(
                     (*hostname).to_owned(),
                 )])),
                 routes: routes.to_vec(),
+                mismatched_routes: imbl::OrdMap::new(),
             };
             ((*hostname).to_owned(), view)
         })

@@ -98,17 +98,37 @@ fn report_missing_tags(merged: &MergedStrategy<'_>, proxy: &[&Tags], report: &mu
         .map(|tag| &tag.key)
     {
         if proxy.iter().all(|tags| !tags.contains_key(key)) {
-            let origin = merged.origin("localityAwareness.localZone.affinityTags");
-            let location = DiagnosticLocation {
-                xds_name: "all clusters",
-                resource: &origin.policy.key,
-            };
             let reason = format!(
                 "'{key}' has no effect on a proxy without that tag, even if its Dataplane has such a label: add the tag"
             );
-            report.note(location, origin.field, reason);
+            report_affinity(merged, reason, report);
         }
     }
+}
+
+/// Warns about the affinity tags for a Kubernetes Service, whose endpoints have no tags.
+pub(crate) fn report_untagged_endpoints(
+    view: &UpstreamView,
+    destination: &Tags,
+    source: PolicySource<'_>,
+    report: &mut Diagnostics,
+) {
+    let merged = source
+        .matched()
+        .to::<MeshLoadBalancingStrategy>(view.destination(destination), &[]);
+    if let Some(merged) = merged.filter(|merged| has_affinity(&merged.conf)) {
+        let reason = "has no effect on a backend of kind Service, whose endpoints have no tags: use a backend of kind MeshService";
+        report_affinity(&merged, reason.to_owned(), report);
+    }
+}
+
+fn report_affinity(merged: &MergedStrategy<'_>, reason: String, report: &mut Diagnostics) {
+    let origin = merged.origin("localityAwareness.localZone.affinityTags");
+    let location = DiagnosticLocation {
+        xds_name: "all clusters",
+        resource: &origin.policy.key,
+    };
+    report.note(location, origin.field, reason);
 }
 
 /// Orders and filters the endpoints of a zone egress in other zones. It serves all clients, so only

@@ -568,9 +568,6 @@ sections:
     given: {listener: {protocol: TCP}, routes: [{on_other: true, prefix: /own}]}
     expect: {reports: [no selected listener has a matching protocol], may_report: [the listener is not served]}
     differs:
-      MeshGatewayRoute:
-        reason: The route does not attach, and the zone reports only a listener without a route.
-        expect: {reports: [the listener is not served]}
       HTTPRoute:
         reason: The route is not accepted.
         expect: {reports: [Accepted=False]}
@@ -643,8 +640,8 @@ sections:
     expect: {reports: ["'rack' has no effect on a proxy without that tag"]}
     differs:
       HTTPRoute:
-        reason: The endpoints of a Kubernetes Service have no tags, so affinity never applies to them.
-        expect: {}
+        reason: The endpoints of a Kubernetes Service have no tags, so every affinity tag is reported.
+        expect: {reports: ['affinityTags: has no effect on a backend of kind Service']}
   - name: Such an affinity tag is reported if the backend is a mesh service.
     given:
       routes: [{backends: [{service: $APP}]}]
@@ -657,7 +654,7 @@ sections:
     expect: {reports: ['appendModifications[0]']}
   - name: Metrics backends in the Mesh are reported.
     given: {resources: [{type: Mesh, name: default, metrics: {enabledBackend: prometheus, backends: [{name: prometheus, type: prometheus}]}}]}
-    expect: {reports: ['metrics.backends: has no effect']}
+    expect: {reports: ['metrics: has no effect']}
 
 not_compared:
   'Limits: Client connections': The proxy's bootstrap sets it, which does not depend on routes.
