@@ -129,7 +129,7 @@ fmt:
 
 docs:
 	TORII_WRITE_PAGES=1 $(CARGO) test -p torii-cli --test docs reference::
-	TORII_WRITE_PAGES=1 $(CARGO) test -p torii-pipeline --test render feature_matrix
+	TORII_WRITE_PAGES=1 $(CARGO) test -p torii-pipeline --test render -- feature_matrix ignored_fields
 	TORII_WRITE_PAGES=1 $(CARGO) test -p torii-kube -p torii-workspace-hack --test reference
 	.ci/tool mdbook build
 

@@ -5,6 +5,8 @@
 //! unknown fields. Validation is left to the webhook and the control plane, because tightening a
 //! schema makes existing objects that violate it impossible to delete (kubernetes §D).
 
+#[cfg(test)]
+pub(crate) mod fields;
 mod group;
 pub(crate) mod schema;
 #[cfg(test)]

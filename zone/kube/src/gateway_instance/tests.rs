@@ -114,6 +114,15 @@ fn example_instance_renders_deployment_and_service() {
 }
 
 #[test]
+fn every_field_changes_deployment_or_service() {
+    crate::crds::fields::assert_all_have_effect(GatewayInstance::KIND, |mut spec| {
+        spec["tags"]["kuma.io/service"] = "edge-gateway".into();
+        let desired = desired_for(&instance(spec, json!({})), &ObservedInstance::default());
+        json!([desired.deployment.unwrap(), desired.service.unwrap()])
+    });
+}
+
+#[test]
 fn deployment_does_not_depend_on_annotation_order() {
     let annotations =
         json!({ "kuma.io/sidecar-env-vars": "B=2;A=1", "kuma.io/sidecar-proxy-concurrency": "3" });

@@ -77,6 +77,17 @@ fn names_are_valid_for_services_and_distinct() {
 }
 
 #[test]
+fn every_parameter_changes_deployment_or_service() {
+    let definition = gateway("edge", json!({}));
+    crate::crds::fields::assert_all_have_effect("GatewayParameters", |spec| {
+        let parameters = GatewayParameters::new("edge", serde_json::from_value(spec).unwrap());
+        let desired = DesiredGateway::new(&definition, Ok(parameters)).unwrap();
+        let objects = objects(&desired, &ObservedInstance::default());
+        json!([objects.deployment, objects.service])
+    });
+}
+
+#[test]
 fn objects_have_ports_and_infrastructure_metadata() {
     let labels = json!({ "team": "web", "torii.io/deployment": "other" });
     let infrastructure = json!({ "labels": labels, "annotations": { "note": "x" } });

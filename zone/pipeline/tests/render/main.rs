@@ -14,6 +14,7 @@ mod conformance;
 mod ecds;
 mod egress;
 mod envoy;
+mod fields;
 mod gateway_api_routes;
 mod gateway_api_updates;
 mod golden;

@@ -1,0 +1,65 @@
+# The fields whose effect `../render/fields.rs` cannot observe. A path covers the fields below it.
+#
+# `read_by` quotes the code that reads a field, and the test checks the quotation. `describes` is for a field that asks for no behavior,
+# so that a warning would only be noise.
+
+- kinds: [Dataplane, ZoneEgress, ZoneIngress]
+  fields: [networking.admin.port]
+  read_by: {zone/src/proxies/bootstrap/handler.rs: 'admin_port: admin_port(networking.admin.as_ref())'}
+- kinds: [Gateway]
+  fields: [spec.addresses]
+  read_by: {zone/kube/src/gateway_provisioner/desired.rs: requested_addresses(&definition.spec.addresses)}
+- kinds: [Gateway]
+  fields: [spec.infrastructure.annotations, spec.infrastructure.labels]
+  read_by: {zone/kube/src/gateway_provisioner/desired.rs: "annotations: infrastructure.annotations,\n            labels: infrastructure.labels"}
+- kinds: [Gateway]
+  fields: [spec.infrastructure.parametersRef]
+  read_by: {zone/kube/src/gateway_provisioner/parameters.rs: infrastructure.parameters_ref.as_ref()}
+- kinds: [GlobalSecret]
+  fields: [data]
+  read_by: {common/auth/src/keyring.rs: secret.data}
+- kinds: [KubernetesService]
+  fields: [spec.meshServices]
+  read_by: {zone/src/reconcilers/mesh_services/index.rs: spec.mesh_services}
+- kinds: [Mesh]
+  fields: [mtls.skipValidation]
+  read_by: {global/src/admission/mesh_ca.rs: mtls.skip_validation}
+- kinds: [Zone]
+  fields: [enabled]
+  read_by: {global/src/zones/ingress_filter.rs: zone.enabled}
+
+# Validation ties these to another field, so no edit of one alone is both accepted and different.
+- kinds: [BackendTLSPolicy]
+  fields: [spec.validation.wellKnownCACertificates]
+  read_by: {zone/gateway-api/src/backend_tls.rs: well_known_ca_certificates}
+- kinds: [Mesh]
+  fields: ['mtls.backends[].name']
+  read_by: {common/resource/src/mesh_ca.rs: backend.name == mtls.enabled_backend}
+- kinds: [MeshFaultInjection, MeshTrafficPermission]
+  fields: ['spec.from[].targetRef.kind']
+  read_by: {zone/translate/src/policy/enforcement.rs: target.kind}
+
+- kinds: [Dataplane]
+  fields: ['networking.inbound[].serviceProbe.tcp']
+  describes: The only type of probe. It has no fields.
+- kinds: [MeshExternalService]
+  fields: [spec.match.type]
+  describes: The only type of match.
+- kinds: [MeshGateway]
+  fields: ['conf.listeners[].tls.options']
+  describes: Nothing. It has no fields.
+- kinds: [MeshLoadBalancingStrategy]
+  fields: ['spec.to[].default.loadBalancer.random', 'spec.to[].default.loadBalancer.roundRobin']
+  describes: The algorithm that `type` selects. They have no fields.
+- kinds: [TrafficRoute]
+  fields: [conf.loadBalancer.roundRobin]
+  describes: The default algorithm. It has no fields.
+- kinds: [ProxyTemplate]
+  fields: ['conf.resources[].name', 'conf.resources[].version']
+  describes: The entry. Kuma requires both, and the Envoy resource has its own name.
+- kinds: [GatewayClass]
+  fields: [spec.description]
+  describes: The class, for people.
+- kinds: [GRPCRoute, HTTPRoute, TCPRoute, TLSRoute, UDPRoute]
+  fields: ['spec.rules[].name']
+  describes: The rule, for people.
