@@ -288,9 +288,12 @@ mod tests {
         let read = || log.record(AuditEvent::new(EventKind::SecretRead));
         assert_eq!(read().await, Err(AuditUnavailable));
         assert!(log.warning().unwrap().contains("No such file"));
+        // Leave room for two of the three events.
+        let capacity = &log.0.as_ref().unwrap().capacity;
+        capacity.forget_permits(QUEUE_BYTES - 3000);
         let large = AuditEvent {
             caller: Caller {
-                user: Some("u".repeat(QUEUE_BYTES / 3)),
+                user: Some("u".repeat(1000)),
                 ..Caller::default()
             },
             ..AuditEvent::new(EventKind::Write)
