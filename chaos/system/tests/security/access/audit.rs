@@ -352,9 +352,11 @@ async fn unwritable_log_withholds_secrets_but_not_writes_or_sync() {
         assert!(!String::from_utf8_lossy(&line).contains(SECRET_DATA));
     }
     deployment
-        .apply_and_wait("{type: Mesh, name: synced}")
+        .apply("{type: Mesh, name: synced}")
         .await
         .unwrap();
+    let in_zone = ApiClient::connect(&zone.port, Some(&token)).await;
+    in_zone.wait_for("/meshes", "synced").await;
 
     for server in [&global, &zone] {
         fs::remove_file(&server.file).unwrap();

@@ -6,6 +6,7 @@ use std::time::Duration;
 use http::{HeaderMap, Method};
 use http_body_util::BodyExt as _;
 use hyper::body::Incoming;
+use torii_local::wait_until;
 use torii_resource::http_path::encode_segment;
 use torii_system_tests::raw_client::{Http2Client, Port, full_body};
 use torii_system_tests::support::DEADLINE;
@@ -80,6 +81,19 @@ impl ApiClient {
 
     pub(super) async fn get(&self, path: &str) -> Reply {
         self.send(&Method::GET, path, "").await
+    }
+
+    /// Reads `path` until its response contains `text`, and returns that response.
+    pub(super) async fn wait_for(&self, path: &str, text: &str) -> String {
+        let read = || async {
+            let response = self.get(path).await.text;
+            if response.contains(text) {
+                Ok(response)
+            } else {
+                Err(response)
+            }
+        };
+        wait_until(path, DEADLINE, read).await.unwrap()
     }
 
     /// Submits a form of the console, with the session's CSRF token.

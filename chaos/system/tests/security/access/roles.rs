@@ -10,9 +10,9 @@ use std::collections::BTreeSet;
 use futures::{StreamExt as _, stream};
 use http::Method;
 use serde_json::Value;
-use torii_local::{LocalDeployment, wait_until};
+use torii_local::LocalDeployment;
 use torii_system_tests::raw_client::Port;
-use torii_system_tests::support::{DEADLINE, without_envoy};
+use torii_system_tests::support::without_envoy;
 
 use super::callers::{ZONE, context_token};
 use super::client::{ApiClient, Reply};
@@ -78,18 +78,9 @@ async fn populate(deployment: &LocalDeployment, ports: &Ports, admins: &[ApiClie
                 .unwrap();
         }
     }
-    let shows_rival = async |client: &ApiClient, path: &str| {
-        let read = || async {
-            let text = client.get(path).await.text;
-            if text.contains("rival-route") {
-                Ok(text)
-            } else {
-                Err(text)
-            }
-        };
-        wait_until(path, DEADLINE, read).await.unwrap()
-    };
-    let routes = shows_rival(zone, "/torii/proxies/default/shared-1/routes").await;
+    let routes = zone
+        .wait_for("/torii/proxies/default/shared-1/routes", "rival-route")
+        .await;
     let routes: Value = serde_json::from_str(&routes).unwrap();
     let generate = ["generate", "dataplane-token", "--dataplane-file", "-"];
     let token = deployment.torii(&generate, GATEWAY).await.unwrap();
@@ -101,7 +92,7 @@ async fn populate(deployment: &LocalDeployment, ports: &Ports, admins: &[ApiClie
         );
     }
     for path in ["/torii/traffic?level=route", "/torii/status"] {
-        shows_rival(global, path).await;
+        global.wait_for(path, "rival-route").await;
     }
     revision
 }
@@ -230,20 +221,13 @@ async fn each_role_gets_only_its_operations_and_nothing_of_other_team() {
             "anonymous" => None,
             _ => Some(deployment.torii(&generate, "").await.unwrap()),
         };
-        let checks = servers.iter().zip(&cases).map(|((server, port), cases)| {
-            let token = token.as_deref();
-            async move {
-                let user = User::connect(role, port, token).await;
-                let checks = stream::iter(cases).map(|case| user.check(case));
-                let failures = checks.buffered(CONCURRENCY).concat().await;
-                Vec::from_iter(
-                    failures
-                        .iter()
-                        .map(|failure| format!("{server}: {failure}")),
-                )
-            }
-        });
-        failures.extend(futures::future::join_all(checks).await.concat());
+        // The zone comes last, because an admin's request there makes it reconnect.
+        for ((server, port), cases) in servers.iter().zip(&cases) {
+            let user = User::connect(role, port, token.as_deref()).await;
+            let checks = stream::iter(cases).map(|case| user.check(case));
+            let found = checks.buffered(CONCURRENCY).concat().await;
+            failures.extend(found.iter().map(|failure| format!("{server}: {failure}")));
+        }
     }
     assert!(
         failures.is_empty(),

@@ -1,15 +1,15 @@
 //! What a gateway's token can do to the traffic counters.
 
-use http_body_util::BodyExt as _;
 use prost::Message as _;
-use torii_local::{LocalDeployment, wait_until};
+use torii_local::LocalDeployment;
 use torii_proto::torii::traffic::v1::{Counts, ProxySeries, ProxyTrafficReport};
 use torii_system_tests::raw_client::{Port, full_body, grpc_frame};
-use torii_system_tests::support::{DEADLINE, without_envoy};
+use torii_system_tests::support::without_envoy;
 
 use super::Ports;
-use super::callers::ZONE;
-use super::endpoints::{PROXY_TRAFFIC, ServerPort};
+use super::callers::{ZONE, context_token};
+use super::client::ApiClient;
+use super::endpoints::{PROXY_TRAFFIC, ServerPort, Transport};
 use super::requests::first_message;
 
 const GATEWAY: &str = "{type: Dataplane, mesh: default, name: reporter, networking: {address: 10.0.0.1, \
@@ -54,10 +54,7 @@ async fn unserved_names_count_as_other_and_bad_reports_get_error() {
     let deployment = LocalDeployment::start(without_envoy().nodes(1).zones(&[ZONE])).await;
     let deployment = deployment.unwrap();
     let resources = [torii_local::gateway(), torii_local::route()];
-    deployment
-        .apply_and_wait(&resources.join("---\n"))
-        .await
-        .unwrap();
+    deployment.apply(&resources.join("---\n")).await.unwrap();
     let apply = deployment.torii_in(ZONE, &["apply", "-f", "-"], GATEWAY);
     apply.await.unwrap();
     let generate = ["generate", "dataplane-token", "--dataplane-file", "-"];
@@ -65,15 +62,12 @@ async fn unserved_names_count_as_other_and_bad_reports_get_error() {
 
     let ports = Ports::new(&deployment);
     let status = async |frame: &[u8]| send(&ports, &token, "reporter", frame).await;
-    // The engine may not know the Dataplane yet.
-    wait_until("a report is accepted", DEADLINE, || async {
-        let code = status(&report(ROUTE, SERVICE, 3)).await;
-        (code == Some(0))
-            .then_some(())
-            .ok_or_else(|| format!("{code:?}"))
-    })
-    .await
-    .unwrap();
+    let admin = context_token(&deployment.layout().zone_context(ZONE));
+    let zone = ports.port(ServerPort::Zone(Transport::Secure));
+    let zone = ApiClient::connect(&zone, Some(&admin)).await;
+    zone.wait_for("/torii/proxies/default/reporter/routes", ROUTE)
+        .await;
+    assert_eq!(status(&report(ROUTE, SERVICE, 3)).await, Some(0));
     let forged = report("\u{1b}[31mforged", "\u{1b}[31mforged", 5);
     assert_eq!(status(&forged).await, Some(0));
     assert_eq!(status(&report(ROUTE, SERVICE, u64::MAX)).await, Some(3));
@@ -88,12 +82,8 @@ async fn unserved_names_count_as_other_and_bad_reports_get_error() {
         "too large"
     );
 
-    let diagnostics = Port::plain((ports.zone, 5680).into());
-    let connection = diagnostics.connect().await.unwrap();
-    let request = connection.request(&http::Method::GET, "/metrics");
-    let response = connection.send(request.body(full_body("")).unwrap()).await;
-    let metrics = response.unwrap().into_body().collect().await.unwrap();
-    let metrics = String::from_utf8(metrics.to_bytes().into()).unwrap();
+    let diagnostics = ApiClient::connect(&Port::plain((ports.zone, 5680).into()), None).await;
+    let metrics = diagnostics.get("/metrics").await.text;
     let counted = metrics.lines().filter(|line| {
         line.starts_with("torii_gateway_requests_total") && line.contains("\"success\"")
     });

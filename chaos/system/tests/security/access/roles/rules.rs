@@ -5,7 +5,7 @@ use std::path::Path;
 
 use http::Method;
 use serde_json::json;
-use torii_resource::registry::KINDS;
+use torii_resource::registry::{KINDS, by_name};
 use torii_resource::{Access, Descriptor, Scope};
 
 /// The kinds that the role `route-editor` is meant to write.
@@ -114,9 +114,13 @@ impl Rules {
             let (mut path, mut body) = (case.path.clone(), case.body.clone());
             if let Some((kind, _)) = of_kind.filter(|_| path.starts_with('<')) {
                 path = template.to_owned();
+                // A document must parse before it can be denied.
                 let mut document = json!({"type": kind.name, "name": "no-such.other"});
                 if kind.scope == Scope::Mesh {
                     document["mesh"] = "default".into();
+                }
+                if by_name(kind.name).unwrap().has_spec_field() {
+                    document["spec"] = json!({});
                 }
                 body = document.to_string();
             }

@@ -10,7 +10,7 @@ networking:
 ---
 apiVersion: gateway.networking.k8s.io/v1
 kind: HTTPRoute
-metadata: { name: rival-local, namespace: rival }
+metadata: { name: rival-local, namespace: rival, labels: { project: classified } }
 spec:
   parentRefs: [{ name: shared, namespace: infra }]
   hostnames: [theirhost.example.com]
