@@ -258,8 +258,8 @@ describe("single sign-on", () => {
     await Promise.all(Array.from({ length: 30 }, () => post(GLOBAL, "", { provider: "github", grant: { idToken } })));
     assert.ok(provider.keyRequests - requests <= 1 + (Date.now() - start) / 1000);
     assert.equal((await post(GLOBAL, "", { grant: { idToken: "x".repeat(40000) } })).code, 400);
-    let sent = 0;
-    while ((await post(GLOBAL, "", {})).code !== 429) assert.ok(sent++ < 1000);
+    const burst = () => Promise.all(Array.from({ length: 50 }, () => post(GLOBAL, "", {})));
+    await waitUntil("requests are limited", async () => (await burst()).some(({ code }) => code === 429));
     await as("kim", ["get", "meshes"]);
   });
 
