@@ -362,8 +362,8 @@ impl TargetRefKind for MeshLoadBalancingStrategy {
 
     const GATEWAY_TARGET_SYSTEM_ONLY: bool = false;
 
-    fn check_producer(_: &Self::Spec, _: &str) -> Violations {
-        Violations::new()
+    fn check_producer(spec: &Self::Spec, _: &str) -> Violations {
+        check_spec(|checker| checker.defaults("to", &spec.to, validate::producer))
     }
 
     fn unusable_values(spec: &Self::Spec) -> Violations {

@@ -287,3 +287,25 @@ pub(super) fn deprecations(conf: &Conf, checker: &mut FieldChecker<'_>) {
         checker.reject_if(policy.input == HashPolicyInput::SourceIp, "type", reason);
     });
 }
+
+/// Rejects a hash table that could use up the memory of another namespace's proxy. The largest ring
+/// takes more than 100 MB for each cluster.
+pub(super) fn producer(conf: &Conf, checker: &mut FieldChecker<'_>) {
+    /// The default size of a Maglev table.
+    const MAX_ENTRIES: u32 = 65_537;
+    let balancer = conf.load_balancer.as_ref();
+    let ring = balancer.and_then(|balancer| balancer.ring_hash.as_ref()?.min_ring_size);
+    let table = balancer.and_then(|balancer| balancer.maglev.as_ref()?.table_size);
+    let reason =
+        "must be at most 65537, because the table uses the memory of other namespaces' proxies";
+    checker.reject_if(
+        ring > Some(MAX_ENTRIES),
+        "loadBalancer.ringHash.minRingSize",
+        reason,
+    );
+    checker.reject_if(
+        table > Some(MAX_ENTRIES),
+        "loadBalancer.maglev.tableSize",
+        reason,
+    );
+}

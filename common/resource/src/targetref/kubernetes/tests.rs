@@ -50,6 +50,8 @@ fn policy_is_rejected_unless_it_can_apply_to_its_target() {
         ("MeshAccessLog", route, to("Mesh", "backends: []"), "only the top-level targetRef"),
         ("MeshCircuitBreaker", listener, to("Mesh", "connectionLimits: {maxRetries: 1}"), "spec.targetRef.sectionName"),
         ("MeshLoadBalancingStrategy", gateway, to("Service, name: app", "loadBalancer: {type: Random}"), ""),
+        ("MeshLoadBalancingStrategy", shared, to("Service, name: app", "loadBalancer: {type: RingHash, ringHash: {minRingSize: 65538}}"), "minRingSize"),
+        ("MeshHealthCheck", shared, to("Service, name: app", "interval: 99ms, http: {}"), "spec.to[0].default.interval"),
         ("MeshTCPRoute", gateway, "to: []".to_owned(), "only the routes of Gateway API"),
     ];
     for (kind, target, rest, expected) in cases {
