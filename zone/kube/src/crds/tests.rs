@@ -94,3 +94,35 @@ fn chart_crds_are_up_to_date() {
         "the chart's CRDs are out of date. Run `torii-kube crds > deploy/helm/torii/files/crds.yaml`"
     );
 }
+
+#[test]
+fn tenant_role_has_exactly_kinds_that_are_safe() {
+    use std::collections::BTreeMap;
+
+    use torii_resource::{gateway_api, registry};
+
+    let chart = include_str!("../../../../deploy/helm/torii/files/tenant-kinds.yaml");
+    let listed: BTreeMap<String, Vec<String>> = serde_saphyr::from_str(chart).unwrap();
+    let mut safe: BTreeMap<String, Vec<String>> = BTreeMap::new();
+    for kind in registry::KINDS
+        .iter()
+        .filter(|kind| kind.is_safe_for_tenants())
+    {
+        let name = kind.descriptor.name;
+        let (group, plural) = if gateway_api::KINDS.contains(&name) {
+            (gateway_api::GROUP, kind.descriptor.plural.into())
+        } else if super::kinds().any(|custom| custom.name == name) {
+            (
+                super::GROUP,
+                crd_for(name)["spec"]["names"]["plural"].clone(),
+            )
+        } else {
+            // Core objects stand for the kind.
+            continue;
+        };
+        let plural = plural.as_str().unwrap().to_owned();
+        safe.entry(group.to_owned()).or_default().push(plural);
+    }
+    safe.values_mut().for_each(|plurals| plurals.sort());
+    assert_eq!(listed, safe);
+}
