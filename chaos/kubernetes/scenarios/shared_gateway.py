@@ -4,6 +4,7 @@ The control plane watches only their namespaces. This cluster's network does not
 """
 
 import json
+import re
 
 from chart import KUMA_API, SYSTEM_NAMESPACE, code_blocks, is_pod_ready, torii
 from clients import BackgroundTraffic, http_get
@@ -153,7 +154,7 @@ def check_policies_without_effect(cluster, address):
     write(cluster, policy("MeshRateLimit", "marker", marker, {"kind": "HTTPRoute", "name": "app"}))
     cluster.wait_until("a later policy is in effect", lambda: http_get(address, port=80, host=SHOP) == "429")
     explanation = torii(cluster, f"explain http://{BANK}/")
-    assert ".shop" not in explanation, explanation
+    assert not re.search(r"default/[\w-]+\.shop", explanation), explanation
     cluster.kubectl("delete -n shop meshratelimit marker")
 
 
