@@ -180,7 +180,7 @@ fn described_target<'a>(
     }
     // The key of a Gateway API object has given both already.
     if key.is_none_or(|key| !gateway_api::is_kind(key.kind.as_str())) {
-        target.name = query.name.as_deref().or(Some("*"));
+        target.name = query.name.as_deref().or_else(|| key.map(|_| "*"));
         target.namespace = query.namespace.as_deref();
     }
     target.zone = match mode {
@@ -206,7 +206,10 @@ fn subject(request: &AuthenticatedRequest) -> Result<Identity, Problem> {
     }
     let groups = groups.iter().flat_map(|groups| groups.split(','));
     let groups = groups.filter(|group| !group.is_empty()).map(str::to_owned);
-    Ok(Identity::user(user.unwrap_or_default(), groups.collect()))
+    Ok(Identity::user(
+        user.unwrap_or_else(|| "(unnamed)".to_owned()),
+        groups.collect(),
+    ))
 }
 
 fn parse_query<T: DeserializeOwned>(request: &AuthenticatedRequest) -> Result<T, Problem> {

@@ -47,6 +47,8 @@ pub struct Target<'a> {
     /// The tags to which a dataplane token is limited.
     pub token_tags: Option<&'a BTreeMap<String, Vec<String>>>,
     spec: Option<&'a [u8]>,
+    /// Replaces the hostnames of `spec`.
+    given_hostnames: Option<Hostnames>,
     hostnames: OnceCell<Hostnames>,
     fields: OnceCell<Value>,
 }
@@ -121,7 +123,7 @@ impl<'a> Target<'a> {
     #[must_use]
     pub fn with_hostnames(self, hostnames: Hostnames) -> Self {
         Self {
-            hostnames: hostnames.into(),
+            given_hostnames: Some(hostnames),
             ..self
         }
     }
@@ -173,6 +175,9 @@ impl<'a> Target<'a> {
     }
 
     pub(super) fn hostnames(&self) -> &Hostnames {
+        if let Some(given) = &self.given_hostnames {
+            return given;
+        }
         let spec = self.spec.unwrap_or_default();
         self.hostnames
             .get_or_init(|| served_hostnames::declared(self.kind_name(), spec))
@@ -206,10 +211,12 @@ impl<'a> Target<'a> {
                 let _ = write!(text, ", {field} {}", value.escape_debug());
             }
         }
-        if self.spec.is_some() || self.hostnames.get().is_some() {
+        if self.spec.is_some() || self.given_hostnames.is_some() {
             for hostname in self.hostnames().iter().take(16) {
                 let _ = write!(text, ", hostname {hostname}");
             }
+        } else if self.name.is_some() && served_hostnames::applies_to(self.kind_name()) {
+            text.push_str(", and all of its hostnames");
         }
         text
     }

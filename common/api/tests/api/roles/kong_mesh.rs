@@ -78,7 +78,7 @@ async fn both_formats_are_accepted_and_unsupported_limits_are_rejected() {
     assert_eq!(stored.json()["rules"], rules);
     assert_eq!(
         admin.apply(stored.text()).await.json()["documents"][0]["outcome"],
-        "unchanged"
+        "Unchanged"
     );
 
     let role = |rule: &str| format!("{{type: AccessRole, name: r, rules: [{rule}]}}");

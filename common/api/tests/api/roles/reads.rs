@@ -114,7 +114,7 @@ async fn dry_run_needs_only_read_access_and_reveals_nothing_else() {
     let changed = http_route("b.shop", "shop.example.com").replace("80", "81");
     assert_eq!(
         ci.dry_run(&changed).await.json()["documents"][0]["outcome"],
-        "updated"
+        "Updated"
     );
     ci.is_denied(&changed).await;
     for document in [&*http_route("a.blog", "shop.example.com"), secret] {
