@@ -6,7 +6,7 @@ use clap::{Args, ValueEnum};
 use jiff::Timestamp;
 use serde_json::{Value, json};
 use torii_resource::kind::Descriptor;
-use torii_resource::kinds::Mesh;
+use torii_resource::kinds::{Mesh, access_role};
 use torii_resource::labels::LabelSelector;
 use torii_resource::{Kind as _, ResourceKey};
 
@@ -259,6 +259,11 @@ impl Get {
         let multiple_kinds = found.len() > 1;
         let mut first = true;
         for (kind, resources) in found {
+            if access_role::is_kind(kind.name) && *target != GetTarget::All {
+                print_stderr(
+                    "not listed unless you replace them: the shipped roles viewer, route-editor and admin, and the binding default",
+                );
+            }
             if resources.is_empty() {
                 if *target != GetTarget::All {
                     print_stderr(&format!("no {} found", plural(kind)));

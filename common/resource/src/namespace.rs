@@ -131,7 +131,7 @@ pub fn confining_namespace<'a>(
     spec: &[u8],
 ) -> Option<&'a str> {
     let (name, namespace) = key.name.rsplit_once('.')?;
-    if !kind.descriptor.is_json() || labels.get(label::NAMESPACE) != Some(namespace) {
+    if !kind.is_safe_for_tenants() || labels.get(label::NAMESPACE) != Some(namespace) {
         return None;
     }
     let given = BTreeMap::from(labels);

@@ -148,16 +148,16 @@ fn resource_key(
         return Ok(None);
     }
     let kind = query.kind.as_deref().and_then(registry::by_any_name);
-    let kind = &kind
-        .ok_or_else(|| invalid("kind", format!("must be a kind, which {verb} requires")))?
-        .descriptor;
+    let entry =
+        kind.ok_or_else(|| invalid("kind", format!("must be a kind, which {verb} requires")))?;
+    let kind = &entry.descriptor;
     let mesh = match kind.scope {
         Scope::Mesh => query.mesh.as_deref().unwrap_or("*"),
         Scope::Global => "",
     };
     let name = query.name.as_deref().unwrap_or("*");
     let name = match &query.namespace {
-        Some(_) if !kind.namespaced || !kind.is_json() && verb != AccessVerb::Read => {
+        Some(_) if !kind.namespaced || !entry.is_safe_for_tenants() && verb != AccessVerb::Read => {
             return Err(invalid(
                 "namespace",
                 format!("does not apply to {}", kind.name),

@@ -116,6 +116,10 @@ impl<'a> Target<'a> {
         if let (Some(kind), Scope::Mesh) = (target.kind, target.scope()) {
             target.set_namespace(namespace::confining_namespace(kind, key, labels, spec));
         }
+        // Such a resource can affect other namespaces, so a rule for its own does not allow it.
+        target.namespace = target
+            .namespace
+            .filter(|_| target.kind.is_some_and(KindEntry::is_safe_for_tenants));
         target
     }
 

@@ -228,7 +228,7 @@ async fn reference_to_secret_requires_its_use() {
 #[tokio::test]
 async fn namespace_label_does_not_put_policy_into_namespace() {
     let fixture = with_teams().await;
-    let rules = "[{access: [CREATE, UPDATE], types: [MeshTimeout], namespaces: [blog]}]";
+    let rules = "[{access: [CREATE, UPDATE], types: [MeshTimeout, MeshMultiZoneService], namespaces: [blog]}]";
     User::admin(&fixture).applies(&role_for("pat", rules)).await;
     let pat = User::new(&fixture, "pat", &[]);
     let spec = "spec: {to: [{targetRef: {kind: Mesh}, default: {idleTimeout: 1s}}]}";
@@ -249,6 +249,9 @@ async fn namespace_label_does_not_put_policy_into_namespace() {
     pat.is_denied(&object("kuma-system")).await;
     pat.is_denied(&object("shop")).await;
     pat.applies(&object("blog")).await;
+    // This kind claims a hostname that all namespaces share.
+    let service = "{apiVersion: kuma.io/v1alpha1, kind: MeshMultiZoneService, metadata: {name: s, namespace: blog}, spec: {selector: {meshService: {matchLabels: {app: a}}}, ports: [{port: 80}]}}";
+    pat.is_denied(service).await;
     pat.applies(&object("blog").replace("1s", "2s")).await;
 }
 
