@@ -103,6 +103,11 @@ pub(crate) fn validate<K: JsonKind>(
         spec: spec.to_vec(),
     };
     let decoded = parse(spec).and_then(|mut fields| {
+        if let Some(path) = walk::list_for_object(schema, &fields) {
+            let mut violations = Violations::new();
+            violations.add(format!("spec{path}"), "must be an object, not a list");
+            return Err(violations);
+        }
         // A misspelled field would silently have no effect. Other unknown fields may come from a
         // newer Kuma, so they only cause warnings.
         for (field, similar) in unknown_fields(schema, &fields) {

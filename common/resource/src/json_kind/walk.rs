@@ -69,6 +69,26 @@ pub(super) fn set_defaults(schema: &Value, value: &mut Value) {
     }
 }
 
+/// Returns the path of the first list in the place of an object.
+///
+/// Serde would assign its items to the fields in order. The checks that look up fields by name, such
+/// as those of roles and namespaces, would then miss values that take effect.
+pub(super) fn list_for_object(schema: &Value, value: &Value) -> Option<String> {
+    match value {
+        Value::Array(_) if properties(schema).is_some() => Some(String::new()),
+        Value::Array(items) => items.iter().enumerate().find_map(|(index, item)| {
+            let path = list_for_object(non_null(schema).get("items")?, item)?;
+            Some(format!("[{index}]{path}"))
+        }),
+        Value::Object(fields) => fields.iter().find_map(|(name, field)| {
+            let known = properties(schema).and_then(|known| known.get(name));
+            let schema = known.or_else(|| non_null(schema).get("additionalProperties"))?;
+            Some(format!(".{name}{}", list_for_object(schema, field)?))
+        }),
+        _ => None,
+    }
+}
+
 /// Returns the paths of the fields that the schema lacks, each with the missing field that it
 /// resembles, if any. The list has at most [`MAX_LISTED`] entries of each sort.
 pub(crate) fn unknown_fields<'a>(

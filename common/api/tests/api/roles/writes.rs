@@ -222,6 +222,12 @@ async fn reference_to_secret_requires_its_use() {
     }
     pat.is_denied(&documents[6].replace(", name: SECRET", ""))
         .await;
+    // A decoder can take a list for the fields of an object, in their order.
+    let positional = documents[2].replace("{secret: SECRET}", "[theirs]");
+    let rejected = pat.apply(&positional).await;
+    assert_eq!(rejected.status, 400, "{}", rejected.text());
+    let field = &rejected.json()["invalid_parameters"][0]["field"];
+    assert_eq!(field, "spec.tls.verification.clientKey");
     assert_eq!(pat.get("/meshes/default/secrets/own-key").await.status, 403);
 }
 
