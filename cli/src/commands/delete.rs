@@ -172,8 +172,12 @@ impl Delete {
                 let key = ResourceKey::new(kind.name, text("mesh"), text("name"));
                 let exemption = if resource["labels"][label::ORIGIN] == foreign_origin {
                     Some("it is a copy from another control plane")
+                } else if *target != GetTarget::All {
+                    None
+                } else if self.scope.namespace.is_some() && !kind.namespaced {
+                    Some("it is in no namespace")
                 } else {
-                    bulk_delete_exemption(&key).filter(|_| *target == GetTarget::All)
+                    bulk_delete_exemption(&key)
                 };
                 match exemption {
                     Some(reason) => {

@@ -39,7 +39,7 @@ pub(super) struct ScopeArgs {
     /// Kubernetes namespace of the resource. Without it, a list has all namespaces, and the name of
     /// a Gateway API object is NAME.NAMESPACE, or NAME in the namespace default
     #[arg(short, long, value_name = "NAMESPACE")]
-    namespace: Option<String>,
+    pub(super) namespace: Option<String>,
 }
 
 impl ResourceArg {

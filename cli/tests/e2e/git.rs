@@ -80,6 +80,10 @@ async fn directory_is_previewed_applied_and_selected() {
         .apply("{type: Mesh, name: m, labels: {torii.io/owner: shop}}")
         .await
         .unwrap();
+    let namespace = "{type: KubernetesNamespace, name: other, labels: {a: b}, spec: {}}";
+    deployment.apply(namespace).await.unwrap();
+    let deleted = torii("delete all -l a=b -n kuma-demo").await.unwrap();
+    assert_eq!(deleted.trim(), "");
     let get = "get all -l torii.io/owner=shop -o name";
     let owned = torii(get).await.unwrap();
     let mut owned = Vec::from_iter(owned.lines());
