@@ -5,14 +5,15 @@
 
 use std::sync::Arc;
 
-use torii_api_types::explain::Explanation;
+use torii_api_types::explain::{Explanation, host_and_port};
 use torii_api_types::status::{
     ProblemCategory, ReportedProblem, ReportedProxy, ReportedProxyType, ReportedZone, Status,
 };
 use torii_auth::{AccessVerb, Identity, Permissions, Target};
 use torii_resource::gateway_api::{self, NamespacedName};
 use torii_resource::kinds::{Dataplane, Zone};
-use torii_resource::{Kind as _, ResourceKey, registry};
+use torii_resource::served_hostnames::Hostnames;
+use torii_resource::{Kind as _, ResourceKey, hostname, registry};
 use torii_store::View;
 
 use crate::api::Api;
@@ -41,6 +42,17 @@ impl ReportFilter {
 
     /// Returns whether the caller may read a resource that `zone` reports under `key`.
     pub(crate) fn shows(&self, key: &ResourceKey, zone: &str) -> bool {
+        self.shows_serving(key, zone, None)
+    }
+
+    /// Like [`Self::shows`], for a resource that is known to serve `hosts`. A zone's own resource can
+    /// have the name of a stored one that belongs to another team.
+    fn shows_serving(&self, key: &ResourceKey, zone: &str, hosts: Option<&Hostnames>) -> bool {
+        let can_read = |target: Target<'_>| {
+            let allows = |target: &Target<'_>| self.permissions.allows(AccessVerb::Read, target);
+            allows(&target)
+                && hosts.is_none_or(|hosts| allows(&target.with_hostnames(hosts.clone())))
+        };
         let kind = key.kind.as_str();
         let original = gateway_api::original_name(kind, &key.name);
         let copy = gateway_api::is_kind(kind).then(|| gateway_api::copy_name(original));
@@ -49,7 +61,7 @@ impl ReportFilter {
             names.filter_map(|name| self.view.get(&ResourceKey::new(kind, &key.mesh, name)));
         let mut stored = stored.map(Arc::as_ref).peekable();
         if stored.peek().is_some() {
-            return stored.all(|resource| self.permissions.can_read(resource));
+            return stored.all(|resource| can_read(Target::read(resource)));
         }
         // Only the zone has the resource, or has it under this name.
         let mut target = Target::key(key);
@@ -57,16 +69,14 @@ impl ReportFilter {
         if let (None, Some((_, namespace))) = (target.namespace, key.name.rsplit_once('.')) {
             target.namespace = Some(namespace);
         }
-        self.permissions.allows(AccessVerb::Read, &target)
+        can_read(target)
     }
 
     /// Returns whether the caller may read the resource with this title, or `None` if the title is not
     /// that of a resource.
     fn shows_title(&self, title: &str, zone: &str) -> Option<bool> {
-        let (kind, name) = title.split_once(' ')?;
-        let (mesh, name) = name.split_once('/').unwrap_or(("", name));
-        registry::by_name(kind)?;
-        Some(kind == Zone::DESCRIPTOR.name || self.shows(&ResourceKey::new(kind, mesh, name), zone))
+        let key = parse_title(title)?;
+        Some(key.kind.as_str() == Zone::DESCRIPTOR.name || self.shows(&key, zone))
     }
 
     /// Filters a status.
@@ -139,8 +149,16 @@ impl ReportFilter {
 
     /// Filters an explanation. Returns `false` unless it is about a route that the caller may read:
     /// the chosen one or, if none matches, a candidate.
-    pub(crate) fn explanation(&self, explanation: &mut Explanation, zone: &str) -> bool {
-        let shows = |title: &str| self.shows_title(title, zone) == Some(true);
+    pub fn explanation(&self, explanation: &mut Explanation, zone: &str) -> bool {
+        let request = &explanation.request;
+        let (host, _) = host_and_port(&request.host);
+        let names = request.server_name.as_deref().into_iter().chain([host]);
+        let hosts: Hostnames = names
+            .map(|name| hostname::normalize(name).unwrap_or_else(|| "*".to_owned()))
+            .collect();
+        let shows = |title: &str| {
+            parse_title(title).is_some_and(|key| self.shows_serving(&key, zone, Some(&hosts)))
+        };
         explanation.route.others.retain(|other| shows(&other.route));
         explanation.listener.others.clear();
         explanation.filter_chain.others.clear();
@@ -152,4 +170,12 @@ impl ReportFilter {
             None => !explanation.route.others.is_empty(),
         }
     }
+}
+
+/// Parses `KIND NAME` or `KIND MESH/NAME`.
+fn parse_title(title: &str) -> Option<ResourceKey> {
+    let (kind, name) = title.split_once(' ')?;
+    let (mesh, name) = name.split_once('/').unwrap_or(("", name));
+    registry::by_name(kind)?;
+    Some(ResourceKey::new(kind, mesh, name))
 }

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use serde_json::{Value, json};
+use torii_api_types::explain::{Explanation, RouteChoice};
 use torii_api_types::status::{ReportedProblem, ReportedZone, Status};
 use torii_auth::Identity;
 use torii_proto::torii::traffic::v1 as traffic;
@@ -271,4 +272,33 @@ async fn access_check_agrees_with_requests() {
         .get("/torii/access?user=bo&groups=team-blog,golf")
         .await;
     assert_eq!(asked.json(), own);
+}
+
+/// The global control plane does not store the routes that are written in a zone.
+#[tokio::test]
+async fn route_with_same_name_does_not_reveal_explanation_of_other_host() {
+    let fixture = with_teams().await;
+    let own = http_route("www.blog", "shop.example.com");
+    User::new(&fixture, "sam", &["team-shop"])
+        .applies(&own)
+        .await;
+    let sam = Identity::user("sam".to_owned(), vec!["team-shop".to_owned()]);
+    let filter = fixture.api.report_filter(&sam).unwrap();
+    for (host, server_name, is_shown) in [
+        ("SHOP.example.com:8080", None, true),
+        ("blog.example.com", None, false),
+        ("shop.example.com", Some("blog.example.com"), false),
+    ] {
+        let mut explanation = Explanation::default();
+        explanation.request.host = host.to_owned();
+        explanation.request.server_name = server_name.map(str::to_owned);
+        explanation.route.chosen = Some(RouteChoice {
+            route: "HTTPRoute www.blog".to_owned(),
+            rule: 0,
+            r#match: 0,
+            condition: String::new(),
+            reason: String::new(),
+        });
+        assert_eq!(filter.explanation(&mut explanation, ""), is_shown, "{host}");
+    }
 }
