@@ -646,7 +646,7 @@ sections:
     given:
       routes: [{backends: [{service: $APP}]}]
       resources: [{type: MeshLoadBalancingStrategy, to: {localityAwareness: {localZone: {affinityTags: [{key: rack}]}}}}]
-    expect: {reports: ["'rack' has no effect on a proxy without that tag"]}
+    expect: {reports: ["'rack' has no effect on a proxy without that tag"], may_report: [has no effect on a backend of kind Service]}
   - name: A patch that matches nothing is reported.
     given:
       resources:
