@@ -14,8 +14,6 @@ pub(crate) mod rules;
 use std::collections::BTreeMap;
 use std::fmt;
 
-use serde::Deserialize as _;
-
 use crate::json_kind::{self, JsonKind as _};
 use crate::kind::Scope;
 use crate::kinds::mesh_multi_zone_service::MeshMultiZoneServiceSpec;
@@ -25,7 +23,7 @@ use crate::labels::{ENV_KUBERNETES, Labels, ORIGIN_GLOBAL};
 use crate::meta::{Resource, ResourceKey, label};
 use crate::registry;
 use crate::registry::KindEntry;
-use crate::targetref::{PolicyRole, TargetKind, TargetRef};
+use crate::targetref::PolicyRole;
 use crate::validation::check_spec;
 use crate::violation::Violations;
 
@@ -202,26 +200,7 @@ pub(crate) fn set_labels(
     if kind.is_target_ref_policy() {
         // Validation reports a malformed spec.
         let fields = json_kind::parse(spec).unwrap_or_default();
-        let target = TargetRef::deserialize(&fields["targetRef"]).unwrap_or_default();
-        if kind.gateway_target_system_only
-            && matches!(
-                target.kind,
-                TargetKind::MeshGateway | TargetKind::MeshHTTPRoute
-            )
-        {
-            let reason = "value is not supported outside the control plane's namespace: name a Gateway or an HTTPRoute of this namespace instead";
-            violations.add("spec.targetRef.kind", reason);
-        }
-        let role = rules::policy_role(kind, namespace, &fields);
-        let is_elsewhere = !target.namespace.is_empty() && target.namespace != namespace;
-        if target.kind.is_kubernetes() && is_elsewhere && role != Ok(PolicyRole::Producer) {
-            let reason = format!(
-                "a policy in namespace '{namespace}' cannot configure a {} of another namespace: name a route of its own namespace, or only its own Services in 'to'",
-                target.kind
-            );
-            violations.add("spec.targetRef.namespace", reason);
-        }
-        match role {
+        match rules::policy_role(kind, namespace, &fields) {
             Ok(role) => drop(set(label::POLICY_ROLE, role.as_label())),
             Err(found) => violations.extend(found),
         }

@@ -1,6 +1,7 @@
 //! The rules for the content of a resource in an application namespace.
 
 use prost::Message as _;
+use serde::Deserialize as _;
 use serde_json::Value;
 use torii_proto::kuma::mesh::v1alpha1::Dataplane as DataplaneSpec;
 use torii_proto::kuma::mesh::v1alpha1::dataplane::networking::gateway::GatewayType;
@@ -11,7 +12,7 @@ use crate::kinds::Dataplane;
 use crate::meta::label;
 use crate::registry::KindEntry;
 use crate::tags::{SERVICE, Tags, service_namespace};
-use crate::targetref::PolicyRole;
+use crate::targetref::{PolicyRole, TargetKind, TargetRef};
 use crate::validation::{FieldChecker, check_at, check_root, check_spec};
 use crate::violation::Violations;
 
@@ -109,21 +110,36 @@ pub(crate) fn policy_role(
     namespace: &str,
     fields: &Value,
 ) -> Result<PolicyRole, Violations> {
-    let role = PolicyRole::in_namespace(namespace, kind.json_schema(), fields)
-        .map_err(|(field, reason)| check_root(|checker| checker.reject(field, reason)))?;
+    let role = PolicyRole::in_namespace(namespace, kind.json_schema(), fields);
     let mut violations = check_spec(|checker| {
+        let target = TargetRef::deserialize(&fields["targetRef"]).unwrap_or_default();
+        checker.reject_if(
+            kind.gateway_target_system_only
+                && matches!(target.kind, TargetKind::MeshGateway | TargetKind::MeshHTTPRoute),
+            "targetRef.kind",
+            "value is not supported outside the control plane's namespace: name a Gateway or an HTTPRoute of this namespace instead",
+        );
+        let is_elsewhere = !target.namespace.is_empty() && target.namespace != namespace;
+        checker.reject_if(
+            target.kind.is_kubernetes() && is_elsewhere && role != Ok(PolicyRole::Producer),
+            "targetRef.namespace",
+            format_args!(
+                "a policy in namespace '{namespace}' cannot configure a {} of another namespace: name a route of its own namespace, or only its own Services in 'to'",
+                target.kind
+            ),
+        );
         for items in ["to", "from", "rules"] {
             check_operators(&fields[items], &mut checker.at(items));
         }
     });
-    if role == PolicyRole::Producer {
-        violations.extend((kind.check_producer)(fields, namespace));
+    match role {
+        Ok(PolicyRole::Producer) => violations.extend((kind.check_producer)(fields, namespace)),
+        Ok(_) => {}
+        Err((field, reason)) => violations.add(field, reason),
     }
-    if violations.is_empty() {
-        Ok(role)
-    } else {
-        Err(violations)
-    }
+    role.ok()
+        .filter(|_| violations.is_empty())
+        .ok_or(violations)
 }
 
 /// Checks every text in `value`, so that a new field that Envoy formats needs no rule of its own.
