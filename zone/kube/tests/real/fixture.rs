@@ -406,15 +406,23 @@ impl Fixture {
 
     /// Starts `torii-kube run` as `kube-{host}`, with only the permissions of its service account.
     pub(crate) fn start_torii_kube(&mut self, host: u8, flags: &str) {
+        let contexts =
+            format!("--control-plane-context {GLOBAL_CONTEXT} --zone-context {ZONE_CONTEXT}");
+        self.spawn_torii_kube(host, &format!("{contexts} {flags}"));
+    }
+
+    /// Like [`Self::start_torii_kube`], for a zone's cluster, whose objects are all written to the zone.
+    pub(crate) fn start_torii_kube_for_zone(&mut self, host: u8) {
+        self.spawn_torii_kube(host, &format!("--control-plane-context {ZONE_CONTEXT}"));
+    }
+
+    fn spawn_torii_kube(&mut self, host: u8, flags: &str) {
         let token = self.run("create token torii-kube -n torii-system");
         let (name, ip) = (format!("kube-{host}"), self.ip(host));
         std::fs::write(self.path(&name), kubeconfig(&self.ip(1), token.trim())).unwrap();
         let mut command = self.command(
             Path::new(TORII_KUBE),
-            &format!(
-                "run --control-plane-context {GLOBAL_CONTEXT} --zone-context {ZONE_CONTEXT}
-                 --diagnostics-address {ip}:5690 --webhook-address {ip}:5443 {flags}"
-            ),
+            &format!("run --diagnostics-address {ip}:5690 --webhook-address {ip}:5443 {flags}"),
         );
         command.env("KUBECONFIG", self.path(&name));
         self.spawn(&name, command, Signal::TERM);

@@ -63,20 +63,25 @@ async fn concurrent_pods_are_injected_and_invalid_objects_are_denied() {
         .unwrap_err();
     assert!(denied.contains("conf.listeners[0].port"), "{denied}");
 
-    // Only the control plane knows which names the global control plane owns.
-    let owned = gateway("owned", 8080, "");
-    fixture.global("apply -f -", &owned).unwrap();
-    let dry_run = || match fixture.kubectl("create --dry-run=server -f -", &owned) {
-        Ok(output) | Err(output) => Ok(output),
-    };
-    fixture.wait_for(dry_run, |output| {
-        output.contains("is owned by the global control plane")
-    });
-
     let metric = |name| fixture.metric(KUBE, name, r#"webhook="/inject""#).unwrap();
     assert!(metric("webhook_requests_total") > CONCURRENT_PODS.into());
     assert!(metric("webhook_request_duration_seconds_count") > CONCURRENT_PODS.into());
     assert!(metric("webhook_requests_in_flight") < 1.0);
+
+    // In a zone's cluster, only the zone knows which names the global control plane owns.
+    fixture.stop(&format!("kube-{KUBE}"));
+    fixture.start_torii_kube_for_zone(KUBE);
+    let owned = gateway("owned", 8080, "");
+    fixture.global("apply -f -", &owned).unwrap();
+    let create = |object: &str| fixture.kubectl("create --dry-run=server -f -", object);
+    let is_denied = |result: &Result<String, String>| {
+        let denial = result.as_ref().err();
+        denial.is_some_and(|text| text.contains("is owned by the global control plane"))
+    };
+    fixture.wait_for(|| Ok(create(&owned)), is_denied);
+    create(&gateway("free", 8080, "")).unwrap();
+    // Objects can be applied before their Mesh.
+    create(&owned.replace("mesh: default", "mesh: late")).unwrap();
 }
 
 #[test]
