@@ -74,11 +74,10 @@ async fn concurrent_pods_are_injected_and_invalid_objects_are_denied() {
     let owned = gateway("owned", 8080, "");
     fixture.global("apply -f -", &owned).unwrap();
     let create = |object: &str| fixture.kubectl("create --dry-run=server -f -", object);
-    let is_denied = |result: &Result<String, String>| {
-        let denial = result.as_ref().err();
-        denial.is_some_and(|text| text.contains("is owned by the global control plane"))
-    };
-    fixture.wait_for(|| Ok(create(&owned)), is_denied);
+    let denial = || create(&owned).err().ok_or_else(|| "admitted".to_owned());
+    fixture.wait_for(denial, |text| {
+        text.contains("is owned by the global control plane")
+    });
     create(&gateway("free", 8080, "")).unwrap();
     // Objects can be applied before their Mesh.
     create(&owned.replace("mesh: default", "mesh: late")).unwrap();
