@@ -323,7 +323,7 @@ impl Provider {
     }
 
     /// Returns the claims of the ID token. Adds those of the UserInfo endpoint if some are missing,
-    /// because a provider may leave out the ones that scopes request (OpenID Connect Core §5.4).
+    /// because a provider may leave out the ones that scopes request (OpenID Connect Core, 5.4).
     async fn claims(
         &self,
         metadata: &Metadata,
