@@ -1,4 +1,4 @@
-//! Single sign-on: exchanges a login at an OpenID Connect provider for a user token (decision 033).
+//! Single sign-on: exchanges a login at an OpenID Connect provider for a user token (decision 030).
 //!
 //! The provider takes part only in the login. The token is an ordinary one, so it keeps working
 //! while the provider is down, and it can be revoked.

@@ -1,4 +1,4 @@
-//! Audit events: who did what, with which token and from which address (decision 035).
+//! Audit events: who did what, with which token and from which address (decision 032).
 //!
 //! Each process writes its own events as JSON lines. They are not replicated, because the Raft log
 //! holds desired state only.

@@ -1,4 +1,4 @@
-//! The fields that Torii accepts and does not use (decision 036).
+//! The fields that Torii accepts and does not use (decision 033).
 //!
 //! Each has one entry in [`IGNORED_FIELDS`]. [`KindEntry::warnings`](crate::KindEntry::warnings)
 //! reports them on every write, and `docs/reference/differences-from-kuma.md` lists them. The test

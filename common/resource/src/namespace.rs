@@ -1,5 +1,5 @@
 //! What a resource may do in an application namespace, which is any namespace but the control
-//! plane's (decision 030).
+//! plane's (decision 027).
 //!
 //! A resource gets labels from its namespace, including the role of a policy (targetref §1.3). The
 //! role confines a policy to the proxies that its namespace may configure. The selector of a service

@@ -1,5 +1,5 @@
 //! The owner label, with which a pipeline makes the stored resources match a directory
-//! (decision 034). Pure: no I/O, clock or randomness.
+//! (decision 031). Pure: no I/O, clock or randomness.
 //!
 //! A batch with `?owner=NAME` labels its documents. With `&prune=true`, it also deletes the owner's
 //! other resources. These deletes are ordinary intents, computed from the state that the batch is

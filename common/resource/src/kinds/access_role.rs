@@ -1,4 +1,4 @@
-//! AccessRole and AccessRoleBinding: what users may do through the REST API (decision 032).
+//! AccessRole and AccessRoleBinding: what users may do through the REST API (decision 029).
 //!
 //! The fields are those of Kong Mesh, with additions. Unknown fields are errors, because a limit
 //! that is ignored would grant more than its author meant.

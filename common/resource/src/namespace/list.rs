@@ -1,5 +1,5 @@
 //! The label that lists the namespaces whose proxies may receive a resource's private keys
-//! (decision 030).
+//! (decision 027).
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! References to Gateways, routes and Services by their Kubernetes names (decision 031).
+//! References to Gateways, routes and Services by their Kubernetes names (decision 028).
 //!
 //! A policy that names a route selects no proxy. It is kept in [`RoutePolicies`], which only the
 //! translation of that route's rules reads, so it cannot affect a listener or another route.

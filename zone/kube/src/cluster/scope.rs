@@ -1,4 +1,4 @@
-//! Limits the watches to chosen namespaces (decision 031).
+//! Limits the watches to chosen namespaces (decision 028).
 //!
 //! Custom resources hold no secrets, so each kind keeps its one watch of the cluster and drops the
 //! objects of other namespaces. Secrets and workloads get a watch for each namespace, which needs only

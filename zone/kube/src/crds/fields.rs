@@ -1,4 +1,4 @@
-//! Finds the fields without effect in the kinds that exist only on Kubernetes (decision 036).
+//! Finds the fields without effect in the kinds that exist only on Kubernetes (decision 033).
 
 use serde_json::{Value, json};
 use torii_resource::registry;

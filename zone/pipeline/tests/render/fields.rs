@@ -1,5 +1,5 @@
 //! Tests that every field of every kind has an effect, causes a warning, or is rejected
-//! (decision 036).
+//! (decision 033).
 //!
 //! The fields come from the schemas in the registry. The fixtures in `tests/fields` set each one. The
 //! test changes or removes it, and requires that the Envoy configuration of some proxy, or another
