@@ -11,8 +11,10 @@ use std::sync::Arc;
 use jiff::Timestamp;
 use torii_auth::{AccessVerb, Permissions, Target, TokenFamily};
 use torii_resource::format::{DocumentLocation, gateway_api as manifest};
-use torii_resource::kinds::access_role::DEFAULT_BINDING;
-use torii_resource::kinds::{AccessRoleBinding, GlobalSecret, Mesh, Zone};
+use torii_resource::kinds::access_role::{
+    ADMIN_ROLE, DEFAULT_BINDING, ROUTE_EDITOR_ROLE, VIEWER_ROLE,
+};
+use torii_resource::kinds::{AccessRole, AccessRoleBinding, GlobalSecret, Mesh, Zone};
 use torii_resource::labels::{
     Labels, MANAGED_BY_GENERATOR, MANAGED_BY_KUBERNETES, OWNER, OwnerName,
 };
@@ -185,6 +187,11 @@ pub fn bulk_delete_exemption(key: &ResourceKey) -> Option<&'static str> {
         kind if kind == AccessRoleBinding::DESCRIPTOR.name && key.name == DEFAULT_BINDING => {
             Some("that would give every user read access")
         }
+        kind if kind == AccessRole::DESCRIPTOR.name
+            && [VIEWER_ROLE, ROUTE_EDITOR_ROLE, ADMIN_ROLE].contains(&key.name.as_str()) =>
+        {
+            Some("that would restore the shipped role, which may allow more")
+        }
         kind if kind == GlobalSecret::DESCRIPTOR.name
             || TokenFamily::from_resource_key(key).is_some() =>
         {
@@ -299,5 +306,22 @@ pub(crate) fn warning(
             "belongs to owner {owner:?}, whose next apply reverts this change unless its files have it too"
         )),
         _ => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn replacement_of_shipped_role_or_binding_is_not_deleted_in_bulk() {
+        let is_kept =
+            |kind, name| bulk_delete_exemption(&ResourceKey::new(kind, "", name)).is_some();
+        for name in [VIEWER_ROLE, ROUTE_EDITOR_ROLE, ADMIN_ROLE] {
+            assert!(is_kept("AccessRole", name), "{name}");
+            assert!(!is_kept("AccessRoleBinding", name), "{name}");
+        }
+        assert!(is_kept("AccessRoleBinding", DEFAULT_BINDING));
+        assert!(!is_kept("AccessRole", "blog-editor"));
     }
 }
