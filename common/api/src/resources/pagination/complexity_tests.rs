@@ -11,7 +11,7 @@ const QUERIES: &[Shape<String>] = &[
         numbered(length, |number| format!("filter[labels.a{number}]=b&"))
     }),
     ("label selector", |length| {
-        format!("labelSelector={}a", filled("a in (b,c),", length))
+        format!("labelSelector={}a", filled("a+in+(b,c),", length))
     }),
     ("tag filters", |length| filled("tag=a:b&", length)),
     ("unsupported filters", |length| {
