@@ -168,7 +168,7 @@ impl PruneScope<'_> {
         let is_foreign = !self.allows(AccessVerb::Delete, stored)
             && !self.allows(AccessVerb::Update, stored)
             && registry::KINDS.iter().any(is_writer);
-        bulk_delete_exemption(&stored.key).or(is_foreign.then_some("you may not change it"))
+        bulk_delete_exemption(&stored.key).or_else(|| is_foreign.then_some("you may not change it"))
     }
 }
 

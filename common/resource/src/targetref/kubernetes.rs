@@ -26,7 +26,8 @@ impl TargetRef {
     /// Gives a reference to a Kubernetes object the namespace of its policy, unless it has one.
     pub(super) fn set_default_namespace(&mut self, policy: &ResourceIdentity) {
         if self.kind.is_kubernetes() && self.namespace.is_empty() {
-            self.namespace = policy.namespace().unwrap_or(DEFAULT_NAMESPACE).to_owned();
+            let namespace = policy.namespace().unwrap_or(DEFAULT_NAMESPACE);
+            namespace.clone_into(&mut self.namespace);
         }
     }
 

@@ -28,11 +28,13 @@ pub(super) struct PendingWrite {
     pub(super) document: String,
 }
 
+/// A client with the kinds that it gets.
+type ClientAndKinds = (ControlPlaneClient, Vec<&'static str>);
+
 /// Sends dry runs to the control planes that objects are written to. Clones share their state.
 #[derive(Clone, Debug)]
 pub(crate) struct ControlPlaneChecker {
-    /// Each client with the kinds that it gets.
-    targets: Arc<RwLock<Vec<(ControlPlaneClient, Vec<&'static str>)>>>,
+    targets: Arc<RwLock<Vec<ClientAndKinds>>>,
     permits: Arc<Semaphore>,
 }
 
