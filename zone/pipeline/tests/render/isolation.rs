@@ -21,6 +21,10 @@ const DEFAULT_CASES: u64 = 6;
 /// How many specs a kind may need until one has an effect.
 const MAX_CASES_WITHOUT_EFFECT: u64 = 300;
 
+#[expect(
+    clippy::disallowed_methods,
+    reason = "the test reads its settings from the environment"
+)]
 fn setting(name: &str, default: u64) -> u64 {
     std::env::var(name).map_or(default, |value| value.parse().unwrap())
 }

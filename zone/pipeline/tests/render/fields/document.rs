@@ -182,7 +182,7 @@ fn similar_values(value: &Value) -> Vec<Value> {
         Value::Bool(flag) => vec![json!(!flag)],
         Value::Number(number) => vec![json!(number.as_i64().unwrap() + 1)],
         Value::String(text) => {
-            let next_digit = text.rfind(|c| ('0'..'9').contains(&c)).map(|index| {
+            let next_digit = text.rfind(|c| ('0'..='8').contains(&c)).map(|index| {
                 let digit = char::from(text.as_bytes()[index] + 1);
                 json!(format!("{}{digit}{}", &text[..index], &text[index + 1..]))
             });

@@ -136,7 +136,7 @@ impl Generator {
         let schema = schema.pointer("/anyOf/0").unwrap_or(schema);
         let r#type = schema
             .pointer("/type/0")
-            .unwrap_or(&schema["type"])
+            .unwrap_or_else(|| &schema["type"])
             .as_str();
         if r#type == Some("array") {
             let length = *self.pick(&[1, 1, 1, 1, 2]);

@@ -113,7 +113,7 @@ impl Rules {
         let cases = rules.map(|Rule { case, .. }| {
             let (mut path, mut body) = (case.path.clone(), case.body.clone());
             if let Some((kind, _)) = of_kind.filter(|_| path.starts_with('<')) {
-                path = template.to_owned();
+                template.clone_into(&mut path);
                 // A document must parse before it can be denied.
                 let mut document = json!({"type": kind.name, "name": "no-such.other"});
                 if kind.scope == Scope::Mesh {
