@@ -330,7 +330,8 @@ fn tcp_route_does_not_attach_to_http_listener() {
         }),
     };
     let tcp = Resource::new::<kinds::MeshGatewayRoute>("default", "tcp", &spec);
-    assert!(put(&mut index, tcp).is_empty());
+    // The gateway is translated again, so that it can report the route.
+    assert_eq!(put(&mut index, tcp), only(&["a"]));
     assert_eq!(view(&index, "a").group.listeners[0].routes.len(), 1);
 }
 
