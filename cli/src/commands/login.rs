@@ -54,7 +54,7 @@ pub(crate) struct LogIn {
     #[arg(long)]
     no_browser: bool,
 
-    /// Port of the redirect URI, http://localhost:PORT/callback
+    /// Port of the redirect URI, `http://localhost:PORT/callback`
     #[arg(long, value_name = "PORT", default_value_t = 5688)]
     port: u16,
 
