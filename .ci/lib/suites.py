@@ -1,6 +1,7 @@
 """The suites that are too long to run for every commit.
 
-`.ci/nightly` runs the full form of each. `.ci/run` has one slot, in which it runs the short forms of one turn.
+`.ci/nightly` runs the full form of each. `.ci/run` runs the short forms of one of the two HALVES, and has one slot in which
+it runs those of one turn.
 """
 
 import dataclasses
@@ -22,7 +23,7 @@ class Suite:
     """A long suite.
 
     `needs` has names from `host.PREREQUISITES`. `turn` names the suites that share the slot, and is None for a suite
-    that never runs there. `short` replaces `command` in the slot.
+    that never runs there. `short` replaces `command` in `.ci/run`.
     """
 
     name: str
@@ -37,7 +38,22 @@ def scenarios(name, groups, needs=CLUSTER):
     return Suite(f"kubernetes-{name}", f"make test-kubernetes SCENARIOS='{groups}'", f"kubernetes-{name}", needs)
 
 
+# Each of these runs for every second commit. A half has one suite on clusters, beside which `.ci/run` runs the lints.
+HALVES = [
+    [
+        Suite("openapi", "make test-openapi EXAMPLES=50", None, short="make test-openapi"),
+        Suite("package", "make test-package", None, ("root", "dpkg")),
+        Suite("kubernetes-main", "make test-kubernetes SCENARIOS=main", None, CLUSTER),
+    ],
+    [
+        Suite("console", "make test-console", None, ("npm", "chromium")),
+        Suite("telemetry", "make test-telemetry", None, ("prometheus",)),
+        Suite("gateway-api-manifests", "make test-gateway-api-manifests", None, ("Go",)),
+        Suite("gateway-api", "make test-gateway-api", None, (*CLUSTER, "Go")),
+    ],
+]
 SUITES = [
+    *(suite for half in HALVES for suite in half),
     scenarios("faults", "faults"),
     scenarios("gateways", "gateways"),
     scenarios("ingress", "ingress", (*CLUSTER, "Go")),
@@ -79,7 +95,6 @@ SUITES = [
     ),
     # `.ci/run` has the short forms of these for every commit.
     Suite("isolation", "make test-isolation", None),
-    Suite("openapi", "make test-openapi EXAMPLES=50", None),
     Suite("system", "make chaos-system MINUTES=5", None, FAULTS),
     Suite("simulation", "make chaos MINUTES=30", None),
     # `make test-all` runs these tests too, on a host that has Kuma's programs.
@@ -101,10 +116,18 @@ SUITES = [
 TURNS = list(dict.fromkeys(suite.turn for suite in SUITES if suite.turn))
 
 
+def commit_count():
+    return int(subprocess.check_output(["git", "rev-list", "--count", "HEAD"], text=True))
+
+
+def half_of_commit():
+    """Returns the suites of the checked-out commit's half."""
+    return HALVES[commit_count() % len(HALVES)]
+
+
 def turn_of_commit():
     """Returns the turn of the checked-out commit. Consecutive commits have consecutive turns."""
-    count = subprocess.check_output(["git", "rev-list", "--count", "HEAD"], text=True)
-    return TURNS[int(count) % len(TURNS)]
+    return TURNS[commit_count() % len(TURNS)]
 
 
 def run_turn(steps, turn):
