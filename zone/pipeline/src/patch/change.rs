@@ -7,6 +7,12 @@ use serde_json::{Map, Value};
 use torii_proto::descriptor;
 use torii_resource::format::envoy;
 
+/// Maximum nesting of what a JSON Patch writes, because messages are converted recursively.
+const MAX_DEPTH: usize = 64;
+/// Maximum size of a message after a `copy`. Each one can double it, so a short patch could otherwise
+/// use up the zone's memory.
+const MAX_BYTES_AFTER_COPY: usize = 256 << 10;
+
 /// The text of a patch.
 #[derive(Clone, Copy)]
 pub(super) struct PatchText<'a> {
@@ -44,9 +50,9 @@ impl MessageChange {
             Self::Json(operations) => operations,
         };
         let before = descriptor::to_json(message, body).map_err(|error| error.to_string())?;
-        let mut json = before.clone();
+        let (mut json, mut size) = (before.clone(), body.len());
         for (index, operation) in operations.iter().enumerate() {
-            apply_operation(&mut json, operation.clone())
+            apply_operation(&mut json, operation.clone(), &mut size)
                 .map_err(|reason| format!("operation {index} failed: {reason}"))?;
         }
         if json == before {
@@ -81,9 +87,18 @@ fn without_values(error: &str) -> String {
 /// Applies an operation with Kuma's extensions to RFC 6902: a negative index counts from the end of
 /// a list, `add` creates missing parents, and `remove` ignores a missing path. Default values are
 /// missing in the JSON of a message, so patches depend on these.
-fn apply_operation(json: &mut Value, mut operation: PatchOperation) -> Result<(), String> {
+///
+/// `size` is that of the message in bytes, with what has been copied into it.
+fn apply_operation(
+    json: &mut Value,
+    mut operation: PatchOperation,
+    size: &mut usize,
+) -> Result<(), String> {
+    let is_copy = matches!(operation, PatchOperation::Copy(_));
+    check_depth(operation.path(), &Value::Null)?;
     match &mut operation {
         PatchOperation::Add(add) => {
+            check_depth(&add.path, &add.value)?;
             add.path = resolve_indexes(json, &add.path, true);
             create_parents(json, &add.path);
         }
@@ -94,17 +109,44 @@ fn apply_operation(json: &mut Value, mut operation: PatchOperation) -> Result<()
             }
         }
         PatchOperation::Replace(replace) => {
+            check_depth(&replace.path, &replace.value)?;
             replace.path = resolve_indexes(json, &replace.path, false);
         }
         PatchOperation::Move(json_patch::MoveOperation { from, path })
         | PatchOperation::Copy(json_patch::CopyOperation { from, path }) => {
             *from = resolve_indexes(json, from, false);
             *path = resolve_indexes(json, path, true);
+            let value = json.pointer(from.as_str()).unwrap_or(&Value::Null);
+            check_depth(path, value)?;
+            if is_copy {
+                *size += value.to_string().len();
+                if *size > MAX_BYTES_AFTER_COPY {
+                    return Err(format!(
+                        "a copy cannot make a message larger than {MAX_BYTES_AFTER_COPY} bytes: use add with a value"
+                    ));
+                }
+            }
         }
         PatchOperation::Test(_) => {}
     }
     let result = json_patch::patch(json, std::slice::from_ref(&operation));
     result.map_err(|error| format!("'{}': {}", error.path, error.kind))
+}
+
+/// Checks that `value` is not nested too deeply if it is at `path`.
+fn check_depth(path: &Pointer, value: &Value) -> Result<(), String> {
+    (path.count() + depth(value) <= MAX_DEPTH)
+        .then_some(())
+        .ok_or_else(|| format!("the path and its value are more than {MAX_DEPTH} levels deep"))
+}
+
+fn depth(value: &Value) -> usize {
+    let deepest = match value {
+        Value::Array(items) => items.iter().map(depth).max(),
+        Value::Object(fields) => fields.values().map(depth).max(),
+        _ => None,
+    };
+    deepest.map_or(0, |below| below + 1)
 }
 
 /// Replaces negative list indexes. If the path is where a value `is_inserted`, a final `-1` appends.
@@ -155,7 +197,47 @@ mod tests {
     use super::*;
 
     fn patched(mut json: Value, operation: Value) -> Result<Value, String> {
-        apply_operation(&mut json, serde_json::from_value(operation).unwrap()).map(|()| json)
+        let operation = serde_json::from_value(operation).unwrap();
+        apply_operation(&mut json, operation, &mut 0).map(|()| json)
+    }
+
+    #[test]
+    fn nesting_is_limited_for_every_operation() {
+        let path = "/a".repeat(MAX_DEPTH);
+        let add = json!({ "op": "add", "path": path, "value": 1 });
+        let deepest = patched(json!({ "b": [1] }), add).unwrap();
+        for operation in [
+            json!({ "op": "add", "path": format!("{path}/a"), "value": 1 }),
+            json!({ "op": "add", "path": path, "value": [1] }),
+            json!({ "op": "replace", "path": path, "value": [1] }),
+            json!({ "op": "copy", "path": path, "from": "/b" }),
+            json!({ "op": "move", "path": "/b/0", "from": "/a" }),
+        ] {
+            let error = patched(deepest.clone(), operation).unwrap_err();
+            assert!(error.contains("levels deep"), "{error}");
+        }
+    }
+
+    #[test]
+    fn copies_are_limited_within_and_across_patches() {
+        const CLUSTER: &str = "envoy.config.cluster.v3.Cluster";
+        const LIST: &str = "/metadata/filterMetadata/a/list";
+        let cluster =
+            json!({ "metadata": { "filterMetadata": { "a": { "list": ["a".repeat(1024)] } } } });
+        let body = descriptor::from_json(CLUSTER, &cluster).unwrap();
+        let copy = json!({ "op": "copy", "from": LIST, "path": format!("{LIST}/-") });
+        let copy: PatchOperation = serde_json::from_value(copy).unwrap();
+        let doubled = |patches: usize, copies: usize| {
+            let change = MessageChange::Json(vec![copy.clone(); copies]);
+            (0..patches).try_fold(body.clone(), |body, _| {
+                change.apply(CLUSTER, &body).map(Option::unwrap)
+            })
+        };
+        assert!(doubled(2, 3).unwrap().len() > 64 << 10);
+        for (patches, copies) in [(1, 9), (9, 1)] {
+            let error = doubled(patches, copies).map(drop).unwrap_err();
+            assert!(error.contains("a copy cannot"), "{error}");
+        }
     }
 
     #[test]
