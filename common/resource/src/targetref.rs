@@ -62,8 +62,9 @@ pub trait TargetRefKind: JsonKind {
         check_spec(|checker| checker.reject("to", reason))
     }
 
-    /// Returns the values that Kuma accepts but Envoy would reject. A policy that has any, which can
-    /// arrive from a Kuma global control plane, is [invalid](TargetRefPolicy::invalid).
+    /// Returns the values that Kuma accepts but that Envoy would reject or that exceed Torii's
+    /// limits. A policy that has any, which can arrive from a Kuma global control plane, is
+    /// [invalid](TargetRefPolicy::invalid).
     fn unusable_values(_spec: &Self::Spec) -> Violations {
         Violations::new()
     }

@@ -13,7 +13,7 @@ pub(crate) use host::{
     is_lower_dns_name, is_url_path, overlaps_admin_address, split_host_port, url_with_port_error,
 };
 pub(crate) use limits::{
-    MAX_HEADER_NAME_BYTES, is_header_name, is_lower_header_name, port_in_range,
+    MAX_ENDPOINT_DRAWS, MAX_HEADER_NAME_BYTES, is_header_name, is_lower_header_name, port_in_range,
 };
 pub(crate) use scalar::{
     is_registered_status, is_simple_duration, is_zero, is_zero_or_out_of_range,

@@ -183,8 +183,14 @@ impl TargetRefKind for MeshCircuitBreaker {
 
     const GATEWAY_TARGET_SYSTEM_ONLY: bool = false;
 
-    fn check_producer(_: &Self::Spec, _: &str) -> Violations {
-        Violations::new()
+    fn check_producer(spec: &Self::Spec, _: &str) -> Violations {
+        check_spec(|checker| {
+            checker.defaults("to", &spec.to, |conf: &MeshCircuitBreakerConf, checker| {
+                let outliers = conf.outlier_detection.as_ref();
+                let interval = outliers.and_then(|outliers| outliers.interval);
+                checker.producer_interval("outlierDetection.interval", interval);
+            });
+        })
     }
 }
 

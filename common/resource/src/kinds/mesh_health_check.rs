@@ -159,9 +159,6 @@ impl JsonKind for MeshHealthCheck {
     }
 }
 
-/// The shortest interval that a producer can set.
-const MIN_PRODUCER_INTERVAL_NANOS: i64 = 100_000_000;
-
 impl TargetRefKind for MeshHealthCheck {
     type Conf = MeshHealthCheckConf;
 
@@ -171,11 +168,8 @@ impl TargetRefKind for MeshHealthCheck {
         check_spec(|checker| {
             checker.defaults("to", &spec.to, |conf: &MeshHealthCheckConf, checker| {
                 checker.producer_log_path("eventLogPath", conf.event_log_path.as_deref());
-                let reason = "must be at least 100ms, because the checks use the CPU of other namespaces' proxies";
-                for (field, interval) in [("interval", conf.interval), ("noTrafficInterval", conf.no_traffic_interval)] {
-                    let is_short = interval.is_some_and(|time| time.nanos < MIN_PRODUCER_INTERVAL_NANOS);
-                    checker.reject_if(is_short, field, reason);
-                }
+                checker.producer_interval("interval", conf.interval);
+                checker.producer_interval("noTrafficInterval", conf.no_traffic_interval);
             });
         })
     }

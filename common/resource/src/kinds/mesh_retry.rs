@@ -10,7 +10,8 @@ use crate::tags::Tags;
 use crate::targetref::validate::{TargetRules, route_targets};
 use crate::targetref::{TargetItem, TargetRef, TargetRefKind};
 use crate::validation::{
-    FieldChecker, MUST_BE_DEFINED, MUST_NOT_BE_EMPTY, check_spec, is_registered_status,
+    FieldChecker, MAX_ENDPOINT_DRAWS, MUST_BE_DEFINED, MUST_NOT_BE_EMPTY, check_spec,
+    is_registered_status,
 };
 use crate::violation::Violations;
 
@@ -372,7 +373,7 @@ impl MeshRetryHttp {
             "hostSelectionMaxAttempts",
             self.host_selection_max_attempts,
             0,
-            u32::MAX.into(),
+            MAX_ENDPOINT_DRAWS,
         );
         for (field, headers) in self.header_lists() {
             checker.each(field, headers, |header, checker| {

@@ -7,6 +7,8 @@ use torii_proto::kuma::mesh::v1alpha1::Dataplane as DataplaneSpec;
 use torii_proto::kuma::mesh::v1alpha1::dataplane::networking::gateway::GatewayType;
 
 use super::NamespaceAccess;
+use crate::gateway_api::{GATEWAY_TAG, NamespacedName};
+use crate::json_kind::GoDuration;
 use crate::kind::Kind as _;
 use crate::kinds::Dataplane;
 use crate::meta::label;
@@ -99,6 +101,14 @@ fn check_tags(tags: &Tags, namespace: &str, is_builtin: bool, checker: &mut Fiel
         "",
         format_args!("must be the proxy's own namespace, {namespace}"),
     );
+    let gateway = tags
+        .get(GATEWAY_TAG)
+        .and_then(|tag| NamespacedName::parse(tag));
+    checker.at_key("", GATEWAY_TAG).reject_if(
+        gateway.is_some_and(|gateway| &*gateway.namespace != namespace),
+        "",
+        format_args!("must name a Gateway of namespace {namespace}"),
+    );
 }
 
 /// Returns the role of a policy with these fields.
@@ -188,5 +198,13 @@ impl FieldChecker<'_> {
         let reason = "would be written in the proxies of other namespaces: use /dev/stdout or /dev/stderr, or select the destination by labels to apply the policy only in this namespace";
         let is_file = path.is_some_and(|path| !matches!(path, "/dev/stdout" | "/dev/stderr"));
         self.reject_if(is_file, field, reason);
+    }
+
+    /// Rejects a timer that would fire too often in the proxies of other namespaces.
+    pub(crate) fn producer_interval(&mut self, field: &str, interval: Option<GoDuration>) {
+        let reason =
+            "must be at least 100ms, because the checks use the CPU of other namespaces' proxies";
+        let is_short = interval.is_some_and(|time| time.nanos < 100_000_000);
+        self.reject_if(is_short, field, reason);
     }
 }

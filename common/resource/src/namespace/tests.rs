@@ -343,6 +343,16 @@ fn proxy_stays_in_its_namespace() {
         ),
         ("Dataplane", gateway("edge"), true),
         ("Dataplane", gateway("edge_bank_gateway"), false),
+        (
+            "Dataplane",
+            gateway("a_shop_gateway, torii.io/gateway: shop/a"),
+            true,
+        ),
+        (
+            "Dataplane",
+            gateway("a_shop_svc, torii.io/gateway: bank/edge"),
+            false,
+        ),
         ("ZoneIngress", zone_proxy.clone(), false),
         ("ZoneEgress", zone_proxy, false),
     ] {

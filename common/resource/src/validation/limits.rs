@@ -1,7 +1,10 @@
-//! Which ports and header names are valid.
+//! Which ports, header names and counts are valid.
 
 /// Maximum length of a header name in Kuma's schemas.
 pub(crate) const MAX_HEADER_NAME_BYTES: usize = 256;
+
+/// Maximum number of endpoints that Envoy draws for one attempt of a request.
+pub(crate) const MAX_ENDPOINT_DRAWS: i64 = 100;
 
 /// Returns whether the port is from 1 to 65535.
 pub(crate) fn port_in_range(port: u32) -> bool {

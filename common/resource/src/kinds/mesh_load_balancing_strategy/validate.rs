@@ -8,7 +8,8 @@ use super::{
 use crate::json_kind::IntOrString;
 use crate::targetref::{TargetItem, TargetKind};
 use crate::validation::{
-    FieldChecker, MUST_BE_A_NUMBER, MUST_BE_DEFINED, MUST_BE_POSITIVE, MUST_NOT_BE_EMPTY,
+    FieldChecker, MAX_ENDPOINT_DRAWS, MUST_BE_A_NUMBER, MUST_BE_DEFINED, MUST_BE_POSITIVE,
+    MUST_NOT_BE_EMPTY,
 };
 
 /// The largest sizes in Kuma's schema.
@@ -189,7 +190,7 @@ fn cross_zone(cross_zone: &CrossZoneFailover, checker: &mut FieldChecker<'_>) {
     }
 }
 
-/// Rejects the values that Envoy would reject.
+/// Rejects the values that Envoy would reject, or that exceed Torii's limits.
 pub(super) fn usable(conf: &Conf, checker: &mut FieldChecker<'_>) {
     let balancer = conf.load_balancer.as_ref();
     let lists = conf
@@ -202,6 +203,12 @@ pub(super) fn usable(conf: &Conf, checker: &mut FieldChecker<'_>) {
     {
         checker.each(field, policies, usable_hash_policy);
     }
+    let choices = balancer.and_then(|balancer| balancer.least_request.as_ref()?.choice_count);
+    checker.reject_if(
+        choices.is_some_and(|count| i64::from(count) > MAX_ENDPOINT_DRAWS),
+        "loadBalancer.leastRequest.choiceCount",
+        format_args!("must be at most {MAX_ENDPOINT_DRAWS}"),
+    );
     if let Some(ring) = balancer.and_then(|balancer| balancer.ring_hash.as_ref()) {
         let is_reversed = ring
             .min_ring_size

@@ -52,6 +52,10 @@ fn policy_is_rejected_unless_it_can_apply_to_its_target() {
         ("MeshLoadBalancingStrategy", gateway, to("Service, name: app", "loadBalancer: {type: Random}"), ""),
         ("MeshLoadBalancingStrategy", shared, to("Service, name: app", "loadBalancer: {type: RingHash, ringHash: {minRingSize: 65538}}"), "minRingSize"),
         ("MeshHealthCheck", shared, to("Service, name: app", "interval: 99ms, http: {}"), "spec.to[0].default.interval"),
+        ("MeshCircuitBreaker", shared, to("Service, name: app", "outlierDetection: {interval: 99ms, detectors: {totalFailures: {}}}"), "outlierDetection.interval"),
+        ("MeshLoadBalancingStrategy", shared, to("Service, name: app", "loadBalancer: {type: LeastRequest, leastRequest: {choiceCount: 101}}"), "choiceCount"),
+        ("MeshRetry", route, to("Mesh", "http: {numRetries: 1, hostSelectionMaxAttempts: 100}"), ""),
+        ("MeshRetry", route, to("Mesh", "http: {numRetries: 1, hostSelectionMaxAttempts: 101}"), "hostSelectionMaxAttempts"),
         ("MeshTCPRoute", gateway, "to: []".to_owned(), "only the routes of Gateway API"),
     ];
     for (kind, target, rest, expected) in cases {
