@@ -7,7 +7,7 @@ use torii_resource::kinds::{ZoneEgress, ZoneIngress};
 use torii_resource::labels::ENV_KUBERNETES;
 use torii_resource::meta::label;
 use torii_resource::tags::{PROTOCOL, SERVICE};
-use torii_resource::{Descriptor, Kind as _};
+use torii_resource::{Descriptor, Kind as _, ignored_fields};
 
 use super::inbound::{PodInbound, build_inbounds};
 use super::observed::{SlimPod, SlimService, StringMap, parse_bool, user_labels};
@@ -15,6 +15,14 @@ use crate::gateway_instance::resolve_mesh;
 
 const GATEWAY: &str = "kuma.io/gateway";
 const MAX_LABEL_BYTES: usize = 63;
+/// The prefixes of the annotations from which Kuma sets an ignored field of a Dataplane.
+const FIELD_ANNOTATIONS: [(&str, &str); 2] = [
+    (
+        "kuma.io/direct-access-services",
+        "networking.transparentProxying.directAccessServices",
+    ),
+    ("prometheus.metrics.kuma.io/", "metrics"),
+];
 
 /// Result of converting a pod.
 #[derive(Clone, Debug, PartialEq)]
@@ -106,7 +114,19 @@ pub(super) fn convert_pod<'a>(
         "mesh": pod.mesh(namespace),
         "spec": spec,
     });
-    PodRole::Proxy(object, warning)
+    PodRole::Proxy(object, warning.or_else(|| ignored_annotation(pod)))
+}
+
+/// Returns a warning if an annotation of the pod stands for a field that Torii ignores.
+fn ignored_annotation(pod: &SlimPod) -> Option<String> {
+    FIELD_ANNOTATIONS.into_iter().find_map(|(prefix, path)| {
+        let key = pod
+            .annotations()
+            .keys()
+            .find(|key| key.starts_with(prefix))?;
+        let field = ignored_fields::of_kind("Dataplane").find(|field| field.path == path)?;
+        Some(format!("annotation {key} {}", field.reason))
+    })
 }
 
 /// Returns the labels by which policies select the pod's Dataplane (targetref §1.3).

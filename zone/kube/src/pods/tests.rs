@@ -304,6 +304,23 @@ fn builtin_gateway_annotation_cannot_claim_other_namespace() {
 }
 
 #[test]
+fn annotation_without_effect_causes_warning() {
+    for key in [
+        "kuma.io/direct-access-services",
+        "prometheus.metrics.kuma.io/port",
+    ] {
+        let pod = pod(|pod| pod["metadata"]["annotations"][key] = "1".into());
+        let PodRole::Proxy(_, Some(warning)) = role_of(&pod, &[]) else {
+            panic!("expected a Dataplane with a warning about {key}");
+        };
+        assert!(
+            warning.contains(&format!("{key} has no effect")),
+            "{warning}"
+        );
+    }
+}
+
+#[test]
 fn pod_problems_name_their_source() {
     let services = [shop_service(
         json!([{ "port": 80, "targetPort": "nothing" }]),
