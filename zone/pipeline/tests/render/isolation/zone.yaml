@@ -11,6 +11,10 @@ labels: {kuma.io/origin: global}
 zone: $OTHER_ZONE
 networking: {address: 10.8.0.1, port: 10001, advertisedAddress: 10.8.0.1, advertisedPort: 10001}
 ---
+type: ZoneIngress
+name: in
+networking: {address: 10.8.0.2, port: 10001, advertisedAddress: 10.8.0.2, advertisedPort: 10001}
+---
 apiVersion: kuma.io/v1alpha1
 kind: Dataplane
 metadata: {name: web, namespace: shop}

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use serde_json::{Value, json};
 use torii_index::{Index, ProxyId};
-use torii_pipeline::{render_egress, render_gateway, render_sidecar};
+use torii_pipeline::{render_egress, render_gateway, render_ingress, render_sidecar};
 use torii_render::{DEFAULT_SYSTEM_CA, DataplaneFeatures, Rendered};
 use torii_resource::format::{self, FormatError, ReadOptions, universal};
 use torii_resource::kinds::HostnameGenerator;
@@ -226,6 +226,10 @@ impl Zones {
             assert_eq!(config.rendered.errors, [], "{proxy}");
             assert_eq!(fixture.check_secrets(proxy, config), Ok(()), "{proxy}");
         }
+        for proxies in &before {
+            let mut ingresses = proxies.iter().filter(|(id, _)| id.is_ingress());
+            assert!(ingresses.any(|(_, config)| config.contains("pay_bank_svc_80")));
+        }
         for (owner, secret) in &fixture.secrets {
             let is_served = before[0].values().any(|config| config.contains(secret));
             assert!(
@@ -338,7 +342,7 @@ fn resources(text: &str, zone: usize) -> BTreeMap<ResourceKey, Arc<Resource>> {
         .collect()
 }
 
-/// Returns `None` if the zone has no such gateway, sidecar or egress.
+/// Returns `None` if the zone has no such gateway, sidecar, ingress or egress.
 pub(super) fn render(index: &Index, id: &ProxyId) -> Option<ProxyConfig> {
     let without_hostnames = |rendered| ProxyConfig {
         rendered,
@@ -346,6 +350,9 @@ pub(super) fn render(index: &Index, id: &ProxyId) -> Option<ProxyConfig> {
     };
     if let Some(view) = index.view(id) {
         return Some(without_hostnames(render_gateway(&view)));
+    }
+    if let Some(view) = index.ingress(id) {
+        return Some(without_hostnames(render_ingress(&view, None)));
     }
     if let Some(view) = index.egress(id) {
         return Some(without_hostnames(render_egress(
