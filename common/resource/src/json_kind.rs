@@ -11,6 +11,7 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use crate::kind::{AdmissionContext, Descriptor, ValidatedSpec};
+use crate::registry;
 use crate::violation::Violations;
 
 pub(crate) use fields::DURATION_PATTERN;
@@ -55,7 +56,7 @@ pub trait JsonKind: 'static {
     /// # Errors
     /// Returns the path of the first field that does not have the right type.
     fn decode(spec: &[u8]) -> Result<Self::Spec, Violations> {
-        from_value(&parse(spec)?)
+        from_value::<Self>(&parse(spec)?)
     }
 }
 
@@ -70,7 +71,14 @@ pub(crate) fn parse(spec: &[u8]) -> Result<Value, Violations> {
     Ok(fields)
 }
 
-pub(crate) fn from_value<T: DeserializeOwned>(spec: &Value) -> Result<T, Violations> {
+/// Decodes a parsed spec. Every spec passes here, whether it is written, stored or received over KDS.
+pub(crate) fn from_value<K: JsonKind + ?Sized>(spec: &Value) -> Result<K::Spec, Violations> {
+    let kind = registry::by_name(K::DESCRIPTOR.name);
+    if let Some(path) = kind.and_then(|kind| walk::list_for_object(kind.json_schema(), spec)) {
+        let mut violations = Violations::new();
+        violations.add(format!("spec{path}"), "must be an object, not a list");
+        return Err(violations);
+    }
     serde_path_to_error::deserialize(spec).map_err(|error| {
         let field = match error.path().to_string().as_str() {
             "." => "spec".to_owned(),
@@ -103,11 +111,6 @@ pub(crate) fn validate<K: JsonKind>(
         spec: spec.to_vec(),
     };
     let decoded = parse(spec).and_then(|mut fields| {
-        if let Some(path) = walk::list_for_object(schema, &fields) {
-            let mut violations = Violations::new();
-            violations.add(format!("spec{path}"), "must be an object, not a list");
-            return Err(violations);
-        }
         // A misspelled field would silently have no effect. Other unknown fields may come from a
         // newer Kuma, so they only cause warnings.
         for (field, similar) in unknown_fields(schema, &fields) {
@@ -118,7 +121,7 @@ pub(crate) fn validate<K: JsonKind>(
         }
         walk::set_defaults(schema, &mut fields);
         validated.spec = fields.to_string().into_bytes();
-        from_value::<K::Spec>(&fields)
+        from_value::<K>(&fields)
     });
     match decoded {
         Ok(spec) => {
@@ -137,7 +140,7 @@ pub(crate) fn warnings<K: JsonKind>(spec: &[u8], schema: &Value) -> Violations {
     let Ok(fields) = parse(spec) else {
         return Violations::new();
     };
-    let decoded = from_value::<K::Spec>(&fields);
+    let decoded = from_value::<K>(&fields);
     let mut warnings = decoded.map(|spec| K::warnings(&spec)).unwrap_or_default();
     let reason = if crate::gateway_api::is_kind(K::DESCRIPTOR.name) {
         "unknown field: it is stored, but has no effect"

@@ -222,7 +222,7 @@ impl KindEntry {
         }
         // A spec that does not decode has no items to apply.
         entry.check_producer = |fields, namespace| {
-            let spec = json_kind::from_value::<K::Spec>(fields);
+            let spec = json_kind::from_value::<K>(fields);
             spec.map_or_else(
                 |_| Violations::new(),
                 |spec| K::check_producer(&spec, namespace),

@@ -12,7 +12,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Deserialize;
-use serde::de::DeserializeOwned;
 
 use torii_resource::gateway_api::{
     GROUP, Gateway, Listener, ListenerSet, NamespacedName, ObjectRef, ParentRef, ReferenceGrant,
@@ -20,7 +19,7 @@ use torii_resource::gateway_api::{
 };
 use torii_resource::kinds::Mesh;
 use torii_resource::meta::label;
-use torii_resource::{Resource, ResourceKey, ZoneSelection};
+use torii_resource::{JsonKind, Resource, ResourceKey, ZoneSelection};
 use torii_store::View;
 
 /// The zones of one Gateway.
@@ -56,7 +55,7 @@ pub(crate) struct GatewayPlacement {
 impl GatewayPlacement {
     pub(crate) fn new(view: &View) -> Self {
         let mut placement = Self::default();
-        let grants: Vec<(_, ReferenceGrant)> = decode_all(view, "ReferenceGrant").collect();
+        let grants: Vec<_> = decode_all::<ReferenceGrant>(view).collect();
         for resource in view.list("Gateway") {
             let mesh = resource.label(label::MESH).unwrap_or("default");
             let mesh = view.get(&ResourceKey::of::<Mesh>("", mesh));
@@ -68,13 +67,13 @@ impl GatewayPlacement {
                 .gateways
                 .insert(SourceMeta::of(resource).name, zones);
         }
-        for (name, gateway) in decode_all::<Gateway>(view, "Gateway") {
+        for (name, gateway) in decode_all::<Gateway>(view) {
             let backend = gateway.tls.as_ref().and_then(|tls| tls.backend.as_ref());
             let client = backend.and_then(|backend| backend.client_certificate_ref.as_ref());
             let references = certificates(&gateway.listeners).chain(client);
             placement.add_secrets(&name, "Gateway", &name, references, &grants);
         }
-        for (name, set) in decode_all::<ListenerSet>(view, "ListenerSet") {
+        for (name, set) in decode_all::<ListenerSet>(view) {
             if let Some(("Gateway", gateway)) = set.parent_ref.target(&name.namespace) {
                 let references = certificates(&set.listeners);
                 placement.add_secrets(&gateway, "ListenerSet", &name, references, &grants);
@@ -184,12 +183,9 @@ fn certificates(listeners: &[Listener]) -> impl Iterator<Item = &ObjectRef> {
     tls.flat_map(|tls| &tls.certificate_refs)
 }
 
-fn decode_all<'a, T: DeserializeOwned + 'a>(
-    view: &'a View,
-    kind: &str,
-) -> impl Iterator<Item = (NamespacedName, T)> + use<'a, T> {
-    view.list(kind).filter_map(|resource| {
-        let spec = serde_json::from_slice(&resource.spec).ok()?;
+fn decode_all<K: JsonKind>(view: &View) -> impl Iterator<Item = (NamespacedName, K::Spec)> {
+    view.list(K::DESCRIPTOR.name).filter_map(|resource| {
+        let spec = K::decode(&resource.spec).ok()?;
         Some((SourceMeta::of(resource).name, spec))
     })
 }

@@ -81,6 +81,9 @@ pub(super) fn list_for_object(schema: &Value, value: &Value) -> Option<String> {
             Some(format!("[{index}]{path}"))
         }),
         Value::Object(fields) => fields.iter().find_map(|(name, field)| {
+            if !field.is_array() && !field.is_object() {
+                return None;
+            }
             let known = properties(schema).and_then(|known| known.get(name));
             let schema = known.or_else(|| non_null(schema).get("additionalProperties"))?;
             Some(format!(".{name}{}", list_for_object(schema, field)?))

@@ -367,3 +367,29 @@ fn proxy_stays_in_its_namespace() {
         assert_eq!(is_ignored, !is_allowed, "{spec}");
     }
 }
+
+/// Checks that look up fields by name would miss what serde assigns by position.
+#[test]
+fn stored_spec_with_list_in_place_of_object_does_not_decode() {
+    let spec = br#"{"match": {"port": 80}, "tls": {"verification": {"clientKey": ["theirs"]}}}"#;
+    let error = crate::kinds::MeshExternalService::decode(spec).unwrap_err();
+    assert_eq!(
+        error.to_string(),
+        "spec.tls.verification.clientKey: must be an object, not a list"
+    );
+    let spec =
+        br#"{"listeners": [{"tls": {"certificateRefs": [["", "Secret", "theirs", "bank"]]}}]}"#;
+    let error = crate::gateway_api::Gateway::decode(spec).unwrap_err();
+    assert!(error.to_string().contains("not a list"), "{error}");
+
+    let spec = format!("{{to: [{}]}}", item("kind: MeshService, name: b"));
+    let mut stored = admitted("MeshTimeout", "shop", &spec).unwrap();
+    stored.spec = r#"{"to": [[{"kind": "Mesh"}, {"idleTimeout": "1s"}]]}"#.into();
+    let kind = registry::by_name("MeshTimeout").unwrap();
+    let policy = kind.decode_target_ref_policy(&stored).unwrap();
+    assert!(policy.to.is_empty());
+    assert_eq!(
+        policy.invalid.unwrap().to_string(),
+        "spec.to[0]: must be an object, not a list"
+    );
+}

@@ -175,7 +175,7 @@ impl TargetRefPolicy {
     pub(crate) fn decode<K: TargetRefKind>(resource: &Resource, schema: &Value) -> Self {
         let fields = json_kind::parse(&resource.spec);
         let typed = fields.as_ref().map_err(Clone::clone);
-        let typed = typed.and_then(json_kind::from_value::<K::Spec>);
+        let typed = typed.and_then(json_kind::from_value::<K>);
         let typed = typed.and_then(|spec| match K::unusable_values(&spec) {
             violations if violations.is_empty() => Ok(spec),
             violations => Err(violations),
