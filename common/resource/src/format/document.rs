@@ -12,7 +12,7 @@ use super::yaml::Parsed;
 use super::{kubernetes, non_resource, universal, yaml};
 use crate::labels;
 use crate::name::MAX_NAME_BYTES;
-use crate::violation::truncate;
+use crate::violation::{Violations, truncate};
 
 /// Parses all documents of a YAML stream or JSON text, in order. `file` is used in messages.
 ///
@@ -114,7 +114,19 @@ fn classify_document(
     let format = detect_format(&parsed.node);
     if let Some(reason) = non_resource::skip_reason(&parsed.node, format, options.mode) {
         location.resource = describe_resource(&parsed.node, format);
-        return ParsedDocument::Skipped(location, reason);
+        let Some(field) = non_resource::field_with_resources(&parsed.node) else {
+            return ParsedDocument::Skipped(location, reason);
+        };
+        let mut violations = Violations::new();
+        violations.add(
+            truncate(field.to_owned(), MAX_NAME_BYTES),
+            "has resources that would not be read: list them in the `items` of a `kind: List` that is not inside another list",
+        );
+        return ParsedDocument::Invalid(InvalidDocument {
+            lines: vec![parsed.node.line_for_field(field)],
+            location,
+            violations,
+        });
     }
     match parse_document(parsed, location, options) {
         Ok(document) => ParsedDocument::Resource(document),

@@ -5,6 +5,7 @@ use super::node::DocumentNode;
 use super::parsed::{DocumentFormat, ParseMode};
 use super::{gateway_api, metadata};
 use crate::meta::label;
+use crate::registry;
 
 /// Returns a user-facing reason to skip the document, or `None` if it should be parsed as a
 /// resource.
@@ -39,6 +40,33 @@ pub(crate) fn skip_reason(
                 .then(|| "it is a Kubernetes object, not a control plane resource".to_owned())
         }
     }
+}
+
+/// Returns the top-level field in which a document that would be skipped has resources, as a
+/// misspelled or nested list does. Skipping it would drop them, and `--prune` would delete them.
+pub(crate) fn field_with_resources(node: &DocumentNode) -> Option<&str> {
+    let DocumentNode::Map(entries) = node else {
+        return None;
+    };
+    let (field, _) = entries.iter().find(|(field, value)| {
+        let items = match value {
+            DocumentNode::List(items) => items.as_slice(),
+            _ if **field == *"items" => std::slice::from_ref(value),
+            _ => &[],
+        };
+        let mut items = items.iter();
+        items.any(|item| is_resource(item) || field_with_resources(item).is_some())
+    })?;
+    Some(&**field)
+}
+
+fn is_resource(node: &DocumentNode) -> bool {
+    if node.get("apiVersion").is_none() {
+        let kind = node.get("type").and_then(DocumentNode::as_text);
+        return kind.and_then(registry::by_name).is_some() && node.get("name").is_some();
+    }
+    node.get("metadata").is_some()
+        && skip_reason(node, DocumentFormat::Kubernetes, ParseMode::Write).is_none()
 }
 
 fn kuma_skip_reason(kind: &str, mode: ParseMode) -> Option<String> {

@@ -243,6 +243,30 @@ fn classify(text: &str, mode: ParseMode) -> (Vec<String>, Vec<String>) {
 }
 
 #[test]
+fn resources_in_misspelled_or_nested_list_are_not_skipped() {
+    let route = "{apiVersion: gateway.networking.k8s.io/v1, kind: HTTPRoute, metadata: {name: a}}";
+    let service = "{apiVersion: v1, kind: Service, metadata: {name: a}}";
+    for wrapper in [
+        "kind: Lists, items: [ITEM]",
+        "kind: List, item: [ITEM]",
+        "kind: List, items: ITEM",
+        "kind: List, items: [{apiVersion: v1, kind: List, items: [ITEM]}]",
+        "kind: Lists, items: [{apiVersion: v1, kind: List, items: [ITEM]}]",
+    ] {
+        for (item, expected) in [
+            (route, "would not be read"),
+            ("{type: Mesh, name: a}", "would not be read"),
+            (service, "skipped"),
+        ] {
+            let text = format!("{{apiVersion: v1, {}}}", wrapper.replace("ITEM", item));
+            let (keys, others) = classify(&text, ParseMode::Write);
+            assert!(keys.is_empty(), "{text}");
+            assert!(others[0].contains(expected), "{text}: {others:?}");
+        }
+    }
+}
+
+#[test]
 fn unrelated_kubernetes_objects_are_skipped() {
     let text = "apiVersion: v1
 kind: ConfigMap
