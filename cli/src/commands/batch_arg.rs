@@ -47,18 +47,17 @@ impl BatchArgs {
     /// Reads the files.
     ///
     /// # Errors
-    /// Fails if a file is invalid, the files do not fit in one request, or a path to prune by has no
-    /// resources.
+    /// Fails if a file is invalid, the files do not fit in one request, or a file or directory to prune
+    /// by is empty.
     pub(super) fn read(&self, terminal: Terminal) -> Result<Manifests, Failure> {
         let paths = Vec::from_iter(self.files.iter().chain(&self.more).cloned());
         let manifests = Manifests::read(&paths, ParseMode::Write, terminal)?;
-        // An empty directory is usually a failed checkout, and empty input a failed generator.
+        // An empty directory is usually a failed checkout, and an empty file a failed generator.
         if self.prune
             && let Some(empty) = manifests.first_without_resources(&paths)
         {
             return Err(Failure::Usage(format!(
-                "--prune refuses {}, which has no resources; nothing was changed",
-                empty.display()
+                "--prune refuses {empty}, which has no resources; nothing was changed. Restore its content, or remove it"
             )));
         }
         let (bytes, documents) = (manifests.body.len(), manifests.entry_count());
@@ -101,8 +100,7 @@ impl BatchArgs {
             error::warn(warning, terminal);
         }
         // These were printed when the files were read.
-        let skipped_files = manifests.skipped_files().iter().cloned();
-        response.warnings.extend(skipped_files);
+        response.warnings.extend(manifests.skipped_files());
         Ok(response)
     }
 }

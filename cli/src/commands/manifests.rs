@@ -16,7 +16,7 @@ use crate::offline::ServiceManifests;
 use crate::output::{Terminal, error};
 
 use files::InputFile;
-pub(super) use files::{read, read_files};
+pub(super) use files::{SkippedPath, read, read_files};
 
 /// The documents of all input files.
 #[derive(Debug)]
@@ -28,8 +28,8 @@ pub(super) struct Manifests {
     entries: Vec<Option<usize>>,
     /// Warnings about documents that are skipped or replaced.
     skipped: Vec<String>,
-    /// Warnings about files and directories that are skipped.
-    skipped_files: Vec<String>,
+    /// The files and directories that are skipped.
+    skipped_files: Vec<SkippedPath>,
     /// Indexes of the paths that have a resource.
     used_arguments: BTreeSet<usize>,
 }
@@ -42,9 +42,9 @@ impl Manifests {
         terminal: Terminal,
     ) -> Result<Self, Failure> {
         let mut skipped_files = Vec::new();
-        let warn = &mut |warning: String| {
-            error::warn(&warning, terminal);
-            skipped_files.push(warning);
+        let warn = &mut |skipped: SkippedPath| {
+            error::warn(&skipped.to_string(), terminal);
+            skipped_files.push(skipped);
         };
         let manifests = Self::parse(&read_files(paths, warn)?, mode, warn)?;
         Ok(Self {
@@ -56,7 +56,7 @@ impl Manifests {
     fn parse(
         files: &[InputFile],
         mode: ParseMode,
-        warn: &mut dyn FnMut(String),
+        warn: &mut dyn FnMut(SkippedPath),
     ) -> Result<Self, Failure> {
         let mut manifests = Self {
             body: String::new(),
@@ -85,7 +85,7 @@ impl Manifests {
             if entries.is_empty() {
                 // The only file gets an error below.
                 if files.len() > 1 {
-                    warn(format!("{}: skipped: it has no documents", file.name));
+                    warn(SkippedPath::empty(&file.name));
                 }
                 continue;
             }
@@ -154,11 +154,15 @@ impl Manifests {
         duplicates.collect()
     }
 
-    /// Returns the first of the `paths` given to [`Self::read`] that has no resource.
-    pub(super) fn first_without_resources<'a>(&self, paths: &'a [PathBuf]) -> Option<&'a PathBuf> {
+    /// Returns the first of the `paths` given to [`Self::read`] that has no resource, or else the
+    /// first empty file or directory below them.
+    pub(super) fn first_without_resources(&self, paths: &[PathBuf]) -> Option<String> {
         let mut paths = paths.iter().enumerate();
-        let (_, path) = paths.find(|(index, _)| !self.used_arguments.contains(index))?;
-        Some(path)
+        let unused = paths.find(|(index, _)| !self.used_arguments.contains(index));
+        let empty = self.skipped_files.iter().find(|skipped| skipped.is_empty);
+        unused
+            .map(|(_, path)| path.display().to_string())
+            .or_else(|| empty.map(|empty| empty.name.clone()))
     }
 
     /// Returns the number of documents in the body, including skipped ones.
@@ -167,8 +171,8 @@ impl Manifests {
     }
 
     /// Returns the warnings that [`Self::read`] printed.
-    pub(super) fn skipped_files(&self) -> &[String] {
-        &self.skipped_files
+    pub(super) fn skipped_files(&self) -> impl Iterator<Item = String> {
+        self.skipped_files.iter().map(ToString::to_string)
     }
 
     fn no_documents_message(&self) -> String {

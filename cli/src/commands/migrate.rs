@@ -261,12 +261,12 @@ fn read_exports(
     terminal: Terminal,
 ) -> Result<Vec<KumaDocument>, Failure> {
     let mut documents = Vec::new();
-    let warn = &mut |warning: String| error::warn(&warning, terminal);
+    let warn = &mut |skipped: manifests::SkippedPath| error::warn(&skipped.to_string(), terminal);
     for file in manifests::read_files(files, warn)? {
         let parsed = parse_export(&file.name, &file.text, system_namespace);
         let parsed = parsed.map_err(|error| Failure::Other(error.to_string()))?;
         if parsed.is_empty() {
-            warn(format!("{}: skipped: it has no documents", file.name));
+            warn(manifests::SkippedPath::empty(&file.name));
         }
         documents.extend(parsed);
     }

@@ -40,9 +40,27 @@ async fn directory_is_previewed_applied_and_selected() {
     assert!(same["warnings"].to_string().contains("notes.txt"), "{same}");
 
     // None of these deletes the route whose file is gone.
+    let refuses = async |name: &str| {
+        let stderr = expect_exit_code(2, torii(apply).await);
+        assert!(
+            stderr.contains(&format!("{name}, which has no resources")),
+            "{stderr}"
+        );
+    };
+    fs::write(file("promotions/sale.yaml"), "# Generated\n").unwrap();
+    refuses("sale.yaml").await;
     fs::remove_file(file("promotions/sale.yaml")).unwrap();
+    refuses("promotions").await;
+    fs::write(file("promotions/.gitkeep"), "").unwrap();
     let copy = fs::read_to_string(file("shop.yaml")).unwrap();
-    for (text, reason) in [("a: [", "bad.yaml"), (copy.as_str(), "more than once")] {
+    for (text, reason) in [
+        ("a: [", "bad.yaml"),
+        (copy.as_str(), "more than once"),
+        (
+            "{apiVersion: v1, kind: Lists, items: [{type: Mesh, name: m}]}",
+            "kind: List`",
+        ),
+    ] {
         fs::write(file("bad.yaml"), text).unwrap();
         for command in [apply, diff] {
             let stderr = expect_exit_code(1, torii(command).await);

@@ -1,6 +1,7 @@
 //! Finds and reads the files given with `-f`, and names everything that it skips.
 
 use std::collections::BTreeMap;
+use std::fmt;
 use std::fs;
 use std::io::{self, Read as _};
 use std::path::{Path, PathBuf};
@@ -17,11 +18,36 @@ pub(in crate::commands) struct InputFile {
     pub(super) argument: usize,
 }
 
+/// A file or directory that adds nothing to the input.
+#[derive(Debug)]
+pub(in crate::commands) struct SkippedPath {
+    pub(super) name: String,
+    pub(super) reason: String,
+    /// Whether it would be read if it had any content.
+    pub(super) is_empty: bool,
+}
+
+impl SkippedPath {
+    pub(in crate::commands) fn empty(name: &str) -> Self {
+        Self {
+            name: name.to_owned(),
+            reason: "it has no documents".to_owned(),
+            is_empty: true,
+        }
+    }
+}
+
+impl fmt::Display for SkippedPath {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}: skipped: {}", self.name, self.reason)
+    }
+}
+
 /// Reads files. `-` is standard input. A directory expands to the `.yaml`, `.yml` and `.json` files
 /// in it and in its subdirectories, sorted by path. `warn` receives each skipped entry.
 pub(in crate::commands) fn read_files(
     paths: &[PathBuf],
-    warn: &mut dyn FnMut(String),
+    warn: &mut dyn FnMut(SkippedPath),
 ) -> Result<Vec<InputFile>, Failure> {
     let mut files = Vec::new();
     let mut walk = Walk {
@@ -65,7 +91,7 @@ pub(in crate::commands) fn read_files(
 struct Walk<'a> {
     /// The path by which each file and directory was first reached, by its canonical path.
     visited: BTreeMap<PathBuf, PathBuf>,
-    warn: &'a mut dyn FnMut(String),
+    warn: &'a mut dyn FnMut(SkippedPath),
 }
 
 impl Walk<'_> {
@@ -78,7 +104,7 @@ impl Walk<'_> {
         let mut entries = entries.map_err(|error| read_error(dir, error))?;
         entries.sort_unstable();
         if entries.is_empty() {
-            self.skip(dir, "it is empty");
+            (self.warn)(SkippedPath::empty(&dir.display().to_string()));
         }
         let mut files = Vec::new();
         for path in entries {
@@ -110,7 +136,11 @@ impl Walk<'_> {
     }
 
     fn skip(&mut self, path: &Path, reason: &str) {
-        (self.warn)(format!("{}: skipped: {reason}", path.display()));
+        (self.warn)(SkippedPath {
+            name: path.display().to_string(),
+            reason: reason.to_owned(),
+            is_empty: false,
+        });
     }
 }
 
@@ -170,7 +200,10 @@ mod tests {
         }
         let relative = |text: &str| text.replace(&format!("{}/", root.path().display()), "");
         let (paths, mut warnings) = ([dir.clone()], Vec::new());
-        let files = read_files(&paths, &mut |warning| warnings.push(relative(&warning))).unwrap();
+        let files = read_files(&paths, &mut |warning| {
+            warnings.push(relative(&warning.to_string()))
+        })
+        .unwrap();
         assert_eq!(
             Vec::from_iter(files.iter().map(|file| relative(&file.name))),
             [
@@ -188,7 +221,7 @@ mod tests {
                 "git/c.yaml: skipped: it was already read as git/b.yaml",
                 "git/parent: skipped: it links to a directory that contains it",
                 "git/shared/back: skipped: it was already read as git",
-                "git/submodule: skipped: it is empty",
+                "git/submodule: skipped: it has no documents",
             ]
         );
 
