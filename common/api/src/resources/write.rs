@@ -357,16 +357,24 @@ fn plan_authorized(
     owner: Option<&BatchOwner>,
 ) -> Result<Proposal, BatchError> {
     let policy = api.access.at(view);
-    let mut guards = authz::write::check(write_context(api, principal, view, &policy), intents)?;
+    let context = write_context(api, principal, view, &policy);
+    let mut guards = authz::write::check(context, intents)?;
     let mut proposal =
         plan(plan_input(api, principal, view, owner), intents).map_err(BatchError::Intents)?;
-    guards.retain(|guard| {
-        proposal
+    guards.extend(authz::write::check_dependents(
+        context,
+        intents,
+        &proposal.changes,
+    )?);
+    for guard in guards {
+        if proposal
             .changes
             .iter()
             .all(|change| change.key != guard.key)
-    });
-    proposal.changes.extend(guards);
+        {
+            proposal.changes.push(guard);
+        }
+    }
     Ok(proposal)
 }
 

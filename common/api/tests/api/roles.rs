@@ -1,5 +1,6 @@
 //! AccessRoles and AccessRoleBindings: what each user may read, write and grant.
 
+mod cascade;
 mod granting;
 mod kong_mesh;
 mod prune;

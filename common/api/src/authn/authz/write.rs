@@ -17,8 +17,8 @@ use torii_resource::registry::KINDS;
 use torii_resource::secret_refs::{self, SecretUse};
 use torii_resource::violation::MAX_LISTED;
 use torii_resource::{
-    JsonKind as _, Kind as _, Mode, ParsedResource, Resource, ResourceKey, Scope, gateway_api,
-    labels, served_hostnames,
+    Access, JsonKind as _, Kind as _, Mode, ParsedResource, Resource, ResourceKey, Scope,
+    gateway_api, labels, registry, served_hostnames,
 };
 use torii_store::{Change, KeyPrecondition, Op, View};
 
@@ -70,7 +70,48 @@ pub(crate) fn check(
         }
     }
     sources.extend(checker.used.iter().flat_map(|grant| grant.sources()));
-    let guard = |key: ResourceKey| match context.view.get(&key) {
+    Ok(guards(context.view, sources))
+}
+
+/// Checks that the caller may delete what the planned `changes` delete besides the intents. Returns
+/// preconditions like [`check`].
+///
+/// # Errors
+/// Returns 403 if they may not delete one of those resources.
+pub(crate) fn check_dependents(
+    context: WriteContext<'_>,
+    intents: &[WriteIntent],
+    changes: &[Change],
+) -> Result<Vec<Change>, Problem> {
+    // `check` has covered the contents of these, whose signing keys no rule can allow.
+    let deleted_meshes =
+        BTreeSet::from_iter(intents.iter().filter_map(|intent| match &intent.op {
+            WriteOp::Delete(key) if cascade::is_mesh(key) => Some(&key.name),
+            WriteOp::Delete(_) | WriteOp::Put(_) => None,
+        }));
+    // A proposal starts with the requested changes.
+    let deleted = changes.iter().skip(intents.len()).filter(|change| {
+        let kind = registry::by_name(change.key.kind.as_str());
+        matches!(change.op, Op::Delete)
+            && !deleted_meshes.contains(&change.key.mesh)
+            && kind.is_some_and(|kind| kind.descriptor.access != Access::Internal)
+    });
+    let permissions = LazyCell::new(|| context.policy.permissions(context.identity));
+    let mut sources = BTreeSet::new();
+    for stored in deleted.filter_map(|change| context.view.get(&change.key)) {
+        let used = |grant: &Grant| sources.extend(grant.sources());
+        if !permissions.decide(AccessVerb::Delete, &Target::read(stored), used) {
+            let hint = "requires a rule that allows access DELETE of those too. Deleting a Zone deletes its resources, and a Mesh, MeshTrafficPermission, MeshExternalService or MeshMultiZoneService can remove the mesh's default policies";
+            let action = "make a change that deletes further resources";
+            return Err(permissions.denied(action, hint).into());
+        }
+    }
+    Ok(guards(context.view, sources))
+}
+
+/// Returns preconditions that these resources stay as they are in `view`.
+fn guards(view: &View, keys: BTreeSet<ResourceKey>) -> Vec<Change> {
+    let guard = |key: ResourceKey| match view.get(&key) {
         Some(stored) => assert_unchanged(stored),
         None => Change {
             key,
@@ -78,7 +119,7 @@ pub(crate) fn check(
             op: Op::Delete,
         },
     };
-    Ok(sources.into_iter().map(guard).collect())
+    keys.into_iter().map(guard).collect()
 }
 
 /// Checks that the caller may preview the writes: for each, they may read both versions or make it.
