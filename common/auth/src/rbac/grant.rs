@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use torii_resource::kinds::access_role::{AccessRule, AccessScope, AccessVerb};
 use torii_resource::kinds::{AccessRole, AccessRoleBinding};
-use torii_resource::{Access, JsonKind as _, ResourceKey, hostname, served_hostnames};
+use torii_resource::{Access, JsonKind as _, ResourceKey, hostname, served_hostnames, tags};
 
 use super::qualifier::{self, covers};
 use super::target::{ALL, KindSet, NO_KIND, Target, kind_set};
@@ -117,6 +117,24 @@ impl Grant {
         self.scopes()
             .iter()
             .any(|scope| !scope.hostnames.is_empty())
+    }
+
+    /// Returns whether a condition names the service of a dataplane token. Such a token gets that
+    /// service's keys, even if its issuer may not use them.
+    pub(super) fn names_token_service(&self) -> bool {
+        let tokens = self
+            .rule()
+            .when
+            .iter()
+            .filter_map(|qualifier| qualifier.dp_token.as_ref());
+        let mut required = tokens.flat_map(|token| &token.tags);
+        required.any(|tag| tag.name == tags::SERVICE)
+    }
+
+    /// Returns a pattern that covers every mesh to which the grant applies.
+    pub(super) fn mesh(&self) -> &str {
+        let mut limits = self.scopes().into_iter().flat_map(meshes);
+        limits.find(|mesh| *mesh != ALL).map_or(ALL, String::as_str)
     }
 
     /// Returns whether the grant lists names.

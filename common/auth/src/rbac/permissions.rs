@@ -191,8 +191,14 @@ impl Permissions {
             .filter(|verb| *verb != AccessVerb::Administer);
         verbs.all(|verb| {
             let mut missing = other.kinds(verb);
+            // A rule for any service does not include the keys that one for a named service gives.
+            let lacks_keys = verb == AccessVerb::GenerateDataplaneToken
+                && other.names_token_service()
+                && !Target::gateway_secrets(other.mesh())
+                    .iter()
+                    .all(|secrets| self.decide(AccessVerb::Use, secrets, &mut used));
             for grant in self.grants() {
-                if grant.kinds(verb) & missing == 0 {
+                if grant.kinds(verb) & missing == 0 || lacks_keys && !grant.names_token_service() {
                     continue;
                 }
                 let covered = grant.covered_kinds(verb, other) & missing;

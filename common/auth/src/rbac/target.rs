@@ -77,6 +77,11 @@ impl<'a> Target<'a> {
         }
     }
 
+    /// Returns the targets that stand for every secret that a gateway of `mesh` can receive.
+    pub fn gateway_secrets(mesh: &'a str) -> [Self; 2] {
+        [Self::all("Secret").in_mesh(mesh), Self::all("TLSSecret")]
+    }
+
     /// Returns the target that stands for any resource with this key.
     pub fn key(key: &'a ResourceKey) -> Self {
         let kind = key.kind.as_str();

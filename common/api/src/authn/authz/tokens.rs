@@ -73,12 +73,9 @@ fn require_secrets(
     mesh: &str,
     action: &str,
 ) -> Result<(), PermissionDenied> {
-    permissions.require(
-        AccessVerb::Use,
-        &Target::all("Secret").in_mesh(mesh),
-        action,
-    )?;
-    permissions.require(AccessVerb::Use, &Target::all("TLSSecret"), action)
+    Target::gateway_secrets(mesh)
+        .iter()
+        .try_for_each(|secrets| permissions.require(AccessVerb::Use, secrets, action))
 }
 
 /// Checks a request for a user token that expires at `expires`.

@@ -192,3 +192,22 @@ async fn signing_keys_need_admin_whatever_rule_covers_secrets() {
     ))
     .await;
 }
+
+#[tokio::test]
+async fn rule_for_tokens_of_named_service_needs_its_keys_to_be_granted() {
+    let fixture = with_teams().await;
+    let (admin, lead) = (User::admin(&fixture), User::new(&fixture, "lead", &[]));
+    let any = "{access: [GENERATE_DATAPLANE_TOKEN]}";
+    let named = "{access: [GENERATE_DATAPLANE_TOKEN], mesh: default, when: [{dpToken: {tags: [{name: kuma.io/service, value: edge}]}}]}";
+    let with_keys =
+        format!("{any}, {{access: [USE], mesh: default}}, {{access: [USE], types: [TLSSecret]}}");
+    let roles = "{access: [CREATE, UPDATE], types: [AccessRole, AccessRoleBinding]}";
+    let granted = role_for("ci", &format!("[{named}]"));
+    for (rules, status) in [(any, 403), (named, 200), (&*with_keys, 200)] {
+        admin
+            .applies(&role_for("lead", &format!("[{roles}, {rules}]")))
+            .await;
+        let response = lead.apply(&granted).await;
+        assert_eq!(response.status, status, "{rules}: {}", response.text());
+    }
+}
