@@ -201,9 +201,7 @@ const fn required_callers(action: Action) -> Callers {
         Action::ReportDeployments => Callers::Admins,
         Action::ReadControlPlaneConfig => Callers::AllUsers,
         Action::GenerateUserToken => with_any(&[Verb::GenerateUserToken]),
-        Action::GenerateZoneToken => {
-            with_any(&[Verb::GenerateZoneToken, Verb::GenerateZoneCpToken])
-        }
+        Action::GenerateZoneToken => with_any(&[Verb::GenerateZoneToken]),
         Action::GenerateDataplaneToken => with_any(&[Verb::GenerateDataplaneToken]),
         Action::ManageTokens => Callers::Admins,
         Action::AcceptGlobal => Callers::Admins,

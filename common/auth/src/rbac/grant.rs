@@ -50,10 +50,8 @@ impl Rule {
                     }
                 }
                 AccessVerb::Use => add(verb, writable & secret),
-                AccessVerb::GenerateZoneToken => {
-                    add(verb, NO_KIND);
-                    add(AccessVerb::GenerateZoneCpToken, NO_KIND);
-                }
+                // Only an admin may issue this token, because it gets signing keys.
+                AccessVerb::GenerateZoneCpToken => {}
                 _ => add(verb, NO_KIND),
             }
         }

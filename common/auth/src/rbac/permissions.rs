@@ -116,7 +116,9 @@ impl Permissions {
     ) -> PermissionDenied {
         let hint = if target.is_internal() {
             super::INTERNAL_HINT.to_owned()
-        } else if target.is_signing_key() {
+        } else if target.is_signing_key()
+            || AccessVerb::parse(access) == Some(AccessVerb::GenerateZoneCpToken)
+        {
             super::ADMIN_HINT.to_owned()
         } else {
             format!(

@@ -65,6 +65,10 @@ impl JsonKind for AccessRole {
     fn validate(spec: &Self, _: &AdmissionContext<'_>) -> Violations {
         check_spec(|checker| validate::role(spec, checker))
     }
+
+    fn warnings(spec: &Self) -> Violations {
+        check_spec(|checker| validate::warn_role(spec, checker))
+    }
 }
 
 /// Allows actions on the resources that meet all of its limits. An empty field does not limit.
@@ -117,9 +121,9 @@ pub enum AccessVerb {
     GenerateDataplaneToken,
     /// Issue user tokens that allow no more than the caller's own.
     GenerateUserToken,
-    /// Issue zone tokens of any scope.
+    /// Issue zone tokens with the scopes `ingress` and `egress`.
     GenerateZoneToken,
-    /// Issue zone tokens with the scope `cp`.
+    /// Accepted for the roles of Kong Mesh. A zone token with the scope `cp` requires `ADMINISTER`.
     GenerateZoneCpToken,
     /// Everything, including backups, cluster membership, signing keys and revocation.
     Administer,

@@ -53,14 +53,15 @@ pub(crate) fn check_zone(
     body: &ZoneTokenRequest,
 ) -> Result<(), PermissionDenied> {
     let mut scopes = body.scope.iter().flatten();
-    let verb = if scopes.all(|scope| scope == ZoneScope::ControlPlane.as_str()) {
-        AccessVerb::GenerateZoneCpToken
+    let (verb, action) = if scopes.any(|scope| scope == ZoneScope::ControlPlane.as_str()) {
+        let action = "generate a zone token with the scope `cp`, which gets the CA keys of meshes";
+        (AccessVerb::GenerateZoneCpToken, action)
     } else {
-        AccessVerb::GenerateZoneToken
+        (AccessVerb::GenerateZoneToken, "generate this zone token")
     };
     let mut target = Target::other();
     target.zone = Some(&body.zone);
-    permissions.require(verb, &target, "generate this zone token")?;
+    permissions.require(verb, &target, action)?;
     require_secrets(
         permissions,
         "*",

@@ -211,3 +211,30 @@ async fn rule_for_tokens_of_named_service_needs_its_keys_to_be_granted() {
         assert_eq!(response.status, status, "{rules}: {}", response.text());
     }
 }
+
+#[tokio::test]
+async fn only_admin_issues_token_of_zone_control_plane() {
+    let fixture = with_teams().await;
+    let rules = "[{access: [GENERATE_ZONE_TOKEN, GENERATE_ZONE_CP_TOKEN, USE]}]";
+    let documents = [role_for("pat", rules), binding("ann", "admin", "")];
+    let applied = User::admin(&fixture)
+        .apply(&documents.join("\n---\n"))
+        .await;
+    assert!(
+        applied.text().contains("has no effect"),
+        "{}",
+        applied.text()
+    );
+    for (user, scope, status) in [
+        ("pat", json!(["ingress", "egress"]), 200),
+        ("pat", json!(["cp"]), 403),
+        ("pat", json!(["ingress", "cp"]), 403),
+        ("ann", json!(["cp"]), 200),
+    ] {
+        let body = json!({"zone": "east", "scope": scope}).to_string();
+        let user = User::new(&fixture, user, &[]);
+        let response = user.call("POST", "/tokens/zone", Some(&body)).await;
+        assert_eq!(response.status, status, "{body}: {}", response.text());
+        assert_eq!(response.text().contains("ADMINISTER"), status == 403);
+    }
+}

@@ -132,6 +132,17 @@ pub(super) fn warn_binding(spec: &AccessRoleBinding, checker: &mut FieldChecker<
     });
 }
 
+pub(super) fn warn_role(spec: &AccessRole, checker: &mut FieldChecker<'_>) {
+    checker.each("rules", &spec.rules, |rule, checker| {
+        checker.reject_if(
+            rule.access.contains(&AccessVerb::GenerateZoneCpToken)
+                && !rule.access.contains(&AccessVerb::Administer),
+            "access",
+            "GENERATE_ZONE_CP_TOKEN has no effect: that token gets the CA keys of meshes, so it requires ADMINISTER",
+        );
+    });
+}
+
 fn is_team_without_hostnames(spec: &AccessRoleBinding) -> bool {
     !spec.scope.namespaces.is_empty() && spec.scope.hostnames.is_empty()
 }
