@@ -135,9 +135,9 @@ fn add_gateway<'a>(
         if !routes.is_empty() && !routes.contains(&RouteName::parse(&series.route).name) {
             continue;
         }
-        if filter
-            .is_some_and(|filter| !filter.shows(&route_key(&gateway.mesh, &series.route), zone))
-        {
+        if filter.is_some_and(|filter| {
+            !filter.shows_stored(&route_key(&gateway.mesh, &series.route), zone)
+        }) {
             continue;
         }
         let (listener, route, backend) = match query.level {

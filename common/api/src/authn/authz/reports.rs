@@ -12,6 +12,8 @@ use torii_api_types::status::{
 use torii_auth::{AccessVerb, Identity, Permissions, Target};
 use torii_resource::gateway_api::{self, NamespacedName};
 use torii_resource::kinds::{Dataplane, Zone};
+use torii_resource::labels::ORIGIN_ZONE;
+use torii_resource::meta::label;
 use torii_resource::served_hostnames::Hostnames;
 use torii_resource::{Kind as _, ResourceKey, hostname, registry};
 use torii_store::View;
@@ -64,12 +66,24 @@ impl ReportFilter {
             return stored.all(|resource| can_read(Target::read(resource)));
         }
         // Only the zone has the resource, or has it under this name.
-        let mut target = Target::key(key);
-        target.zone = Some(zone);
-        if let (None, Some((_, namespace))) = (target.namespace, key.name.rsplit_once('.')) {
-            target.namespace = Some(namespace);
+        can_read(in_zone(key, zone))
+    }
+
+    /// Like [`Self::shows`], for the key under which `zone` stores a resource. Unlike a title, it
+    /// tells the zone's own Gateway API object from a global one of the same name.
+    pub(crate) fn shows_stored(&self, key: &ResourceKey, zone: &str) -> bool {
+        let kind = key.kind.as_str();
+        if !gateway_api::is_kind(kind) || gateway_api::original_name(kind, &key.name) != key.name {
+            return self.shows(key, zone);
         }
-        can_read(target)
+        match self.view.get(key) {
+            Some(own) if own.label(label::ORIGIN) == Some(ORIGIN_ZONE) => {
+                self.permissions.can_read(own)
+            }
+            _ => self
+                .permissions
+                .allows(AccessVerb::Read, &in_zone(key, zone)),
+        }
     }
 
     /// Returns whether the caller may read the resource with this title, or `None` if the title is not
@@ -170,6 +184,16 @@ impl ReportFilter {
             None => !explanation.route.others.is_empty(),
         }
     }
+}
+
+/// Returns the target that stands for any resource that `zone` has under `key`.
+fn in_zone<'a>(key: &'a ResourceKey, zone: &'a str) -> Target<'a> {
+    let mut target = Target::key(key);
+    target.zone = Some(zone);
+    if let (None, Some((_, namespace))) = (target.namespace, key.name.rsplit_once('.')) {
+        target.namespace = Some(namespace);
+    }
+    target
 }
 
 /// Parses `KIND NAME` or `KIND MESH/NAME`.

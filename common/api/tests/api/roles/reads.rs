@@ -210,11 +210,14 @@ async fn status_and_counters_cover_only_readable_routes() {
         .applies("{type: Zone, name: east}")
         .await;
     let series = |route: &str| traffic::Series {
-        route: format!("HTTPRoute/{route}_global/rule/0/match/0"),
+        route: format!("HTTPRoute/{route}/rule/0/match/0"),
         ..Default::default()
     };
     let gateway = traffic::GatewayTraffic {
-        series: vec![series("a.blog"), series("b.shop")],
+        // The last is the zone's own route, which only has the name of the team's global one.
+        series: ["a.blog_global", "b.shop_global", "d.shop"]
+            .map(series)
+            .into(),
         ..Default::default()
     };
     fixture
@@ -233,6 +236,7 @@ async fn status_and_counters_cover_only_readable_routes() {
     assert!(rows(User::admin(&fixture)).await.contains("a.blog"));
     let own = rows(User::new(&fixture, "sam", &["team-shop"])).await;
     assert!(own.contains("b.shop") && !own.contains("a.blog"), "{own}");
+    assert!(!own.contains("d.shop"), "{own}");
 }
 
 #[tokio::test]
