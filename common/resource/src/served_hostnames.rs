@@ -124,7 +124,7 @@ fn of_mesh_http_route(spec: &[u8]) -> Option<Vec<String>> {
 ///
 /// As in Kuma, a MeshGatewayRoute on a wildcard listener serves all of the listener's hosts, a
 /// MeshHTTPRoute turns off the MeshGatewayRoutes of its listeners, and a proxy serves only one of the
-/// MeshGateways that select it.
+/// MeshGateways that select it. The two kinds of routes conflict in whichever order they are written.
 pub fn also_affected<'a, I: Iterator<Item = &'a Resource>>(
     key: &ResourceKey,
     spec: &[u8],
@@ -139,27 +139,41 @@ pub fn also_affected<'a, I: Iterator<Item = &'a Resource>>(
             .flat_map(|other| declared(kind, &other.spec))
             .collect();
     }
+    let all_listeners = || Vec::from_iter(gateways().flat_map(listeners));
     if kind == MeshGatewayRoute::DESCRIPTOR.name {
-        let listeners: Vec<_> = gateways().flat_map(listeners).collect();
-        let served = served_on(spec, &listeners).into_iter();
-        return served.filter(|name| name.starts_with("*.")).collect();
+        let listeners = all_listeners();
+        let mut affected = served_on(spec, &listeners);
+        affected.retain(|name| name.starts_with("*."));
+        for route in list(MeshHTTPRoute::DESCRIPTOR.name) {
+            if !served_on(spec, taken_by(&route.spec, &listeners)).is_empty() {
+                affected.extend(declared(MeshHTTPRoute::DESCRIPTOR.name, &route.spec));
+            }
+        }
+        return affected;
     }
-    let target = (kind == MeshHTTPRoute::DESCRIPTOR.name)
-        .then(|| MeshHTTPRoute::decode(spec).ok()?.target_ref)
-        .flatten();
-    let Some(target) = target else {
+    if kind != MeshHTTPRoute::DESCRIPTOR.name {
         return Hostnames::new();
-    };
-    let listeners: Vec<_> = gateways()
-        .filter(|gateway| {
-            ["", &gateway.key.name, gateway.display_name()].contains(&target.name.as_str())
-        })
-        .flat_map(listeners)
-        .filter(|listener| may_match(&target.tags, &listener.tags))
-        .collect();
+    }
+    let listeners = all_listeners();
+    let taken = taken_by(spec, &listeners);
     list(MeshGatewayRoute::DESCRIPTOR.name)
-        .flat_map(|route| served_on(&route.spec, &listeners))
+        .flat_map(|route| served_on(&route.spec, taken.iter().copied()))
         .collect()
+}
+
+/// Returns the listeners on which a MeshHTTPRoute may turn off MeshGatewayRoutes.
+fn taken_by<'a>(route: &[u8], listeners: &'a [Listener<'a>]) -> Vec<&'a Listener<'a>> {
+    let target = MeshHTTPRoute::decode(route)
+        .ok()
+        .and_then(|spec| spec.target_ref);
+    let Some(target) = target.filter(|target| target.kind == TargetKind::MeshGateway) else {
+        return Vec::new();
+    };
+    let taken = listeners.iter().filter(|Listener { gateway, tags, .. }| {
+        ["", &gateway.key.name, gateway.display_name()].contains(&target.name.as_str())
+            && may_match(&target.tags, tags)
+    });
+    taken.collect()
 }
 
 /// Returns whether two MeshGateways can select the same proxy.
@@ -177,12 +191,13 @@ fn may_share_proxy(left: &[u8], right: &[u8]) -> bool {
 }
 
 /// A listener of a MeshGateway, with the tags that are known without its proxies.
-struct Listener {
+struct Listener<'a> {
+    gateway: &'a Resource,
     hostname: String,
     tags: Tags,
 }
 
-fn listeners(gateway: &Resource) -> Vec<Listener> {
+fn listeners(gateway: &Resource) -> Vec<Listener<'_>> {
     let spec = gateway.decode::<MeshGateway>().unwrap_or_default();
     let mut found = Vec::new();
     for listener in spec.conf.iter().flat_map(|conf| &conf.listeners) {
@@ -191,6 +206,7 @@ fn listeners(gateway: &Resource) -> Vec<Listener> {
                 .into_iter()
                 .flatten();
             found.push(Listener {
+                gateway,
                 hostname: normalize_or_any(&listener.hostname),
                 tags: tags
                     .map(|(key, value)| (key.clone(), value.clone()))
@@ -202,12 +218,12 @@ fn listeners(gateway: &Resource) -> Vec<Listener> {
 }
 
 /// Returns the hostnames that a MeshGatewayRoute may serve on `listeners`.
-fn served_on(route: &[u8], listeners: &[Listener]) -> Hostnames {
+fn served_on<'a>(route: &[u8], listeners: impl IntoIterator<Item = &'a Listener<'a>>) -> Hostnames {
     let selectors = kuma::MeshGatewayRoute::decode(route)
         .unwrap_or_default()
         .selectors;
     let named = declared(MeshGatewayRoute::DESCRIPTOR.name, route);
-    let selected = listeners.iter().filter(|listener| {
+    let selected = listeners.into_iter().filter(|listener| {
         let mut selectors = selectors.iter();
         selectors.any(|selector| may_match(&selector.r#match, &listener.tags))
     });

@@ -99,6 +99,20 @@ async fn route_cannot_affect_other_hosts_through_its_listener() {
     assert!(!reason.contains("blog"), "{reason}");
     shop.applies(&mesh_http_route("wild", "shop.example.com"))
         .await;
+
+    // In the other order, the MeshGatewayRoute would be stored and never served.
+    let theirs = mesh_http_route("plain", "blog.example.com").replace("name: shop", "name: blog");
+    admin.applies(&theirs).await;
+    let reason = shop
+        .is_denied(&gateway_route("b", "plain", "shop.example.com"))
+        .await;
+    assert!(
+        reason.contains("kind of route") && !reason.contains("blog"),
+        "{reason}"
+    );
+    admin.applies(&theirs.replace("plain", "wild")).await;
+    shop.applies(&gateway_route("b", "plain", "shop.example.com"))
+        .await;
 }
 
 #[tokio::test]
