@@ -172,8 +172,7 @@ impl<'a> ImportPlan<'a> {
             };
             self.report.add(MigrationStatus::Imported, key, detail);
             // The control plane sends only the first warnings.
-            let own = resource.parsed.kind.warnings(&resource.parsed.spec);
-            let own = own.into_iter().flatten();
+            let own = resource.parsed.warnings().into_iter();
             warnings.extend(own.map(|warning| format!("{key}: {warning}")));
         }
         self.report_warnings(&warnings);

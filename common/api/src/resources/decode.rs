@@ -77,8 +77,8 @@ fn violations_to_problem(url_key: &ResourceKey, violations: Violations) -> Probl
 pub(crate) fn collect_warnings(document: &Document) -> Vec<String> {
     let resource = &document.resource;
     let mut warnings: Vec<String> = document.warnings.iter().map(ToString::to_string).collect();
-    let spec_warnings = resource.kind.warnings(&resource.spec).unwrap_or_default();
-    warnings.extend(spec_warnings.iter().map(ToString::to_string));
+
+    warnings.extend(resource.warnings().iter().map(ToString::to_string));
     warnings.extend(hostnames::invalid_hostname_warnings(resource));
     let sensitive_fields = redact::scan_spec(resource.kind, &resource.spec).newly_masked;
     warnings.extend(sensitive_fields.into_iter().map(|field| {

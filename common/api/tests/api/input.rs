@@ -177,3 +177,31 @@ async fn body_over_10_mib_returns_413() {
     assert_eq!(response.json()["status"], 413);
     assert!(fixture.stored("MeshGateway", "default", "edge").is_none());
 }
+
+#[tokio::test]
+async fn client_key_without_list_of_namespaces_causes_warning() {
+    let fixture = Fixture::global().await;
+    for service in [
+        "{type: ExternalService, tags: {kuma.io/service: a}, networking: {address: 'a.com:443', tls: {enabled: true, KEYS}}",
+        "{type: MeshExternalService, spec: {match: {port: 80}, endpoints: [{address: a.com, port: 443}], tls: {enabled: true, verification: {KEYS}}}",
+    ] {
+        let keys = "clientCert: {secret: a}, clientKey: {secret: b}";
+        for (keys, labels, is_warned) in [
+            (keys, "", true),
+            (keys, "torii.io/namespaces: shop", false),
+            (keys, "torii.io/namespaces: ''", false),
+            ("", "", false),
+        ] {
+            let service = service.replace("KEYS", keys);
+            let body = format!("{service}, mesh: default, name: a, labels: {{{labels}}}}}");
+            let response = fixture.put("/torii/resources?dryRun=true", &body).await;
+            assert_eq!(response.status, 200, "{}", response.text());
+            let warnings = response.json()["warnings"].to_string();
+            assert_eq!(
+                warnings.contains("torii.io/namespaces"),
+                is_warned,
+                "{body}: {warnings}"
+            );
+        }
+    }
+}

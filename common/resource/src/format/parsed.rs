@@ -9,6 +9,7 @@ use super::error::{DocumentLocation, InvalidDocument};
 use super::lines::KeyLines;
 use crate::CompactMap;
 use crate::meta::ResourceKey;
+use crate::namespace::NamespaceList;
 use crate::registry::KindEntry;
 use crate::violation::Violations;
 
@@ -35,6 +36,16 @@ pub struct ParsedResource {
     pub labels: CompactMap,
     /// The canonically encoded spec.
     pub spec: Bytes,
+}
+
+impl ParsedResource {
+    /// Returns the [warnings of its kind](KindEntry::warnings) about the spec, and one for a label
+    /// that the spec needs.
+    pub fn warnings(&self) -> Violations {
+        let mut warnings = self.kind.warnings(&self.spec).unwrap_or_default();
+        NamespaceList::warn_missing(self, &mut warnings);
+        warnings
+    }
 }
 
 impl fmt::Debug for ParsedResource {

@@ -3,9 +3,16 @@
 
 use std::sync::Arc;
 
-use crate::kind::Descriptor;
+use prost::Message as _;
+use torii_proto::kuma::mesh::v1alpha1 as kuma;
+
+use crate::format::ParsedResource;
+use crate::json_kind::JsonKind as _;
+use crate::kind::{Descriptor, Kind as _};
+use crate::kinds::{ExternalService, MeshExternalService};
 use crate::labels::Labels;
 use crate::name::is_subdomain;
+use crate::violation::Violations;
 
 /// On a MeshGateway, ExternalService or MeshExternalService: a [`NamespaceList`].
 pub const NAMESPACES_LABEL: &str = "torii.io/namespaces";
@@ -50,8 +57,34 @@ impl NamespaceList {
             .ok_or("must be '*', or names of namespaces separated by commas")
     }
 
+    /// Warns about an external service that has a client key and no list, which may be an oversight.
+    pub(crate) fn warn_missing(resource: &ParsedResource, warnings: &mut Violations) {
+        if !resource.labels.contains_key(NAMESPACES_LABEL) && has_client_key(resource) {
+            let reason = format!(
+                "the service has a client key, so Gateways and proxies in Kubernetes namespaces cannot connect to it directly: list the namespaces that may receive the key in the label {NAMESPACES_LABEL}, or set it to \"\" for none"
+            );
+            warnings.add("labels", reason);
+        }
+    }
+
     fn entries(&self) -> impl Iterator<Item = &str> {
         let entries = self.0.split(SEPARATORS).map(str::trim);
         entries.filter(|entry| !entry.is_empty())
+    }
+}
+
+fn has_client_key(resource: &ParsedResource) -> bool {
+    match resource.key.kind.as_str() {
+        kind if kind == ExternalService::DESCRIPTOR.name => {
+            let spec = kuma::ExternalService::decode(&*resource.spec).ok();
+            spec.and_then(|spec| spec.networking?.tls?.client_key)
+                .is_some()
+        }
+        kind if kind == MeshExternalService::DESCRIPTOR.name => {
+            let spec = MeshExternalService::decode(&resource.spec).ok();
+            spec.and_then(|spec| spec.tls?.verification?.client_key)
+                .is_some()
+        }
+        _ => false,
     }
 }

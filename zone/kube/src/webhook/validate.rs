@@ -105,8 +105,8 @@ impl AdmissionValidator {
         warnings.extend(parsed.warnings.iter().map(ToString::to_string));
         let resource = &parsed.resource;
         admit(resource, None, mode).map_err(|violations| invalid_fields(violations.iter()))?;
-        let spec_warnings = resource.kind.warnings(&resource.spec).unwrap_or_default();
-        warnings.extend(spec_warnings.iter().map(ToString::to_string));
+
+        warnings.extend(resource.warnings().iter().map(ToString::to_string));
         // Clients of the webhook are not authenticated, and must learn nothing about Secrets.
         let custom = crate::crds::kinds().find(|custom| custom.name == kind.kind);
         Ok(custom.map(|custom| PendingWrite {
