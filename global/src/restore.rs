@@ -432,12 +432,8 @@ mod tests {
             id: id.to_owned(),
             kind: "user".to_owned(),
             name: "ann".to_owned(),
-            mesh: String::new(),
-            permissions: Vec::new(),
             expires: Timestamp::MAX,
-            key: None,
-            by: String::new(),
-            revoked: false,
+            ..TokenRecord::default()
         };
         let proposal = Proposal {
             changes: vec![

@@ -52,7 +52,7 @@ impl Auth {
 }
 
 #[derive(Args, Debug)]
-struct SubjectFlags {
+struct AuthFlags {
     /// Ask about this user instead of yourself
     #[arg(long = "as", value_name = "USER")]
     as_user: Option<String>,
@@ -60,12 +60,19 @@ struct SubjectFlags {
     /// Ask about a user with this group (repeatable)
     #[arg(long = "as-group", value_name = "GROUP", value_delimiter = ',')]
     as_groups: Vec<String>,
+
+    /// Output format
+    #[arg(long, short, value_enum, default_value_t)]
+    output: OutputFormat,
+
+    #[command(flatten)]
+    connection: ConnectionFlags,
 }
 
-impl SubjectFlags {
-    fn query(self) -> AccessSubjectQuery {
+impl AuthFlags {
+    fn subject(&self) -> AccessSubjectQuery {
         AccessSubjectQuery {
-            user: self.as_user,
+            user: self.as_user.clone(),
             groups: comma_list(&self.as_groups),
         }
     }
@@ -108,14 +115,7 @@ struct CanI {
     hostnames: Vec<String>,
 
     #[command(flatten)]
-    subject: SubjectFlags,
-
-    /// Output format
-    #[arg(long, short, value_enum, default_value_t)]
-    output: OutputFormat,
-
-    #[command(flatten)]
-    connection: ConnectionFlags,
+    flags: AuthFlags,
 }
 
 fn parse_verb(text: &str) -> Result<AccessVerb, String> {
@@ -148,13 +148,13 @@ impl CanI {
             zone: self.zone,
             hostnames: comma_list(&self.hostnames),
         };
-        let client = connect(&self.connection, terminal)?;
-        let decision = client.check_access(&query, &self.subject.query()).await?;
-        if self.output == OutputFormat::Table {
+        let client = connect(&self.flags.connection, terminal)?;
+        let decision = client.check_access(&query, &self.flags.subject()).await?;
+        if self.flags.output == OutputFormat::Table {
             print(if decision.allowed { "yes\n" } else { "no\n" })?;
             error::note(&decision.reason, terminal);
         } else {
-            print_document(&decision, self.output)?;
+            print_document(&decision, self.flags.output)?;
         }
         Ok(if decision.allowed {
             Exit::Success
@@ -171,24 +171,17 @@ impl CanI {
 )]
 struct Whoami {
     #[command(flatten)]
-    subject: SubjectFlags,
-
-    /// Output format
-    #[arg(long, short, value_enum, default_value_t)]
-    output: OutputFormat,
-
-    #[command(flatten)]
-    connection: ConnectionFlags,
+    flags: AuthFlags,
 }
 
 impl Whoami {
     async fn run(self, terminal: Terminal) -> Result<Exit, Failure> {
-        let client = connect(&self.connection, terminal)?;
-        let access = client.access(&self.subject.query()).await?;
-        if self.output == OutputFormat::Table {
+        let client = connect(&self.flags.connection, terminal)?;
+        let access = client.access(&self.flags.subject()).await?;
+        if self.flags.output == OutputFormat::Table {
             print(&render(&access))?;
         } else {
-            print_document(&access, self.output)?;
+            print_document(&access, self.flags.output)?;
         }
         Ok(Exit::Success)
     }

@@ -61,7 +61,7 @@ pub struct UserTokenRequest {
 }
 
 /// Record of an issued token.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct TokenRecord {
     /// Token id (`jti`), used for revocation.

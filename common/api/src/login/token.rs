@@ -145,12 +145,8 @@ mod tests {
             id: String::new(),
             kind: TokenKind::User.to_string(),
             name,
-            mesh: String::new(),
-            permissions: Vec::new(),
             expires: Timestamp::MAX,
-            key: None,
-            by: String::new(),
-            revoked: false,
+            ..TokenRecord::default()
         };
         names.map(record).collect()
     }

@@ -157,11 +157,8 @@ fn select_tokens(
             kind: selector.kind.clone(),
             name: String::new(),
             mesh: selector.mesh.clone(),
-            permissions: Vec::new(),
             expires: Timestamp::MAX,
-            key: None,
-            by: String::new(),
-            revoked: false,
+            ..TokenRecord::default()
         });
     }
     Ok(selected)

@@ -149,11 +149,8 @@ mod tests {
             kind: kind.to_owned(),
             name: "a".to_owned(),
             mesh: "default".to_owned(),
-            permissions: Vec::new(),
             expires: Timestamp::from_second(expires).unwrap(),
-            key: None,
-            by: String::new(),
-            revoked: false,
+            ..TokenRecord::default()
         };
         let pods = (2..MAX_RECORDS).map(|number| token("dataplane", number, 1_000));
         let changes = pods.chain([token("user", 0, 10), token("zone", 1, 10)]);
