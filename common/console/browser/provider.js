@@ -73,7 +73,7 @@ class Provider {
   jobToken(changes = {}, key = this.jobKey) {
     const now = Math.floor(Date.now() / 1000);
     const claims = {
-      ...{ iss: this.jobIssuer, aud: "https://torii.example.com", iat: now, nbf: now, exp: now + 300 },
+      ...{ iss: this.jobIssuer, aud: "https://torii.example.com", jti: crypto.randomUUID(), iat: now, nbf: now, exp: now + 300 },
       ...{ sub: "repo:acme/shop:ref:refs/heads/main", repository: "acme/shop", repository_owner_id: "1234567", ref: "refs/heads/main" },
       ...changes,
     };

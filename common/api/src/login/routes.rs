@@ -169,6 +169,7 @@ impl LoginState {
 
     async fn log_in(&self, request: LoginRequest) -> Result<LoginResponse, Problem> {
         let name = request.provider.as_deref();
+        let mut reusable = None;
         let (provider, user) = match request.grant {
             LoginGrant::AuthorizationCode(grant) => {
                 let provider = self.select(name)?;
@@ -185,19 +186,24 @@ impl LoginState {
                     DevicePoll::SlowDown => return Ok(LoginResponse::SlowDown),
                 }
             }
-            LoginGrant::IdToken(id_token) => self.accept_id_token(name, &id_token).await?,
+            LoginGrant::IdToken(id_token) => {
+                let (provider, user, claims) = self.accept_id_token(name, &id_token).await?;
+                // Not the token's text, because several signatures can be valid for the same claims.
+                reusable = Some(format!("{} {claims}", provider.config.name));
+                (provider, user)
+            }
         };
-        let login = token::issue(&self.api, &provider.config, user).await?;
+        let login = token::issue(&self.api, &provider.config, user, reusable.as_deref()).await?;
         Ok(LoginResponse::Complete(login))
     }
 
-    /// Returns the first provider for CI jobs that accepts the token. The providers for people accept
-    /// none, because other applications see their ID tokens too.
+    /// Returns the first provider for CI jobs that accepts the token, and the token's user and claims.
+    /// The providers for people accept none, because other applications see their ID tokens too.
     async fn accept_id_token(
         &self,
         name: Option<&str>,
         id_token: &str,
-    ) -> Result<(&Provider, UserClaims), LoginError> {
+    ) -> Result<(&Provider, UserClaims, Value), LoginError> {
         let claims = torii_auth::token::raw_claims(id_token).unwrap_or_default();
         let Some(issuer) = claims.get("iss").and_then(Value::as_str) else {
             let reason = "invalid ID token: not a JWT with an issuer";
@@ -211,8 +217,8 @@ impl LoginState {
                 continue;
             }
             let claims = provider.verify(id_token, None).await;
-            match claims.and_then(|claims| user(provider, &claims)) {
-                Ok(user) => return Ok((provider, user)),
+            match claims.and_then(|claims| Ok((user(provider, &claims)?, claims))) {
+                Ok((user, claims)) => return Ok((provider, user, claims)),
                 Err(LoginError::Rejected(reason)) => reasons.push(reason),
                 Err(error) => return Err(error),
             }

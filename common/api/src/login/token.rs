@@ -9,6 +9,7 @@ use torii_auth::token::{self, LoginId};
 use torii_auth::{TokenFamily, TokenKind, UserClaims};
 use torii_store::{Change, Error as StoreError, KeyPrecondition, Op, Proposal};
 
+use super::LoginError;
 use super::config::ProviderConfig;
 use crate::api::Api;
 use crate::authn::request::AuthenticatedRequest;
@@ -24,15 +25,27 @@ const MAX_LOGINS_PER_USER: usize = 250;
 const MAX_LOGINS_PER_PROVIDER: usize = 2500;
 
 /// Issues a user token, and returns it after its record is committed.
+///
+/// `reusable` identifies a credential that can be presented again, as a job's ID token can. It gets
+/// the same login until that expires, so a retry succeeds, and a replay neither uses up the quota nor
+/// undoes a logout.
 pub(super) async fn issue(
     api: &Api,
     provider: &ProviderConfig,
     user: UserClaims,
+    reusable: Option<&str>,
 ) -> Result<Login, Problem> {
     let (now, keys) = (Timestamp::now(), api.keys.load());
     let records = token_records::unexpired_tokens(&api.store.view(), &keys, now);
-    check_quota(&records, &provider.rules.prefix, &user.name)?;
-    let id = LoginId::generate(now + provider.session_duration);
+    let expires = now + provider.session_duration;
+    let new = match reusable {
+        Some(credential) => LoginId::for_credential(expires, credential),
+        None => LoginId::generate(expires),
+    };
+    let id = match earlier_login(&records, new)? {
+        Some(earlier) => earlier,
+        None => check_quota(&records, &provider.rules.prefix, &user.name).map(|()| new)?,
+    };
     let jwt = keys.issue_login(&user, id, now);
     let jwt = jwt.map_err(|error| Problem::unavailable(error.to_string()))?;
     let record = TokenRecord {
@@ -58,6 +71,24 @@ pub(super) async fn issue(
     })
 }
 
+/// Returns the unexpired login with the same credential as `new`, or an error if it was revoked.
+fn earlier_login(records: &[TokenRecord], new: LoginId) -> Result<Option<LoginId>, LoginError> {
+    let mut earlier = None;
+    // Concurrent requests can have started several.
+    for record in records {
+        let Some(id) = LoginId::parse(&record.id).filter(|id| id.has_same_credential(new)) else {
+            continue;
+        };
+        if record.revoked {
+            let reason = "the login with this ID token has ended; request a new ID token";
+            return Err(LoginError::Rejected(reason.to_owned()));
+        }
+        earlier = Some(id);
+    }
+    Ok(earlier)
+}
+
+/// Revoked logins count too, because each stays on the revocation list until it has expired.
 fn check_quota(records: &[TokenRecord], prefix: &str, user: &str) -> Result<(), Problem> {
     let of_provider = records
         .iter()

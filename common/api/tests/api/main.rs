@@ -17,6 +17,7 @@ mod inspect;
 mod inspect_target_refs;
 mod lists;
 mod lockout;
+mod login;
 mod maintenance;
 mod openapi;
 mod prune;

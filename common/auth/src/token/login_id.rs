@@ -7,6 +7,7 @@ use std::fmt;
 use std::time::Duration;
 
 use jiff::Timestamp;
+use sha2::{Digest as _, Sha256};
 use uuid::Uuid;
 
 const PREFIX: &str = "login-";
@@ -25,6 +26,22 @@ impl LoginId {
     pub fn generate(expires: Timestamp) -> Self {
         let random = Uuid::new_v4();
         Self { expires, random }
+    }
+
+    /// Returns an ID by which [`Self::has_same_credential`] recognizes the logins with `credential`.
+    /// It does not reveal the credential.
+    pub fn for_credential(expires: Timestamp, credential: &str) -> Self {
+        let mut bytes = [0; 16];
+        for (byte, hashed) in bytes.iter_mut().zip(Sha256::digest(credential)) {
+            *byte = hashed;
+        }
+        let random = Uuid::from_bytes(bytes);
+        Self { expires, random }
+    }
+
+    /// Returns whether both IDs are [for the same credential](Self::for_credential).
+    pub fn has_same_credential(self, other: Self) -> bool {
+        self.random == other.random
     }
 
     /// Returns `None` for the ID of any other token.
