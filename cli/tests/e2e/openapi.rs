@@ -35,8 +35,8 @@ const ACCEPT_GLOBAL: &str = "acceptGlobal";
 const HAND_OVER: &str = "handOver";
 
 /// Operations without a checked successful response. Schemathesis skips the path of the document
-/// itself, and the deployment runs no zone ingress or egress.
-const NEVER_SUCCEED: [&str; 7] = [
+/// itself, and the deployment has no zone ingress, zone egress or OIDC provider.
+const NEVER_SUCCEED: [&str; 10] = [
     "getOpenApiDocument",
     "getZoneEgressClusters",
     "getZoneEgressConfigDump",
@@ -44,6 +44,9 @@ const NEVER_SUCCEED: [&str; 7] = [
     "getZoneIngressClusters",
     "getZoneIngressConfigDump",
     "getZoneIngressStats",
+    "logIn",
+    "startBrowserLogin",
+    "startDeviceLogin",
 ];
 /// A zone does not receive the signing key of zone tokens.
 const NEVER_SUCCEED_ON_ZONE: [&str; 1] = ["issueZoneToken"];

@@ -21,7 +21,7 @@ pub struct LoginProvider {
 }
 
 /// Body of `POST /torii/login/browser`.
-#[derive(Serialize, Deserialize)]
+#[derive(Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct BrowserLoginRequest {
     /// Name of the provider. Optional if there is only one.
@@ -31,7 +31,7 @@ pub struct BrowserLoginRequest {
 }
 
 /// Response to `POST /torii/login/browser`.
-#[derive(Serialize, Deserialize)]
+#[derive(Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct BrowserLogin {
     /// The provider's page to open.
@@ -43,7 +43,7 @@ pub struct BrowserLogin {
 }
 
 /// Body of `POST /torii/login/device`.
-#[derive(Serialize, Deserialize)]
+#[derive(Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct DeviceLoginRequest {
     /// Name of the provider. Optional if there is only one.
@@ -51,7 +51,7 @@ pub struct DeviceLoginRequest {
 }
 
 /// Response to `POST /torii/login/device` (RFC 8628).
-#[derive(Serialize, Deserialize)]
+#[derive(Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct DeviceLogin {
     /// The provider's page to open on any device.
@@ -67,7 +67,7 @@ pub struct DeviceLogin {
 }
 
 /// Body of `POST /torii/login`.
-#[derive(Serialize, Deserialize)]
+#[derive(Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct LoginRequest {
     /// Name of the provider. Optional if there is only one, and for an ID token.
@@ -77,33 +77,33 @@ pub struct LoginRequest {
 }
 
 /// The proof of a login at a provider.
-#[derive(Serialize, Deserialize)]
+#[derive(Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub enum LoginGrant {
     /// The end of a login in a browser.
     AuthorizationCode(AuthorizationCodeGrant),
-    /// [`DeviceLogin::device_code`].
+    /// The `deviceCode` from the start of the login.
     DeviceCode(String),
     /// The token that a CI platform gave to a job.
     IdToken(String),
 }
 
 /// What a client has after the provider has redirected the browser to it.
-#[derive(Serialize, Deserialize)]
+#[derive(Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct AuthorizationCodeGrant {
     /// The parameter `code` of the redirect.
     pub code: String,
     /// The parameter `iss` of the redirect, if it has one (RFC 9207).
     pub issuer: Option<String>,
-    /// [`BrowserLogin::code_verifier`].
+    /// The `codeVerifier` from the start of the login.
     pub code_verifier: String,
-    /// [`BrowserLoginRequest::redirect_uri`].
+    /// The `redirectUri` with which the login was started.
     pub redirect_uri: String,
 }
 
 /// Response to `POST /torii/login`.
-#[derive(Serialize, Deserialize)]
+#[derive(Serialize, Deserialize, ToSchema)]
 #[serde(tag = "status", rename_all = "camelCase")]
 pub enum LoginResponse {
     /// The user is logged in.
@@ -115,7 +115,7 @@ pub enum LoginResponse {
 }
 
 /// The result of a login.
-#[derive(Serialize, Deserialize)]
+#[derive(Serialize, Deserialize, ToSchema)]
 pub struct Login {
     /// A user token.
     pub token: String,

@@ -21,7 +21,7 @@ use torii_runtime::{TaskRule, Tasks};
 use self::config::Flow;
 pub use self::config::OidcConfigError;
 use self::provider::Provider;
-pub(crate) use self::routes::with_login;
+pub(crate) use self::routes::{openapi, with_login};
 pub(crate) use self::token::{__path_log_out, log_out};
 use crate::server::problem::Problem;
 

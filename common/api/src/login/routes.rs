@@ -15,11 +15,14 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 use tokio::time::Instant;
 use torii_api_types::login::{
-    BrowserLoginRequest, DeviceLoginRequest, LoginGrant, LoginRequest, LoginResponse,
+    BrowserLogin, BrowserLoginRequest, DeviceLogin, DeviceLoginRequest, LoginGrant, LoginRequest,
+    LoginResponse,
 };
 use torii_audit::{EventKind, note};
 use torii_auth::UserClaims;
 use torii_runtime::{BodyReadError, PeerInfo, PreauthBodyReader, RejectionLog, untrusted};
+use utoipa::openapi::{Content, OpenApi, RefOr};
+use utoipa::{OpenApi as _, PartialSchema as _};
 
 use super::config::Flow;
 use super::provider::{DevicePoll, Provider};
@@ -58,6 +61,39 @@ pub(crate) fn with_login(authenticated: Router, api: &Api, rejections: Rejection
         .route_layer(from_fn_with_state(state.clone(), limit))
         .with_state(state)
         .fallback_service(authenticated)
+}
+
+#[derive(utoipa::OpenApi)]
+#[openapi(paths(log_in, start_browser, start_device))]
+struct LoginApi;
+
+/// Describes the endpoints of [`with_login`], which are not in the route table.
+pub(crate) fn openapi() -> OpenApi {
+    let mut api = LoginApi::openapi();
+    let paths = api.paths.paths.values_mut();
+    for operation in paths.filter_map(|path| path.post.as_mut()) {
+        for (status, description) in [
+            (
+                "401",
+                "No provider is configured, and the request has no valid token.",
+            ),
+            ("403", "The login is refused."),
+            ("404", "No provider is configured."),
+            ("429", "The address, user or provider has too many logins."),
+            ("502", "The provider is down, or its response is invalid."),
+        ] {
+            let mut response = utoipa::openapi::Response::new(description);
+            if status == "404" {
+                let text = RefOr::T(Content::new(Some(String::schema())));
+                response.content.insert("text/plain".to_owned(), text);
+            }
+            operation
+                .responses
+                .responses
+                .insert(status.to_owned(), RefOr::T(response));
+        }
+    }
+    api
 }
 
 fn remote(request: &Request) -> Option<SocketAddr> {
@@ -101,6 +137,12 @@ async fn limit(State(state): State<LoginState>, request: Request, next: Next) ->
     response
 }
 
+/// Starts a login in a browser.
+#[utoipa::path(
+    post, path = "/torii/login/browser", operation_id = "startBrowserLogin", tag = "Tokens", security(()),
+    request_body = BrowserLoginRequest,
+    responses((status = 200, description = "The page to open.", body = BrowserLogin)),
+)]
 async fn start_browser(State(state): State<LoginState>, body: Bytes) -> Result<Response, Problem> {
     let request: BrowserLoginRequest = parse_body(&body)?;
     let provider = state.select(request.provider.as_deref())?;
@@ -108,6 +150,12 @@ async fn start_browser(State(state): State<LoginState>, body: Bytes) -> Result<R
     Ok(json::response(StatusCode::OK, &started))
 }
 
+/// Starts a login that the user confirms on another device.
+#[utoipa::path(
+    post, path = "/torii/login/device", operation_id = "startDeviceLogin", tag = "Tokens", security(()),
+    request_body = DeviceLoginRequest,
+    responses((status = 200, description = "The page and the code.", body = DeviceLogin)),
+)]
 async fn start_device(State(state): State<LoginState>, body: Bytes) -> Result<Response, Problem> {
     let request: DeviceLoginRequest = parse_body(&body)?;
     let provider = state.select(request.provider.as_deref())?;
@@ -115,6 +163,12 @@ async fn start_device(State(state): State<LoginState>, body: Bytes) -> Result<Re
     Ok(json::response(StatusCode::OK, &started))
 }
 
+/// Exchanges what a provider has issued for a user token.
+#[utoipa::path(
+    post, path = "/torii/login", operation_id = "logIn", tag = "Tokens", security(()),
+    request_body = LoginRequest,
+    responses((status = 200, description = "The token, unless the login is pending.", body = LoginResponse)),
+)]
 async fn log_in(
     State(state): State<LoginState>,
     extensions: http::Extensions,

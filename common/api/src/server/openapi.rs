@@ -23,6 +23,7 @@ use utoipa::openapi::security::{HttpAuthScheme, HttpBuilder, SecurityScheme};
 use utoipa::openapi::{Components, Content, OpenApi, Ref, RefOr, Required, Response};
 use utoipa::{IntoParams, OpenApi as _, PartialSchema as _};
 
+use crate::login;
 use crate::server::kind_routes::{self, KUBERNETES_SCHEMA, served_kinds};
 use crate::server::problem::Problem;
 use crate::server::routes::{Describe, RestRoute};
@@ -126,6 +127,11 @@ pub(super) fn document(routes: &[(RestRoute, Describe)], mode: &Mode) -> Value {
         Mode::Global => "Torii global control plane",
         Mode::Zone(_) => "Torii zone control plane",
     });
+    api.merge(login::openapi());
+    let paths = api.paths.paths.values_mut();
+    for operation in paths.filter_map(|path| path.post.as_mut()) {
+        complete_errors(operation, &Method::POST);
+    }
     let mut components = shared_components(api.components.take().unwrap_or_default());
     for (route, describe) in routes {
         let (mut operation, schemas) = describe(mode);
@@ -259,7 +265,8 @@ fn complete_errors(operation: &mut Operation, method: &Method) {
             Some((_, name, _)) if response.description.is_empty() => {
                 *entry = RefOr::Ref(Ref::from_response_name(*name));
             }
-            _ => add_error_body(status, response),
+            _ if response.content.is_empty() => add_error_body(status, response),
+            _ => {}
         }
     }
 }

@@ -93,3 +93,30 @@ async fn replayed_id_token_gets_same_login_and_none_after_logout() {
     assert_eq!(call("GET", "/who-am-i", &other_job).await, 200);
     log_in(&id_token, 403).await;
 }
+
+#[tokio::test]
+async fn operations_that_document_no_token_are_public_only_with_provider() {
+    let with_provider = Issuer::start().await.control_plane().await;
+    let without = Fixture::global().await;
+    let document = without.get("/torii/openapi.json").await.json();
+    let paths = document["paths"].as_object().unwrap().iter();
+    let public = Vec::from_iter(paths.filter(|(_, path)| path["post"]["security"] == json!([{}])));
+    assert_eq!(public.len(), 3);
+    for (path, item) in public {
+        let anonymous = || request("POST", path, Some("{}"), &[("authorization", "")]);
+        for (response, status) in [
+            (with_provider.send(anonymous()).await, 400),
+            (without.send(anonymous()).await, 401),
+            (without.call("POST", path, Some("{}")).await, 404),
+        ] {
+            assert_eq!(response.status, status, "{path}");
+            let media_type = response.header("content-type").unwrap().split(';').next();
+            let content = &item["post"]["responses"][status.to_string()]["content"];
+            // The description of 400 is a reference.
+            assert!(
+                status == 400 || content[media_type.unwrap()].is_object(),
+                "{path} {status}"
+            );
+        }
+    }
+}

@@ -21,7 +21,8 @@ async fn served_document_has_exactly_the_served_routes() {
         .list()
         .into_iter()
         .map(|route| format!("{} {}", route.method, route.path));
-    assert_eq!(described, served.collect());
+    let login = ["", "/browser", "/device"].map(|path| format!("POST /torii/login{path}"));
+    assert_eq!(described, served.chain(login).collect());
 
     let fixture = fixture.with_routes(Routes::new());
     let document = fixture.get("/torii/openapi.json").await.json();
