@@ -19,10 +19,12 @@ use torii_api::admin::blocked::blocked_problem;
 use torii_api::admin::expiry::{self, CredentialKind, ExpiringCredential};
 use torii_api::admin::problems;
 use torii_api::inspect::{self, InsightSnapshot};
+use torii_api::rest_certificate;
 use torii_api::{AuthenticatedRequest, Problem, Routes, UrlPath, inspect::proxy_query};
 use torii_api_types::status as document;
 use torii_api_types::status::{PropagationStatus, SecretPlacement, Status};
 use torii_auth::rbac::{AccessVerb, Action, Target};
+use torii_auth::tls::CertificateFiles;
 use torii_reconcile::ReconcileStatus;
 use torii_resource::kinds::{Zone, ZoneIngress};
 use torii_resource::meta::label;
@@ -61,6 +63,8 @@ pub(crate) struct GlobalRouteState {
     pub(crate) initial_ca_pem: String,
     /// The certificates that meshes depend on, with their expiry times.
     pub(crate) certificates: watch::Receiver<Arc<Vec<ExpiringCredential>>>,
+    /// The operator's certificate for the REST port.
+    pub(crate) api_certificate: Option<Arc<CertificateFiles>>,
     /// Blocked work of the reconcilers.
     pub(crate) reconcile_status: ReconcileStatus,
     pub(crate) unserved: UnservedCache,
@@ -307,6 +311,11 @@ impl GlobalRouteState {
         let mut credentials: Vec<ExpiringCredential> =
             caller_token.into_iter().chain(zone_tokens).collect();
         credentials.extend(self.ca_expiry());
+        credentials.extend(
+            self.api_certificate
+                .as_deref()
+                .map(rest_certificate::expiry_of),
+        );
         credentials.extend_from_slice(&self.certificates.borrow());
         credentials
     }

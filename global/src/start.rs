@@ -262,6 +262,7 @@ pub async fn run(
         audit_log: audit_log.clone(),
         initial_ca_pem: node_dir.ca_pem.clone(),
         certificates,
+        api_certificate: api_certificate.clone(),
         reconcile_status,
         unserved: crate::status::unserved::UnservedCache::default(),
     });

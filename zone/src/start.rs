@@ -18,6 +18,7 @@ use torii_api::{
     Api, OidcConfigError, OidcProviders, ServerInfo, TokenKeys, admin::admin_socket, router_with,
 };
 use torii_audit::{AuditLog, Via};
+use torii_auth::tls::CertificateFiles;
 use torii_auth::token::{self, TokenFileError};
 use torii_console::WebConsole;
 use torii_kds::kuma::ZoneInstanceId;
@@ -189,7 +190,8 @@ pub async fn run(
     );
     let ca_expiry = expiry::control_plane_ca("the zone", &identity.ca_pem);
     expiry::record_metrics(ca_expiry.as_slice());
-    let route_state = components.route_state(ca_expiry, certificates, &shutdown);
+    let route_state =
+        components.route_state(ca_expiry, certificates, api_certificate.clone(), &shutdown);
     let zone_routes = || {
         let insight_source = InsightSource(Arc::<ZoneRouteState>::clone(&route_state));
         let routes =
@@ -392,6 +394,7 @@ impl Components {
         &self,
         ca_expiry: Option<ExpiringCredential>,
         certificates: watch::Receiver<Arc<Vec<ExpiringCredential>>>,
+        api_certificate: Option<Arc<CertificateFiles>>,
         shutdown: &Shutdown,
     ) -> Arc<ZoneRouteState> {
         let kds_client = self.kds_client.clone();
@@ -407,6 +410,7 @@ impl Components {
             audit_log: self.audit_log.clone(),
             ca_expiry: ca_expiry.into_iter().collect(),
             certificates,
+            api_certificate,
             replication: kds_client.replication,
             shutdown: shutdown.clone(),
         })

@@ -6,6 +6,7 @@ use futures::StreamExt as _;
 use tokio_util::sync::CancellationToken;
 
 use torii_api_types::status::Severity;
+use torii_auth::tls::CertificateFiles;
 use torii_proto::torii::status::v1::{ProxyReport, ZoneReport};
 use torii_reconcile::ReconcileStatus;
 use torii_runtime::clock;
@@ -51,9 +52,43 @@ async fn global(shared: &SharedStatus, dir: &Path) -> GlobalRouteState {
         warnings: Vec::new(),
         initial_ca_pem: String::new(),
         certificates: tokio::sync::watch::Sender::default().subscribe(),
+        api_certificate: None,
         reconcile_status: ReconcileStatus::default(),
         unserved: UnservedCache::default(),
     }
+}
+
+#[tokio::test]
+async fn status_follows_expiry_of_rest_certificate() {
+    let dir = tempfile::tempdir().unwrap();
+    let (cert_file, key_file) = (dir.path().join("crt"), dir.path().join("key"));
+    let day = Duration::from_secs(86_400);
+    let ca = torii_auth::tls::Ca::generate("test", clock::now() - 100 * day).unwrap();
+    let issue = |age: u32| {
+        let issued = ca
+            .issue("a", ["a.test"], 90 * day, clock::now() - age * day)
+            .unwrap();
+        std::fs::write(&cert_file, issued.certificate_pem).unwrap();
+        std::fs::write(&key_file, issued.key_pem).unwrap();
+    };
+    issue(85);
+    let files = Arc::new(CertificateFiles::load(&cert_file, &key_file).unwrap());
+    let shared = SharedStatus::new("n1", CancellationToken::new());
+    let state = GlobalRouteState {
+        api_certificate: Some(Arc::clone(&files)),
+        ..global(&shared, &dir.path().join("store")).await
+    };
+    let is_reported = || {
+        let status = state.evaluate(None, Vec::new());
+        assert_eq!(status.expirations[0].kind, "REST certificate");
+        let mut problems = status.problems.iter();
+        problems.any(|problem| problem.reason.contains("REST certificate expires in"))
+    };
+    assert!(is_reported());
+    issue(0);
+    files.reload().unwrap();
+    assert!(!is_reported());
+    state.store.shutdown().await;
 }
 
 /// No status update marks the end of the wait for a disconnected proxy.

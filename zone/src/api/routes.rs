@@ -13,6 +13,7 @@ use torii_api::admin::blocked::blocked_problem;
 use torii_api::admin::expiry::{self, CredentialKind, ExpiringCredential};
 use torii_api::admin::problems;
 use torii_api::inspect::{self, InsightSnapshot};
+use torii_api::rest_certificate;
 use torii_api::{
     AuthenticatedRequest, Problem, Routes, admin::maintenance, inspect::proxy_query, title,
 };
@@ -22,6 +23,7 @@ use torii_api_types::status as document;
 use torii_api_types::status::Status;
 use torii_auth::Validity;
 use torii_auth::rbac::Action;
+use torii_auth::tls::CertificateFiles;
 use torii_reconcile::ReconcileStatus;
 use torii_resource::meta::label;
 use torii_resource::{Mode, Revision};
@@ -54,6 +56,8 @@ pub(crate) struct ZoneRouteState {
     pub(crate) ca_expiry: Vec<ExpiringCredential>,
     /// Expiry of the certificates that the meshes use.
     pub(crate) certificates: watch::Receiver<Arc<Vec<ExpiringCredential>>>,
+    /// The operator's certificate for the REST port.
+    pub(crate) api_certificate: Option<Arc<CertificateFiles>>,
     /// Replication progress of the zone's writes.
     pub(crate) replication: ReplicationTracker,
     /// Shutdown handle of this process.
@@ -241,6 +245,11 @@ impl ZoneRouteState {
         });
         let mut credentials: Vec<ExpiringCredential> = caller.into_iter().chain(token).collect();
         credentials.extend_from_slice(&self.ca_expiry);
+        credentials.extend(
+            self.api_certificate
+                .as_deref()
+                .map(rest_certificate::expiry_of),
+        );
         credentials.extend_from_slice(&self.certificates.borrow());
         credentials
     }

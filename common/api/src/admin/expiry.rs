@@ -37,11 +37,6 @@ pub fn record_zone_token(zone: &str, token: &Validity) {
     gauge.set(token.until.as_second() as f64);
 }
 
-/// Sets the expiry gauge of `--api-cert-file`.
-pub(crate) fn record_rest_certificate(expires: Timestamp) {
-    metrics::gauge!(METRIC, "kind" => "REST certificate").set(expires.as_second() as f64);
-}
-
 /// Clears the expiry gauge of a disconnected zone, which may have reconnected to another node with
 /// another token.
 pub fn clear_zone_token(zone: &str) {
@@ -81,6 +76,8 @@ pub enum CredentialKind {
     ZoneToken,
     /// The control plane CA.
     ControlPlaneCa,
+    /// The operator's certificate for the REST port.
+    RestCertificate,
     /// A mesh CA.
     MeshCa,
     /// A listener certificate, or a client certificate for an external service.
@@ -94,6 +91,7 @@ impl CredentialKind {
             Self::CallerToken => "your token",
             Self::ZoneToken => "zone token",
             Self::ControlPlaneCa => "control plane CA",
+            Self::RestCertificate => "REST certificate",
             Self::MeshCa => "mesh CA",
             Self::Certificate => "certificate",
         }
@@ -156,7 +154,7 @@ impl ExpiringCredential {
     fn is_premature(&self, now: Timestamp) -> bool {
         let is_certificate = matches!(
             self.kind,
-            CredentialKind::Certificate | CredentialKind::MeshCa
+            CredentialKind::Certificate | CredentialKind::MeshCa | CredentialKind::RestCertificate
         );
         is_certificate && now < self.validity.from
     }

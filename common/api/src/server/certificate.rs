@@ -5,10 +5,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use jiff::Timestamp;
+use torii_auth::Validity;
 use torii_auth::tls::{CertificateFiles, TlsError};
 use torii_runtime::Tasks;
 
-use crate::admin::expiry;
+use crate::admin::expiry::{self, CredentialKind, ExpiringCredential};
 
 /// How often the files are read. A watch would have to follow the symbolic links with which
 /// Kubernetes and certbot replace them.
@@ -48,6 +49,20 @@ pub fn load(
     Ok(Some(Arc::new(files)))
 }
 
+/// Returns the expiry of the certificate that is served now.
+pub fn expiry_of(files: &CertificateFiles) -> ExpiringCredential {
+    let info = files.info();
+    ExpiringCredential {
+        kind: CredentialKind::RestCertificate,
+        owner: "--api-cert-file".to_owned(),
+        validity: Validity {
+            from: Timestamp::from_second(info.not_before).unwrap_or(Timestamp::UNIX_EPOCH),
+            until: Timestamp::from_second(info.not_after).unwrap_or(Timestamp::MAX),
+        },
+        remedy: "replace the files of --api-cert-file and --api-key-file".to_owned(),
+    }
+}
+
 /// Spawns the task that serves a renewed certificate.
 pub fn spawn_reload(tasks: &Tasks, files: Arc<CertificateFiles>) {
     tasks.spawn_loop("REST certificate", reload(files));
@@ -56,8 +71,7 @@ pub fn spawn_reload(tasks: &Tasks, files: Arc<CertificateFiles>) {
 async fn reload(files: Arc<CertificateFiles>) {
     let mut last_error = None;
     loop {
-        let expires = Timestamp::from_second(files.info().not_after).unwrap_or(Timestamp::MAX);
-        expiry::record_rest_certificate(expires);
+        expiry::record_metrics(&[expiry_of(&files)]);
         tokio::time::sleep(RELOAD_INTERVAL).await;
         let files = Arc::clone(&files);
         let Ok(reloaded) = tokio::task::spawn_blocking(move || files.reload()).await else {

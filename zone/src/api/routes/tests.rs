@@ -70,6 +70,7 @@ impl Fixture {
             reconcile_status: torii_reconcile::ReconcileStatus::default(),
             ca_expiry: Vec::new(),
             certificates: watch::Sender::default().subscribe(),
+            api_certificate: None,
             replication: ReplicationTracker::default(),
             shutdown: Shutdown::new(),
         };
