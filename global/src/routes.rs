@@ -22,13 +22,15 @@ use torii_api::inspect::{self, InsightSnapshot};
 use torii_api::rest_certificate;
 use torii_api::{AuthenticatedRequest, Problem, Routes, UrlPath, inspect::proxy_query};
 use torii_api_types::status as document;
-use torii_api_types::status::{PropagationStatus, SecretPlacement, Status};
+use torii_api_types::status::{
+    ControlPlaneRole, ProblemCode, PropagationStatus, SecretPlacement, Status, ZoneKind,
+};
 use torii_auth::rbac::{AccessVerb, Action, Target};
 use torii_auth::tls::CertificateFiles;
 use torii_reconcile::ReconcileStatus;
 use torii_resource::kinds::{Zone, ZoneIngress};
 use torii_resource::meta::label;
-use torii_resource::{Access, Mode, ResourceKey};
+use torii_resource::{Access, Kind as _, Mode, ResourceKey};
 use torii_runtime::{blocking_pool, clock};
 use torii_store::{Error as StoreError, Store, UnreachableVoter, View};
 use utoipa_axum::routes;
@@ -152,7 +154,7 @@ async fn accept_kuma_zone(
             .shared
             .check_all_peers_connected(&name, &members.borrow())?;
     }
-    if reported.is_some_and(|zone| connected == Some(true) && zone.kind == "torii") {
+    if reported.is_some_and(|zone| connected == Some(true) && zone.kind == ZoneKind::Torii) {
         return Err(Problem::conflict(format!(
             "zone {name} is connected as a Torii zone. Until it reconnects, anyone with its token could connect as a Kuma zone. Stop the zone first if you are migrating it to Kuma"
         )));
@@ -304,6 +306,7 @@ impl GlobalRouteState {
             Some(ExpiringCredential {
                 kind: CredentialKind::ZoneToken,
                 owner: format!("Zone {}", zone.name),
+                resource: Some(ResourceKey::of::<Zone>("", &zone.name)),
                 validity: zone.token.filter(|_| zone.connected == Some(true))?,
                 remedy,
             })
@@ -393,7 +396,7 @@ impl GlobalRouteState {
         problems.extend(object_problems);
         Status {
             gateways,
-            role: "global".to_owned(),
+            role: ControlPlaneRole::Global,
             name: self.node.clone(),
             version: env!("CARGO_PKG_VERSION").to_owned(),
             client_version: String::new(),
@@ -415,14 +418,15 @@ impl GlobalRouteState {
 /// Replaces the synced name of another zone's ingress, which has a hash suffix, with the name that
 /// the operator gave it, and adds its zone.
 fn name_remote_ingress(problem: &mut document::ReportedProblem, view: &View) {
-    let name = problem.resource.strip_prefix("ZoneIngress ");
-    if let Some(ingress) = name.and_then(|name| view.get(&ResourceKey::of::<ZoneIngress>("", name)))
+    let key = problem.resource.as_ref();
+    let key = key.filter(|key| key.kind.as_str() == ZoneIngress::DESCRIPTOR.name);
+    if let Some(ingress) = key.and_then(|key| view.get(key))
         && let (Some(name), Some(zone)) = (
             ingress.label(label::DISPLAY_NAME),
             ingress.label(label::ZONE),
         )
     {
-        problem.resource = format!("ZoneIngress {name} of zone {zone}");
+        problem.subject = format!("ZoneIngress {name} of zone {zone}");
     }
 }
 
@@ -432,32 +436,29 @@ fn to_node_problems(
     inconsistent: Result<Vec<String>, StoreError>,
     unreachable: &[UnreachableVoter],
 ) -> Vec<document::ReportedProblem> {
-    let problem = |resource: String, reason: String| document::ReportedProblem {
-        severity: document::Severity::Error,
-        category: document::ProblemCategory::ControlPlane,
-        resource,
-        reason,
-        ..document::ReportedProblem::default()
+    let problem = |code, subject: String, reason: String| document::ReportedProblem {
+        subject,
+        ..document::ReportedProblem::error(code, reason)
     };
     let inconsistent = match inconsistent {
         Ok(nodes) => nodes,
         Err(error) => {
             let reason = format!("no leader is reachable, so writes are unavailable: {error}");
-            return vec![problem(String::new(), reason)];
+            return vec![problem(ProblemCode::NoLeader, String::new(), reason)];
         }
     };
     let differing = inconsistent.iter().map(|node| {
         let remedy =
             "compare its data with a backup, then move its data directory aside and let the node rejoin";
         let reason = format!("state differs from the other nodes: {remedy}");
-        problem(format!("node {node}"), reason)
+        problem(ProblemCode::NodeInconsistent, format!("node {node}"), reason)
     });
     let unreachable = unreachable.iter().map(|node| {
         let reason = format!(
             "is not receiving log entries: the leader cannot reach it at {}. Another failure may lose quorum",
             node.address
         );
-        problem(format!("node {}", node.name), reason)
+        problem(ProblemCode::NodeUnreachable, format!("node {}", node.name), reason)
     });
     differing.chain(unreachable).collect()
 }

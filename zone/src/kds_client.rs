@@ -28,6 +28,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use torii_api::ServerInfo;
+use torii_api_types::status::ProblemCode;
 use torii_auth::{TrustBundle, Validity};
 use torii_kds::kuma::ZoneInstanceId;
 use torii_kds::receiver::InvalidResource;
@@ -125,7 +126,7 @@ impl KdsClientStatus {
             let reason = format!(
                 "serving the previous control plane's state as of {since:.0} until the zone connects to the global control plane"
             );
-            problem(&zone, Severity::Warning, "", reason)
+            problem(ProblemCode::StandbyState, &zone, Severity::Warning, "", reason)
         });
         let upload_ok = self.upload_error.is_empty() || self.connected_to.is_empty();
         let upload_error = (!upload_ok).then(|| {
@@ -133,27 +134,31 @@ impl KdsClientStatus {
                 "proxy updates from this zone are not reaching the global control plane or other zones: {}",
                 self.upload_error
             );
-            problem(&zone, Severity::Error, "", reason)
+            problem(ProblemCode::SyncRejected, &zone, Severity::Error, "", reason)
         });
         let conflicts = self.conflicts.iter().map(|rejected| {
-            let key = rejected.key.as_ref();
-            Problem {
-                kind: rejected.type_name.to_string(),
-                mesh: key.map(|key| key.mesh.to_string()).unwrap_or_default(),
-                name: key.map(|key| key.name.to_string()).unwrap_or_default(),
-                reason: format!(
-                    "not imported from the global control plane: {}",
-                    rejected.reason
-                ),
-                severity: Severity::Error.into(),
-                ..Problem::default()
-            }
+            let (mesh, name) = rejected
+                .key
+                .as_ref()
+                .map_or(("", ""), |key| (&*key.mesh, &*key.name));
+            let key = ResourceKey::new(rejected.type_name.as_str(), mesh, name);
+            let reason = format!(
+                "not imported from the global control plane: {}",
+                rejected.reason
+            );
+            problem(ProblemCode::SyncRejected, &key, Severity::Error, "", reason)
         });
-        let rejected = self.rejected.iter().map(|(type_name, reason)| Problem {
-            kind: type_name.to_string(),
-            reason: format!("the global control plane rejected resources of this zone: {reason}"),
-            severity: Severity::Error.into(),
-            ..Problem::default()
+        let rejected = self.rejected.iter().map(|(type_name, reason)| {
+            let kind = ResourceKey::new(type_name.as_str(), "", "");
+            let reason =
+                format!("the global control plane rejected resources of this zone: {reason}");
+            problem(
+                ProblemCode::SyncRejected,
+                &kind,
+                Severity::Error,
+                "",
+                reason,
+            )
         });
         let zone = standby_since.into_iter().chain(upload_error);
         zone.chain(conflicts).chain(rejected)

@@ -21,6 +21,7 @@ use torii_client::RestClient;
 use torii_client::context::RedactedString;
 use torii_local::{LocalDeployment, LocalOptions};
 use torii_resource::JsonKind as _;
+use torii_resource::Outcome;
 use torii_resource::gateway_api::HTTPRoute;
 
 const BINDINGS: usize = 1_000;
@@ -95,7 +96,7 @@ async fn measure(results: &mut Results) -> BenchResult<()> {
             let updated = applied
                 .outcomes
                 .iter()
-                .filter(|item| item.outcome == "updated");
+                .filter(|item| item.outcome == Outcome::Updated);
             expect_count("updated routes", updated.count(), 1)
         },
     )

@@ -3,6 +3,7 @@
 use clap::Args;
 use serde::Serialize;
 use torii_api_types::status::{PropagationStatus, ResourceScope};
+use torii_resource::Outcome;
 
 use crate::error::{Exit, Failure};
 use crate::output::{OutputFormat, Terminal, error, print, print_document};
@@ -106,7 +107,7 @@ async fn pruned_scopes(
     if !applied
         .outcomes
         .iter()
-        .any(|item| item.outcome == "deleted")
+        .any(|item| item.outcome == Outcome::Deleted)
     {
         return Ok(Vec::new());
     }

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 use torii_api::bulk_delete_exemption;
+use torii_api_types::status::ControlPlaneRole;
 use torii_resource::format::ParseMode;
 use torii_resource::labels::{LabelSelector, ORIGIN_GLOBAL, ORIGIN_ZONE};
 use torii_resource::meta::label;
@@ -159,7 +160,7 @@ impl Delete {
             let reason = "a name and --selector exclude each other; remove one";
             return Err(Failure::Usage(reason.to_owned()));
         }
-        let foreign_origin = if client.status().await?.role == "zone" {
+        let foreign_origin = if client.status().await?.role == ControlPlaneRole::Zone {
             ORIGIN_GLOBAL
         } else {
             ORIGIN_ZONE

@@ -4,7 +4,7 @@ mod conditions;
 
 use clap::Args;
 use serde_json::Value;
-use torii_api_types::status::{ReportedZone, Status};
+use torii_api_types::status::{ControlPlaneRole, ReportedZone, Status, ZoneKind};
 use torii_resource::kinds::Mesh;
 use torii_resource::meta::label::ORIGIN;
 use torii_resource::{Descriptor, Kind as _, ResourceKey, Revision, ZoneSelection, gateway_api};
@@ -53,7 +53,7 @@ impl Describe {
         let resource = read(&client, kind, &key).await?;
         print_document(&as_written(redacted(resource.clone())), OutputFormat::Yaml)?;
         let status = client.status().await?;
-        if status.role == "global"
+        if status.role == ControlPlaneRole::Global
             && let Some(zones) = zones_with_keys(&client, &status, kind, &key, &resource).await?
         {
             print(&format_section(
@@ -64,7 +64,8 @@ impl Describe {
         }
         // A ReferenceGrant has no status.
         if gateway_api::KINDS.contains(&kind.name) && kind.name != "ReferenceGrant" {
-            let is_global = status.role == "global" || resource["labels"][ORIGIN] == "global";
+            let is_global =
+                status.role == ControlPlaneRole::Global || resource["labels"][ORIGIN] == "global";
             let lines = conditions::read(&client, &key, is_global).await?;
             print(&format_section("Status", "none", &lines))?;
         }
@@ -108,8 +109,8 @@ async fn zones_with_keys(
     } else {
         return Ok(None);
     };
-    let line = |zone: &ReportedZone| match zone.kind.as_str() {
-        "kuma" => format!(
+    let line = |zone: &ReportedZone| match zone.kind {
+        ZoneKind::Kuma => format!(
             "{}: Kuma zone, which also receives the dataplane token signing key",
             zone.name
         ),
@@ -159,7 +160,7 @@ fn format_change(record: &AuditRecord, key: &ResourceKey) -> Option<String> {
         "" => "the control plane",
         actor => actor,
     };
-    let outcome = format!("{:?}", change.outcome).to_lowercase();
+    let outcome = change.outcome.as_str();
     Some(format!(
         "revision {}, {}: {outcome} by {actor}",
         record.revision,

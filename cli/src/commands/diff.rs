@@ -6,7 +6,7 @@ use similar::{ChangeTag, TextDiff};
 use torii_resource::gateway_api::TLSSecret;
 use torii_resource::json_kind::JsonKind as _;
 use torii_resource::kinds::{GlobalSecret, Secret};
-use torii_resource::{Kind as _, redact};
+use torii_resource::{Kind as _, Outcome, redact};
 
 use crate::error::{Exit, Failure};
 use crate::output::terminal::TextStyle;
@@ -91,7 +91,7 @@ impl ShowDiff {
 
 /// The contents cannot tell, because they may differ only in a key that the caller cannot read.
 fn is_change(outcome: &DocumentOutcome) -> bool {
-    outcome.outcome != "unchanged"
+    outcome.outcome != Outcome::Unchanged
 }
 
 /// Redacts the secrets of every resource. Dry runs are common in CI, where more people can read the
@@ -190,7 +190,7 @@ mod tests {
             kind: "MeshGateway".to_owned(),
             mesh: "default".to_owned(),
             name: "edge".to_owned(),
-            outcome: "updated".to_owned(),
+            outcome: Outcome::Updated,
             before,
             after: Some(after),
         }
@@ -200,10 +200,10 @@ mod tests {
     fn dry_run_redacts_secrets_in_json_output() {
         let secret = |data: &str| Some(json!({"type": "Secret", "name": "a", "data": data}));
         let outcome = DocumentOutcome {
-            outcome: "updated".to_owned(),
+            outcome: Outcome::Updated,
             before: secret("b25l"),
             after: secret("dHdv"),
-            ..DocumentOutcome::default()
+            ..outcome(None, Value::Null)
         };
         let preview = redact_secrets(BatchResponse {
             outcomes: vec![outcome],
@@ -226,7 +226,7 @@ mod tests {
             "MeshGateway default/edge updated\n  type: MeshGateway\n- port: 80\n+ port: 81\n"
         );
         let same = DocumentOutcome {
-            outcome: "unchanged".to_owned(),
+            outcome: Outcome::Unchanged,
             ..outcome(Some(gateway(80, "a")), gateway(80, "b"))
         };
         assert_eq!(render_diff(&same, false).unwrap(), "");

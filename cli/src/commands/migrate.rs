@@ -8,6 +8,7 @@ use std::path::PathBuf;
 use clap::{ArgGroup, Args, Subcommand};
 use reqwest::Url;
 use serde::Serialize;
+use torii_api_types::status::ControlPlaneRole;
 use torii_client::context::ConnectionFlags;
 use torii_client::{ApplyOptions, BatchResponse, ClientError, RestClient};
 use torii_resource::{Access, Descriptor, Mode, ResourceKey, registry};
@@ -185,7 +186,7 @@ impl Migrate {
             Ok(client) => {
                 let status = client.status().await?;
                 let has_zone = status.zones.iter().any(|known| known.name == zone);
-                (status.role == "global" && has_zone).then_some(client)
+                (status.role == ControlPlaneRole::Global && has_zone).then_some(client)
             }
             Err(failure) if self.global_context.is_some() => return Err(failure),
             Err(_) => None,
@@ -209,8 +210,8 @@ impl Migrate {
 
     async fn options(&self, client: &RestClient) -> Result<ImportOptions, Failure> {
         let status = client.status().await?;
-        let mode = match status.role.as_str() {
-            "zone" => Mode::Zone(status.name),
+        let mode = match status.role {
+            ControlPlaneRole::Zone => Mode::Zone(status.name),
             _ if self.zone.is_some() || self.include_dataplanes => {
                 return Err(Failure::Usage(
                     "--zone and --include-dataplanes import into a zone; select one with --context"

@@ -5,7 +5,9 @@ mod target;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use serde_json::Value;
-use torii_api_types::status::{PropagationStatus, ProxyState, ResourceScope, Status};
+use torii_api_types::status::{
+    ControlPlaneRole, PropagationStatus, ProxyState, ResourceScope, Status,
+};
 use torii_client::RestClient;
 use torii_resource::duration::DurationArg;
 use torii_resource::format::{self, ReadOptions, Strictness};
@@ -43,7 +45,7 @@ impl Baseline {
     /// Fails if the control plane is a zone, because zones do not track propagation.
     pub(super) async fn fetch(client: &RestClient) -> Result<Self, Failure> {
         let status = client.status().await.unwrap_or_default();
-        if status.role == "zone" {
+        if status.role == ControlPlaneRole::Zone {
             return Err(Failure::Usage(format!(
                 "--wait requires the global control plane, but this is zone {}; nothing was stored. Remove --wait and use `torii status` to see what is served",
                 status.name
@@ -105,7 +107,7 @@ pub(super) async fn wait(
             break (outcome, Some(propagation));
         }
         if let (Some(progress), Some(first)) = (&mut progress, outcome.errors.first()) {
-            progress.set_message(&format!("waiting for {}", first.resource));
+            progress.set_message(&format!("waiting for {}", first.title()));
         }
         tokio::time::sleep(RECHECK_INTERVAL).await;
     };

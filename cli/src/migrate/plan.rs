@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::json;
 use similar::TextDiff;
 use torii_client::BatchResponse;
+use torii_resource::Outcome;
 use torii_resource::defaults::default_policies;
 use torii_resource::format::Strictness;
 use torii_resource::json_kind::UNKNOWN_FIELD;
@@ -164,10 +165,10 @@ impl<'a> ImportPlan<'a> {
         let mut warnings: BTreeSet<_> = preview.warnings.iter().cloned().collect();
         for (resource, outcome) in self.resources.iter().zip(&preview.outcomes) {
             let key = resource.key();
-            let detail = match (self.added.get(key), outcome.outcome.as_str()) {
+            let detail = match (self.added.get(key), outcome.outcome) {
                 (Some(reason), _) => reason,
-                (_, "updated") => "replaces the one in Torii",
-                (_, "unchanged") => "is already in Torii",
+                (_, Outcome::Updated) => "replaces the one in Torii",
+                (_, Outcome::Unchanged) => "is already in Torii",
                 _ => "",
             };
             self.report.add(MigrationStatus::Imported, key, detail);

@@ -5,7 +5,7 @@ mod zones;
 use http::{HeaderMap, StatusCode};
 use serde_json::{Value, json};
 use torii_client::{BatchResponse, DocumentOutcome};
-use torii_resource::{Mode, ResourceKey};
+use torii_resource::{Mode, Outcome, ResourceKey};
 
 use super::compare::{GatewayAnswer, compare};
 use super::imported::{secret, secret_data};
@@ -74,8 +74,16 @@ fn import_with_current(
     let plan = ImportPlan::new(&documents, stored, &options);
     let batch: Value = serde_json::from_str(plan.batch().as_deref().unwrap_or("{}")).unwrap();
     let batch = items(&batch["items"]).to_vec();
+    let created = DocumentOutcome {
+        kind: String::new(),
+        mesh: String::new(),
+        name: String::new(),
+        outcome: Outcome::Created,
+        before: None,
+        after: None,
+    };
     let preview = BatchResponse {
-        outcomes: vec![DocumentOutcome::default(); batch.len()],
+        outcomes: vec![created; batch.len()],
         ..BatchResponse::default()
     };
     let report = plan.into_report(&preview, current.as_deref());

@@ -1,6 +1,5 @@
 //! Formats the problems of a status, one per line.
 
-use torii_api_types::gateway_api::is_about_content;
 use torii_api_types::status::{ReportedProblem, Severity, Status};
 use torii_resource::kinds::Zone;
 use torii_resource::{Kind as _, ResourceKey};
@@ -21,17 +20,16 @@ pub(crate) fn line(problem: &ReportedProblem, color: bool) -> String {
 /// Lists the problems of one resource without repeating its name. For a zone, this lists all
 /// problems in it.
 pub(crate) fn for_resource(status: &Status, key: &ResourceKey) -> Vec<String> {
-    let title = key.to_string();
     let is_zone = key.kind.as_str() == Zone::DESCRIPTOR.name;
     let problems = status.problems.iter().filter_map(|problem| {
-        if problem.resource == title {
+        if problem.is_about(key) {
             return Some(ReportedProblem {
-                resource: String::new(),
+                resource: None,
+                subject: String::new(),
                 ..problem.clone()
             });
         }
-        (is_zone && problem.zone == key.name || is_about_content(problem, key))
-            .then(|| problem.clone())
+        (is_zone && problem.zone == key.name || problem.involves(key)).then(|| problem.clone())
     });
     problems.map(|problem| line(&problem, false)).collect()
 }
@@ -45,16 +43,16 @@ mod tests {
 
     #[test]
     fn resource_issues_combine_global_and_zone_reports() {
-        let problem = |resource: &str, reason: &str| ReportedProblem {
-            resource: resource.to_owned(),
+        let problem = |resource: &ResourceKey, reason: &str| ReportedProblem {
+            resource: Some(resource.clone()),
             reason: reason.to_owned(),
             ..ReportedProblem::default()
         };
-        let edge = "MeshGateway default/edge";
+        let edge = &ResourceKey::of::<MeshGateway>("default", "edge");
         let status = Status {
             problems: vec![
                 problem(edge, "filtered"),
-                problem("Zone east", "disconnected"),
+                problem(&ResourceKey::of::<Zone>("", "east"), "disconnected"),
             ],
             zones: vec![ReportedZone {
                 name: "east".to_owned(),

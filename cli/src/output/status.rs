@@ -29,7 +29,7 @@ fn render_headline(status: &Status) -> String {
     // The cluster ID would make the line too long. It is available in JSON and YAML output.
     let mut headline = format!(
         "{} {}: revision {}, epoch {}, version {}",
-        status.role,
+        status.role.as_str(),
         status.name,
         status.revision,
         status.epoch,
@@ -120,7 +120,7 @@ fn render_zones(zones: &[ReportedZone], color: bool) -> String {
             zone_state(zone),
             (&revision, None),
             (&zone.node, None),
-            (or_unknown(&zone.kind), None),
+            (or_unknown(zone.kind.as_str()), None),
             (or_unknown(product_version(&zone.version)), None),
             token,
         ]);

@@ -130,7 +130,7 @@ async fn unknown_service_returns_503_and_is_reported_in_status() {
             problems
                 .iter()
                 .any(|problem| {
-                    problem.resource.contains("to-unknown")
+                    problem.title().contains("to-unknown")
                         && problem.reason.contains("no-such-service")
                 })
                 .then_some(())

@@ -102,7 +102,7 @@ async fn cluster_grows_to_three_replaces_lost_node_and_removes_leader() {
             .await
             .map_err(|error| error.to_string())?;
         let problem = status.problems.iter().filter(|problem| {
-            problem.resource == "node global-2"
+            problem.title() == "node global-2"
                 && problem.reason.contains("is not receiving log entries")
         });
         (problem.count() == 1)

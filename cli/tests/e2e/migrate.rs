@@ -9,6 +9,7 @@ use serde_json::Value;
 use torii_auth::keys::SigningKey;
 use torii_auth::token::{UserClaims, issue};
 use torii_local::{LocalDeployment, wait_until};
+use torii_resource::Outcome;
 
 use crate::examples::runner::ExampleRunner;
 use crate::examples::stop_deployment;
@@ -95,7 +96,7 @@ async fn import_is_atomic_and_keeps_tokens_of_both_products() {
         .count();
     let deleted = changes
         .iter()
-        .filter(|change| change.outcome == "deleted")
+        .filter(|change| change.outcome == Outcome::Deleted)
         .count();
     assert_eq!(removed, deleted);
     assert_eq!(count("TrafficPermission").await + count("Timeout").await, 0);

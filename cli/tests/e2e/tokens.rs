@@ -193,7 +193,7 @@ async fn status_reports_expiring_revoked_and_expired_credentials() {
         "status reports the expired certificate",
         |status| {
             status.problems.iter().any(|problem| {
-                problem.resource == "Secret default/site"
+                problem.title() == "Secret default/site"
                     && problem.reason.contains("expired 20 days ago")
             })
         },

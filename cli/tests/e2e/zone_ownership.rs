@@ -259,7 +259,7 @@ async fn secret_name_conflict_is_reported_until_zone_secret_is_deleted() {
                 .map_err(|error| error.to_string())?;
             let problems = &status.zones[0].problems;
             let is_reported = problems.iter().any(|problem| {
-                problem.resource == "Secret default/shop" && problem.reason.contains("same name")
+                problem.title() == "Secret default/shop" && problem.reason.contains("same name")
             });
             is_reported
                 .then_some(())

@@ -17,7 +17,7 @@ use torii_resource::gateway_api::status::{
 };
 use torii_resource::gateway_api::{GatewayAddress, NamespacedName, SourceMeta};
 
-pub use problems::{is_about_content, is_waiting, object_problems, waiting_problem};
+pub use problems::{object_problems, waiting_problem};
 pub use report::{ReportedObjects, next_report};
 
 /// Reasons of the conditions that the control planes add to those of the resolver.

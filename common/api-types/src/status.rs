@@ -1,6 +1,7 @@
 //! Response types of `GET /torii/status` and `GET /torii/propagation/{revision}`. The control
 //! planes fill them in and the CLI reads them.
 
+mod code;
 mod evaluate;
 mod problem;
 mod raft;
@@ -16,11 +17,13 @@ use utoipa::ToSchema;
 
 use torii_auth::Validity;
 use torii_proto::torii::status::v1 as wire;
+use torii_resource::ResourceKey;
 
 use crate::{is_default, known_or_default};
 
+pub use code::ProblemCode;
 pub use evaluate::proxy_problems;
-pub use problem::{ProblemCategory, ReportedProblem, Severity};
+pub use problem::{ProblemCategory, ReportedProblem, Severity, original_key, wire_name};
 pub use raft::RaftTiming;
 pub use scope::ResourceScope;
 pub use skew::product_version;
@@ -30,8 +33,8 @@ pub use sync_state::{at_revision, is_in_sync};
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Status {
-    /// `global` or `zone`.
-    pub role: String,
+    /// The type of the responding control plane.
+    pub role: ControlPlaneRole,
     /// Name of the responding node or zone.
     pub name: String,
     /// Torii version.
@@ -70,6 +73,58 @@ pub struct Status {
     pub gateways: Vec<crate::gateway_api::GatewayInZone>,
 }
 
+/// The type of a control plane.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "lowercase")]
+pub enum ControlPlaneRole {
+    /// A node of the global control plane.
+    #[default]
+    Global,
+    /// A zone control plane.
+    Zone,
+}
+
+impl ControlPlaneRole {
+    /// Returns the name used in JSON and output.
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            Self::Global => "global",
+            Self::Zone => "zone",
+        }
+    }
+}
+
+/// The product that a zone's control plane runs.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "lowercase")]
+pub enum ZoneKind {
+    /// Torii, which reports the state of its proxies.
+    Torii,
+    /// Kuma, which does not.
+    Kuma,
+    /// The zone has not connected since the responding node started.
+    #[default]
+    #[serde(other, rename = "")]
+    Unknown,
+}
+
+impl ZoneKind {
+    /// Returns the name used in JSON, in output and between nodes. Empty for `Unknown`.
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            Self::Torii => "torii",
+            Self::Kuma => "kuma",
+            Self::Unknown => "",
+        }
+    }
+
+    /// Reverses [`Self::as_str`].
+    pub fn from_name(name: &str) -> Self {
+        let mut known = [Self::Torii, Self::Kuma].into_iter();
+        known.find(|kind| kind.as_str() == name).unwrap_or_default()
+    }
+}
+
 /// The next credential of one kind to expire.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
@@ -78,6 +133,9 @@ pub struct NextExpiry {
     pub kind: String,
     /// Resource that holds it, such as `Zone east`.
     pub owner: String,
+    /// The key of `owner`, if that is a resource.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub resource: Option<ResourceKey>,
     /// Expiration time.
     pub expires_at: Timestamp,
 }
@@ -126,8 +184,8 @@ pub struct ReportedZone {
     pub connected: Option<bool>,
     /// Whether the zone authenticated with a token.
     pub authenticated: bool,
-    /// `torii` or `kuma`. Empty if unknown.
-    pub kind: String,
+    /// The product that the zone's control plane runs.
+    pub kind: ZoneKind,
     /// Version of the zone's control plane.
     pub version: String,
     /// Global node that the zone is connected to.

@@ -69,7 +69,7 @@ pub struct BatchResponse {
 }
 
 /// Outcome of one document in a batch.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct DocumentOutcome {
     /// Resource kind.
     pub kind: String,
@@ -77,8 +77,9 @@ pub struct DocumentOutcome {
     pub mesh: String,
     /// Resource name.
     pub name: String,
-    /// `created`, `updated`, `unchanged` or `deleted`.
-    pub outcome: String,
+    /// Serialized as `created`, `updated`, `unchanged` or `deleted`.
+    #[serde(serialize_with = "serialize_outcome")]
+    pub outcome: Outcome,
     /// Dry run only: the current resource, or `None` if it does not exist.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub before: Option<Value>,
@@ -87,16 +88,23 @@ pub struct DocumentOutcome {
     pub after: Option<Value>,
 }
 
+fn serialize_outcome<S: serde::Serializer>(outcome: &Outcome, to: S) -> Result<S::Ok, S::Error> {
+    to.serialize_str(outcome.as_str())
+}
+
 impl fmt::Display for DocumentOutcome {
     /// Formats as `MeshGateway default/edge-gateway created`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if self.mesh.is_empty() {
-            write!(f, "{} {} {}", self.kind, self.name, self.outcome)
+            write!(f, "{} {} {}", self.kind, self.name, self.outcome.as_str())
         } else {
             write!(
                 f,
                 "{} {}/{} {}",
-                self.kind, self.mesh, self.name, self.outcome
+                self.kind,
+                self.mesh,
+                self.name,
+                self.outcome.as_str()
             )
         }
     }
@@ -461,17 +469,11 @@ fn decode_batch(response: &RestResponse) -> Result<BatchResponse, ClientError> {
 }
 
 fn to_document_outcome(document: AppliedDocument) -> DocumentOutcome {
-    let outcome = match document.outcome {
-        Outcome::Created => "created",
-        Outcome::Updated => "updated",
-        Outcome::Unchanged => "unchanged",
-        Outcome::Deleted => "deleted",
-    };
     DocumentOutcome {
         kind: document.r#type,
         mesh: document.mesh,
         name: document.name,
-        outcome: outcome.to_owned(),
+        outcome: document.outcome,
         before: document.before,
         after: document.after,
     }

@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 
 use jiff::Timestamp;
 use torii_api_types::status::{
-    ProxyState, ReportedProxy, ReportedProxyType, ReportedZone, Severity, Status,
+    ControlPlaneRole, ProxyState, ReportedProxy, ReportedProxyType, ReportedZone, Severity, Status,
+    ZoneKind,
 };
 
 use crate::view::widgets::Tone;
@@ -74,21 +75,21 @@ pub(crate) fn zone_state(status: &Status, zone: &ReportedZone) -> StateLabel {
         zone.connected,
         problems.map(|problem| problem.severity).max(),
     ) {
-        (Some(false), _) if status.role == "zone" => (Tone::Warn, "No global"),
+        (Some(false), _) if status.role == ControlPlaneRole::Zone => (Tone::Warn, "No global"),
         (Some(false), _) => (Tone::Bad, "Disconnected"),
         (None, _) => (Tone::Unknown, "Not reporting"),
         _ if !zone.fence_reason.is_empty() => (Tone::Bad, "Fenced"),
         _ if !zone.error.is_empty() => (Tone::Bad, "Not syncing"),
         (_, Some(Severity::Error)) => (Tone::Bad, "Has errors"),
         (_, Some(Severity::Warning)) => (Tone::Warn, "Has warnings"),
-        (_, None) if zone.kind == "kuma" => (Tone::Neutral, "Connected"),
+        (_, None) if zone.kind == ZoneKind::Kuma => (Tone::Neutral, "Connected"),
         (_, None) => (Tone::Good, "Healthy"),
     }
 }
 
 /// Returns whether the responding control plane has current data about a zone.
 pub(crate) fn is_reporting(status: &Status, zone: &ReportedZone) -> bool {
-    status.role == "zone" || zone.reports_proxies()
+    status.role == ControlPlaneRole::Zone || zone.reports_proxies()
 }
 
 pub(crate) fn proxy_role(proxy: &ReportedProxy) -> &'static str {

@@ -49,18 +49,16 @@ pub(crate) fn revision(revision: u64) -> String {
 
 /// Returns the page on which a problem can be investigated.
 pub(crate) fn problem(problem: &ReportedProblem) -> Option<String> {
-    let named = problem.resource.split_once(' ');
-    let named =
-        named.filter(|(kind, name)| registry::by_name(kind).is_some() && !name.contains(' '));
-    match (problem.category, named) {
+    let named = problem
+        .resource
+        .as_ref()
+        .filter(|key| registry::by_name(key.kind.as_str()).is_some() && !key.name.is_empty());
+    match (problem.category(), named) {
         (ProblemCategory::Proxy, _) => Some(proxy(&problem.zone, &problem.proxy)),
         (ProblemCategory::ControlPlane, _) | (_, None) => {
             (!problem.zone.is_empty()).then(|| zone(&problem.zone))
         }
-        (_, Some((kind, name))) => {
-            let (mesh, name) = name.split_once('/').unwrap_or(("", name));
-            Some(resource(kind, mesh, name))
-        }
+        (_, Some(key)) => Some(resource(key.kind.as_str(), &key.mesh, &key.name)),
     }
 }
 

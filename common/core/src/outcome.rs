@@ -15,3 +15,15 @@ pub enum Outcome {
     /// The key was deleted.
     Deleted,
 }
+
+impl Outcome {
+    /// Returns the name used in output, such as `created`.
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            Self::Created => "created",
+            Self::Updated => "updated",
+            Self::Unchanged => "unchanged",
+            Self::Deleted => "deleted",
+        }
+    }
+}

@@ -8,6 +8,7 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use torii_api::{AdmissionHooks as _, PlannedWrite, Problem, ProjectedState};
+use torii_api_types::status::ZoneKind;
 use torii_proto::kuma::system::v1alpha1 as system;
 use torii_proto::torii::status::v1::NodeStatus;
 use torii_resource::format::universal;
@@ -195,7 +196,7 @@ fn connected_zone_cannot_be_deleted() {
     assert!(remove().is_ok(), "the zone has never connected");
     let connection = Connection {
         number: 1,
-        kind: "torii",
+        kind: ZoneKind::Torii,
         ..Connection::default()
     };
     shared.record_connect("east", connection);

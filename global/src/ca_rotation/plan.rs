@@ -8,7 +8,7 @@ use jiff::Timestamp;
 
 use torii_api::resources::system_change::{copy, remove};
 use torii_api::tokens::token_records::TokenRecord;
-use torii_api_types::status::ReportedZone;
+use torii_api_types::status::{ReportedZone, ZoneKind};
 use torii_auth::tls::{Ca, TlsError, certificates_from_pem, fingerprint};
 use torii_auth::{TokenKind, TrustBundle};
 use torii_proto::kuma::system::v1alpha1 as system;
@@ -117,8 +117,8 @@ pub(super) fn pending_clients(
     let zones = zones
         .iter()
         .filter(|zone| zone.trust_bundle_digest != digest && !is_assumed_trusted(&zone.name));
-    let zones = zones.map(|zone| match (zone.kind.as_str(), zone.connected) {
-        ("kuma", _) => format!(
+    let zones = zones.map(|zone| match (zone.kind, zone.connected) {
+        (ZoneKind::Kuma, _) => format!(
             "zone {} runs Kuma and cannot update its trust bundle automatically: {}",
             zone.name,
             manual_fix(&zone.name)

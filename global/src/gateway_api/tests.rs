@@ -3,6 +3,7 @@ use tokio_util::sync::CancellationToken;
 
 use torii_api::resources::system_change::{create, remove};
 use torii_api_types::gateway_api::{ApiObjectId, next_report};
+use torii_api_types::status::ZoneKind;
 use torii_proto::torii::status::v1::ZoneReport;
 use torii_resource::gateway_api::status::{ACCEPTED, ApiCondition, ObjectStatus, PROGRAMMED, find};
 use torii_resource::gateway_api::{GROUP, GatewayAddress, NamespacedName, is_kind};
@@ -62,11 +63,11 @@ impl Fixture {
         names
     }
 
-    async fn connect(&self, zone: &str, kind: &'static str) {
+    async fn connect(&self, zone: &str, kind: &str) {
         self.create("Zone", zone, None, json!({})).await;
         let connection = Connection {
             number: 1,
-            kind,
+            kind: ZoneKind::from_name(kind),
             ..Connection::default()
         };
         self.summed.shared.record_connect(zone, connection);
@@ -199,7 +200,7 @@ async fn misspelled_second_parent_gets_a_warning() {
     let route = json!({ "parentRefs": [{ "name": "edge" }, { "name": "egde" }] });
     global.create("HTTPRoute", "cart.shop", None, route).await;
     let (_, mut problems) = global.summed.report();
-    problems.retain(|problem| problem.resource.contains("cart.shop"));
+    problems.retain(|problem| problem.title().contains("cart.shop"));
     let [problem] = &problems[..] else {
         panic!("{problems:?}");
     };
@@ -267,7 +268,7 @@ async fn named_zone_that_cannot_serve_and_route_without_gateway_are_errors() {
     assert!(global.programmed().starts_with("False ZoneUnavailable"));
     let (_, problems) = global.summed.report();
     assert!(problems.iter().all(ReportedProblem::is_error));
-    let resources = Vec::from_iter(problems.iter().map(|problem| &*problem.resource));
+    let resources = Vec::from_iter(problems.iter().map(ReportedProblem::title));
     assert_eq!(
         resources,
         ["Gateway edge.shop", "Gateway edge.shop", "HTTPRoute a.shop"]

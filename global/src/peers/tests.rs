@@ -4,6 +4,7 @@ use std::time::Duration;
 use tokio_util::sync::CancellationToken;
 use tonic::service::Routes;
 
+use torii_api_types::status::ZoneKind;
 use torii_proto::torii::status::v1::ZoneReport;
 use torii_proto::torii::status::v1::status_peer_server::StatusPeerServer;
 use torii_runtime::{ServeOptions, bind, serve_tls};
@@ -100,7 +101,7 @@ async fn node_receives_peer_zone_status_over_mtls_until_peer_stops() {
 
     let connection = Connection {
         number: 1,
-        kind: "torii",
+        kind: ZoneKind::Torii,
         ..Connection::default()
     };
     publisher.record_connect("east", connection);

@@ -5,7 +5,7 @@ use std::time::Duration;
 use futures::StreamExt as _;
 use tokio_util::sync::CancellationToken;
 
-use torii_api_types::status::Severity;
+use torii_api_types::status::{Severity, ZoneKind};
 use torii_auth::tls::CertificateFiles;
 use torii_proto::torii::status::v1::{ProxyReport, ZoneReport};
 use torii_reconcile::ReconcileStatus;
@@ -37,7 +37,7 @@ fn report(revision: u64, pending: bool) -> ZoneReport {
 async fn global(shared: &SharedStatus, dir: &Path) -> GlobalRouteState {
     let connection = Connection {
         number: 1,
-        kind: "torii",
+        kind: ZoneKind::Torii,
         ..Connection::default()
     };
     shared.record_connect("east", connection);

@@ -8,11 +8,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use torii_api_types::gateway_api::ReportedObjects;
 use torii_api_types::status as document;
+use torii_api_types::status::{ProblemCode, ZoneKind, wire_name};
 use torii_auth::Validity;
 use torii_kds::kuma::ZoneInstanceId;
 use torii_proto::torii::status::v1::{
     NodeStatus, Problem, ProxyReport, Severity, ZoneReport, ZoneState,
 };
+use torii_resource::ResourceKey;
 
 use super::zone_document::{unknown_zone, zone_document};
 
@@ -41,8 +43,8 @@ pub(crate) fn is_same_instance(
 pub(crate) struct Connection {
     /// Sequence number that distinguishes the zone's connections to this node.
     pub(crate) number: u64,
-    /// `torii` or `kuma`.
-    pub(crate) kind: &'static str,
+    /// The product that the zone runs.
+    pub(crate) kind: ZoneKind,
     /// The version that the zone reports.
     pub(crate) version: String,
     /// Whether the zone authenticated with a token.
@@ -104,7 +106,7 @@ impl StatusAggregate {
             return false;
         }
         let local = self.zone_mut(zone);
-        if connection.kind == "kuma" {
+        if connection.kind == ZoneKind::Kuma {
             // A Kuma zone sends no reports, and any report from its time as a Torii zone is
             // obsolete.
             local.state.report = None;
@@ -112,7 +114,7 @@ impl StatusAggregate {
             local.state.kuma_proxies.clear();
         }
         local.connection_number = connection.number;
-        connection.kind.clone_into(&mut local.state.kind);
+        connection.kind.as_str().clone_into(&mut local.state.kind);
         local.state.connected = true;
         local.state.authenticated = connection.authenticated;
         local.state.connected_at_unix_ms = connection.at_unix_ms;
@@ -388,7 +390,8 @@ impl LocalZone {
         let mut state = self.state.clone();
         if !self.nacks.is_empty() {
             let nacks = self.nacks.iter().map(|(type_name, message)| Problem {
-                kind: type_name.clone(),
+                code: ProblemCode::SyncRejected.into(),
+                resource: Some(wire_name(&ResourceKey::new(type_name, "", ""))),
                 reason: format!("rejected by the zone: {message}"),
                 severity: Severity::Error.into(),
                 ..Problem::default()
@@ -408,8 +411,8 @@ fn add_name_conflict(state: &mut ZoneState, address: &str) {
         |instance| format!("at {}", instance.address),
     );
     let problem = Problem {
-        kind: "Zone".to_owned(),
-        name: state.zone.clone(),
+        code: ProblemCode::DuplicateZoneName.into(),
+        resource: Some(wire_name(&ResourceKey::new("Zone", "", &state.zone))),
         reason: format!(
             "duplicate zone name: the zone {location} is connected, and the zone at {address} is rejected. Give each zone its own name and token"
         ),

@@ -1,7 +1,7 @@
 //! Reports proxies that run in a zone outside their mesh's scope. This happens when a proxy starts
 //! while the scope is being narrowed.
 
-use torii_api_types::status::{ReportedProblem, Severity};
+use torii_api_types::status::{ProblemCode, ReportedProblem, Severity};
 use torii_resource::kinds::{Dataplane, Mesh};
 use torii_resource::meta::label;
 use torii_resource::{Kind as _, ZoneSelection};
@@ -21,7 +21,8 @@ pub(crate) fn problems(view: &View) -> Vec<ReportedProblem> {
     });
     let problem = |(zone, key): (&str, &torii_resource::ResourceKey)| ReportedProblem {
         severity: Severity::Error,
-        resource: key.to_string(),
+        code: ProblemCode::ProxyExcluded,
+        resource: Some(key.clone()),
         reason: format!(
             "runs in zone {zone}, which is outside the scope of Mesh {}, and receives no updates. Add the zone to the Mesh's {} label, or stop the proxy",
             key.mesh,

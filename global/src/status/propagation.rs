@@ -46,7 +46,9 @@ fn evaluate_zone(mut zone: ReportedZone, epoch: u64, revision: u64) -> ReportedZ
 
 #[cfg(test)]
 mod tests {
-    use torii_api_types::status::{ProxyState, ReportedProxy, ReportedRejection, ReportedZone};
+    use torii_api_types::status::{
+        ProxyState, ReportedProxy, ReportedRejection, ReportedZone, ZoneKind,
+    };
 
     use super::propagation_status;
 
@@ -94,7 +96,7 @@ mod tests {
     #[test]
     fn kuma_zone_is_not_waited_for() {
         let mut kuma = zone(0, Some(true), Vec::new());
-        kuma.kind = "kuma".to_owned();
+        kuma.kind = ZoneKind::Kuma;
         let torii = zone(7, Some(true), vec![proxy(ProxyState::Acknowledged, 7)]);
         assert!(propagation_status(7, 1, vec![kuma.clone(), torii]).done);
         assert!(!propagation_status(7, 1, vec![kuma]).done);

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use tokio::time::timeout;
-use torii_api_types::status::{ProblemCategory, RaftTiming, ReportedProblem, Severity};
+use torii_api_types::status::{ProblemCode, RaftTiming, ReportedProblem, Severity};
 use torii_store::Store;
 
 /// Returns the node's Raft settings and measurements.
@@ -34,7 +34,7 @@ pub(crate) async fn read_problem(store: &Store) -> Option<ReportedProblem> {
     };
     Some(ReportedProblem {
         severity: Severity::Error,
-        category: ProblemCategory::ControlPlane,
+        code: ProblemCode::ReadsUnavailable,
         reason: format!(
             "reads are unavailable on this node: {cause}. Check the network between the nodes, and that this node keeps up with the leader"
         ),

@@ -18,7 +18,7 @@ pub(super) fn zone_document(node: &str, state: ZoneState) -> document::ReportedZ
         name: state.zone,
         connected: Some(state.connected),
         authenticated: state.authenticated,
-        kind: state.kind,
+        kind: document::ZoneKind::from_name(&state.kind),
         version: report.version,
         node: node.to_owned(),
         cluster_id: report.cluster_id,

@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use torii_api::Problem;
 use torii_api::inspect::proxy_query::ProxyQuerySource;
-use torii_api_types::status::ReportedZone;
+use torii_api_types::status::{ReportedZone, ZoneKind};
 use torii_proto::torii::status::v1::query::Subject;
 use torii_proto::torii::status::v1::{Query, QueryResult};
 use torii_resource::kinds::{Dataplane, ZoneEgress, ZoneIngress};
@@ -104,10 +104,10 @@ fn proxy_key(mesh: &str, name: &str) -> ResourceKey {
 }
 
 /// Returns the name of a Dataplane in its zone. Kuma on Kubernetes appends the namespace (kds §8).
-fn name_in_zone(dataplane: &Resource, kind: &str) -> String {
+fn name_in_zone(dataplane: &Resource, kind: ZoneKind) -> String {
     let name = dataplane.display_name();
     match dataplane.label(label::NAMESPACE) {
-        Some(namespace) if kind != "torii" => format!("{name}.{namespace}"),
+        Some(namespace) if kind != ZoneKind::Torii => format!("{name}.{namespace}"),
         _ => dataplane.name_in_zone(),
     }
 }
@@ -159,7 +159,7 @@ impl ZoneQueryRouter {
         let zones = self
             .zones()
             .into_iter()
-            .filter(|zone| zone.connected == Some(true) && zone.kind == "torii");
+            .filter(|zone| zone.connected == Some(true) && zone.kind == ZoneKind::Torii);
         zones.filter(|zone| !zone.proxies.is_empty()).collect()
     }
 
@@ -183,7 +183,7 @@ impl ZoneQueryRouter {
         let zone = self.find_zone(dataplane.label(label::ZONE).unwrap_or_default())?;
         let query = new_query(with_zone_local_name(
             subject,
-            &name_in_zone(dataplane, &zone.kind),
+            &name_in_zone(dataplane, zone.kind),
         ));
         to_http_response(self.query_zone(&zone, query).await?)
     }
@@ -292,8 +292,8 @@ mod tests {
         assert_eq!(found.unwrap().key.to_string(), "ZoneIngress in-1");
         let mut pod = Resource::clone(find_proxy(&view, "default", "web-0", None).unwrap());
         pod.labels.insert(label::NAMESPACE, "shop");
-        assert_eq!(name_in_zone(&pod, "kuma"), "web-0.shop");
-        assert_eq!(name_in_zone(&pod, "torii"), "web-0");
+        assert_eq!(name_in_zone(&pod, ZoneKind::Kuma), "web-0.shop");
+        assert_eq!(name_in_zone(&pod, ZoneKind::Torii), "web-0");
         let request_for =
             |proxy| Subject::GatewayRequest(format!(r#"{{"which":{{"proxy":"{proxy}"}}}}"#).into());
         assert_eq!(

@@ -7,6 +7,7 @@ use futures::{Stream, StreamExt as _, stream};
 use tokio::sync::{mpsc, oneshot};
 use tonic::{Status, Streaming};
 
+use torii_api_types::status::ZoneKind;
 use torii_kds::driver::{self, CloseReason};
 use torii_kds::kuma::KdsPeer;
 use torii_kds::sender::{self, InitialSyncMode, Sender, SenderAction, SenderEvent};
@@ -72,7 +73,7 @@ async fn run_stream(
         return status;
     }
     let connection = describe_connection(client, registration, &peer);
-    tracing::info!(zone = %client.zone, kind = connection.kind, version = %peer.version, "zone connected");
+    tracing::info!(zone = %client.zone, kind = connection.kind.as_str(), version = %peer.version, "zone connected");
     zones.shared.record_connect(&client.zone, connection);
 
     let mut subscriptions = Vec::new();
@@ -150,7 +151,11 @@ fn describe_connection(
 ) -> Connection {
     Connection {
         number: registration.number(),
-        kind: if peer.torii { "torii" } else { "kuma" },
+        kind: if peer.torii {
+            ZoneKind::Torii
+        } else {
+            ZoneKind::Kuma
+        },
         version: peer.version.clone(),
         authenticated: client.has_token(),
         at_unix_ms: u64::try_from(clock::now().as_millisecond()).unwrap_or_default(),

@@ -10,7 +10,7 @@
 use bytes::Bytes;
 use tonic::Status;
 
-use torii_api_types::status::ReportedZone;
+use torii_api_types::status::{ReportedZone, ZoneKind};
 use torii_resource::kinds::{Config, Dataplane, Mesh, Zone};
 use torii_resource::meta::label;
 use torii_resource::registry::KINDS;
@@ -239,7 +239,7 @@ pub(super) async fn wait_for_release(store: &Store, zone: &str) -> Result<HoldSt
 pub(crate) fn report_hold(view: &View, zone: &mut ReportedZone) {
     let name = &zone.name;
     let cause = match state(view, name) {
-        _ if zone.kind == "torii" || zone_type::was_torii(view, name) => return,
+        _ if zone.kind == ZoneKind::Torii || zone_type::was_torii(view, name) => return,
         Some(HoldState::Held) => "it has configuration from another control plane",
         Some(HoldState::Unchecked) if has_only_defaults(view) => {
             "this global control plane has only its first-start defaults; import or write your resources first"

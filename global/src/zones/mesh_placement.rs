@@ -16,7 +16,7 @@ use bytes::Bytes;
 use jiff::{SignedDuration, Timestamp};
 
 use torii_api::resources::system_change::remove;
-use torii_api_types::status::{ReportedProblem, Severity};
+use torii_api_types::status::{ProblemCode, ReportedProblem, Severity};
 use torii_resource::kinds::{Dataplane, ExternalService, Mesh, Zone};
 use torii_resource::meta::label;
 use torii_resource::{Kind as _, Resource, ResourceKey, ZoneSelection, tags};
@@ -183,7 +183,8 @@ pub(super) fn unplaced(view: &View) -> BTreeSet<(&str, &str)> {
 pub(super) fn unattested_problem(mesh: &str, zone: &str) -> ReportedProblem {
     ReportedProblem {
         severity: Severity::Warning,
-        resource: ResourceKey::of::<Mesh>("", mesh).to_string(),
+        code: ProblemCode::SecretWithheld,
+        resource: Some(ResourceKey::of::<Mesh>("", mesh)),
         reason: format!(
             "zone {zone} reports proxies of this mesh, but the mesh's private keys are withheld from it. To send them, list this zone and all other zones of the mesh in the Mesh's torii.io/zones label (on Kubernetes, an annotation), or start one proxy there with a token from the global control plane. If you expect no proxies there, the zone token may be compromised: revoke it with `torii tokens revoke`"
         ),

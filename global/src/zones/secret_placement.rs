@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use torii_api_types::status::{ReportedProblem, SecretPlacement, Severity};
+use torii_api_types::status::{ProblemCode, ReportedProblem, SecretPlacement, Severity};
 use torii_kds::WireKey;
 use torii_kds::scope::Variant;
 use torii_resource::gateway_api::TLSSecret;
@@ -84,7 +84,7 @@ pub(crate) fn withheld_secret_problems(view: &View) -> Vec<ReportedProblem> {
             }
             problems.push(ReportedProblem {
                 severity: Severity::Error,
-                resource: gateway.key.to_string(),
+                code: ProblemCode::SecretWithheld, resource: Some(gateway.key.clone()),
                 reason: format!(
                     "belongs to zone {zone} and references {secret}, which is not sent to zone {zone} because no global resource needs it there. To send it, set the Secret's {} label to all zones that should receive it",
                     label::ZONES

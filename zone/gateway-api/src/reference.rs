@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use torii_ir::ResourceRef;
 use torii_ir::tls::{CaBundle, ServerCertificate};
+use torii_resource::ResourceKey;
 use torii_resource::gateway_api::status::{ApiCondition, RESOLVED_REFS};
 use torii_resource::gateway_api::{self as api, NamespacedName, ObjectRef, SourceMeta};
 
@@ -19,6 +20,8 @@ const NAMESPACE_NAME_LABEL: &str = "kubernetes.io/metadata.name";
 pub(crate) struct ApiFailure {
     pub(crate) reason: &'static str,
     pub(crate) message: String,
+    /// The TLSSecret or CABundle whose content is invalid. Boxed, because this type is an `Err`.
+    related: Option<Box<ResourceKey>>,
 }
 
 impl ApiFailure {
@@ -26,17 +29,27 @@ impl ApiFailure {
         Self {
             reason,
             message: message.into(),
+            related: None,
         }
+    }
+
+    fn caused_by(self, kind: &str, name: &NamespacedName) -> Self {
+        let related = Some(Box::new(ResourceKey::new(kind, "", &name.resource_name())));
+        Self { related, ..self }
     }
 
     /// Adds the path of the field to the message.
     pub(crate) fn at(self, field: &str) -> Self {
-        Self::new(self.reason, format!("{field}: {}", self.message))
+        let message = format!("{field}: {}", self.message);
+        Self { message, ..self }
     }
 
     /// Returns a condition of this type that does not hold.
     pub(crate) fn condition(&self, r#type: &str) -> ApiCondition {
-        ApiCondition::new(r#type, false, self.reason, &self.message)
+        ApiCondition {
+            related: Vec::from_iter(self.related.as_deref().cloned()),
+            ..ApiCondition::new(r#type, false, self.reason, &self.message)
+        }
     }
 }
 
@@ -46,7 +59,13 @@ pub(crate) fn resolved_refs(failures: &[ApiFailure]) -> ApiCondition {
         return ApiCondition::ok(RESOLVED_REFS);
     };
     let messages: Vec<_> = failures.iter().map(|failure| &*failure.message).collect();
-    ApiCondition::new(RESOLVED_REFS, false, first.reason, messages.join("; "))
+    let related = failures
+        .iter()
+        .filter_map(|failure| failure.related.as_deref());
+    ApiCondition {
+        related: related.cloned().collect(),
+        ..ApiCondition::new(RESOLVED_REFS, false, first.reason, messages.join("; "))
+    }
 }
 
 /// The use of a certificate.
@@ -194,7 +213,10 @@ impl<'a> ObjectReader<'a> {
             (Ok(current), _) => (resolved(&secret.resource, current.clone()), None),
             (Err(cause), None) => (
                 None,
-                Some(invalid(format!("invalid Secret {name}: {cause}"))),
+                Some(
+                    invalid(format!("invalid Secret {name}: {cause}"))
+                        .caused_by("TLSSecret", &name),
+                ),
             ),
             (Err(cause), Some(previous)) => {
                 let message = format!(
@@ -202,7 +224,7 @@ impl<'a> ObjectReader<'a> {
                 );
                 (
                     resolved(&secret.resource, previous.clone()),
-                    Some(invalid(message)),
+                    Some(invalid(message).caused_by("TLSSecret", &name)),
                 )
             }
         }
@@ -245,10 +267,10 @@ impl<'a> ObjectReader<'a> {
         self.depend_on("CABundle", &name);
         let invalid = |message| ApiFailure::new("InvalidCACertificateRef", message);
         match self.objects.ca_bundles.find(&name, from.is_global) {
-            Some(found) => found
-                .spec
-                .clone()
-                .map_err(|cause| invalid(format!("invalid ca.crt in ConfigMap {name}: {cause}"))),
+            Some(found) => found.spec.clone().map_err(|cause| {
+                invalid(format!("invalid ca.crt in ConfigMap {name}: {cause}"))
+                    .caused_by("CABundle", &name)
+            }),
             None if self.objects.has_placeholders => Ok(Arc::new(CaBundle::placeholder())),
             None => Err(invalid(format!(
                 "ConfigMap {name} not found: create it with the key ca.crt"

@@ -3,7 +3,20 @@
 use std::collections::BTreeSet;
 
 use torii_core::ResourceKey;
-use torii_proto::torii::status::v1::{Category, Severity};
+use torii_proto::torii::status::v1::Severity;
+
+/// What a diagnostic is about. The zone reports each category under its own problem code.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Category {
+    /// A resource is invalid, or is not served as written.
+    Configuration,
+    /// A route selects a gateway, but no listener of that gateway can serve it.
+    NoEffect,
+    /// A backend has no ready endpoint.
+    Endpoints,
+    /// A TCP listener has no route.
+    NoRoutes,
+}
 
 /// A problem in a proxy's input resources. The rest of its configuration is still served.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, thiserror::Error)]

@@ -51,7 +51,7 @@ pub use cluster::{
     OriginateTls, Protocol, SanMatch, ServerValidation, ServiceTls, TlsLimits, Upstream,
 };
 pub use cors::CorsRules;
-pub use diagnostics::{Diagnostic, DiagnosticLocation, Diagnostics};
+pub use diagnostics::{Category, Diagnostic, DiagnosticLocation, Diagnostics};
 pub use endpoint::{Endpoint, Endpoints, NoEndpointsReason};
 pub use gateway::{Gateway, HttpSettings, Proxy};
 pub use header::{HeaderAction, HeaderEdit, HeaderEdits};

@@ -5,6 +5,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep, timeout};
+use torii_api_types::status::ControlPlaneRole;
 use torii_resource::Descriptor;
 use torii_runtime::Backoff;
 
@@ -37,7 +38,9 @@ impl ControlPlaneClients {
     }
 
     pub(crate) fn zone(&self) -> Option<&ConnectedControlPlane> {
-        let is_zone = |control_plane: &&ConnectedControlPlane| control_plane.status.role == "zone";
+        let is_zone = |control_plane: &&ConnectedControlPlane| {
+            control_plane.status.role == ControlPlaneRole::Zone
+        };
         self.zone
             .as_ref()
             .or_else(|| Some(&self.primary).filter(is_zone))

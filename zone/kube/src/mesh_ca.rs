@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use serde_json::Value;
-use torii_api_types::status::Status;
+use torii_api_types::status::{ProblemCode, Status};
 
 use crate::conditions::{ConditionStatus, StatusCondition};
 use crate::control_plane::ControlPlaneClient;
@@ -26,16 +26,15 @@ fn ca_errors(status: &Status) -> CaErrorsByMesh {
         for problem in zone
             .problems
             .iter()
-            .filter(|problem| problem.field == "mtls")
+            .filter(|problem| problem.code == ProblemCode::CaUnavailable)
         {
-            if let Some(mesh) = problem.resource.strip_prefix("Mesh ") {
-                let message = errors.entry(mesh.to_owned()).or_default();
-                let separator = if message.is_empty() { "" } else { "; " };
-                *message += &format!(
-                    "{separator}zone {} cannot issue certificates for mesh {mesh}: {}",
-                    zone.name, problem.reason
-                );
-            }
+            let mesh = problem.mesh();
+            let message = errors.entry(mesh.to_owned()).or_default();
+            let separator = if message.is_empty() { "" } else { "; " };
+            *message += &format!(
+                "{separator}zone {} cannot issue certificates for mesh {mesh}: {}",
+                zone.name, problem.reason
+            );
         }
     }
     errors
@@ -92,13 +91,15 @@ where
 mod tests {
     use serde_json::json;
     use torii_api_types::status::{ReportedProblem, ReportedZone};
+    use torii_resource::ResourceKey;
 
     use super::*;
 
     #[test]
     fn condition_names_zone_and_turns_true_after_recovery() {
         let problem = ReportedProblem {
-            resource: "Mesh other".to_owned(),
+            code: ProblemCode::CaUnavailable,
+            resource: Some(ResourceKey::new("Mesh", "", "other")),
             field: "mtls".to_owned(),
             reason: "no key".to_owned(),
             ..ReportedProblem::default()

@@ -20,13 +20,14 @@ use torii_api::{
 use torii_api_types::gateway_api::{GatewayDeployment, GatewayInZone, object_problems};
 use torii_api_types::maintenance::AcceptGlobalResponse;
 use torii_api_types::status as document;
-use torii_api_types::status::Status;
+use torii_api_types::status::{ControlPlaneRole, Status, ZoneKind};
 use torii_auth::Validity;
 use torii_auth::rbac::Action;
 use torii_auth::tls::CertificateFiles;
 use torii_reconcile::ReconcileStatus;
+use torii_resource::kinds::Zone;
 use torii_resource::meta::label;
-use torii_resource::{Mode, Revision};
+use torii_resource::{Mode, ResourceKey, Revision};
 use torii_runtime::{Shutdown, ShutdownReason, clock};
 use torii_store::{Outcome, Store};
 use utoipa_axum::routes;
@@ -238,6 +239,7 @@ impl ZoneRouteState {
         let token = token.map(|validity| ExpiringCredential {
             kind: CredentialKind::ZoneToken,
             owner: format!("Zone {}", self.queries.zone),
+            resource: Some(ResourceKey::of::<Zone>("", &self.queries.zone)),
             validity,
             remedy:
                 "generate a new zone token on the global control plane and write it to --token-file"
@@ -277,7 +279,7 @@ impl ZoneRouteState {
             name: self.queries.zone.to_string(),
             connected: Some(!kds_status.connected_to.is_empty()),
             authenticated: true,
-            kind: "torii".to_owned(),
+            kind: ZoneKind::Torii,
             version: env!("CARGO_PKG_VERSION").to_owned(),
             node: kds_status.connected_to,
             cluster_id,
@@ -330,7 +332,7 @@ impl ZoneRouteState {
         }
         Status {
             gateways,
-            role: "zone".to_owned(),
+            role: ControlPlaneRole::Zone,
             name: self.queries.zone.to_string(),
             version: env!("CARGO_PKG_VERSION").to_owned(),
             client_version: String::new(),

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 
+use torii_api_types::status::ProblemCode;
 use torii_proto::torii::status::v1::{Problem, Severity};
 use torii_resource::kinds::{Dataplane, Mesh};
 use torii_resource::{Kind as _, Resource, ResourceKey, Violations, membership};
@@ -60,7 +61,7 @@ impl ExcludedDataplanes {
                     "{}. Its proxy cannot reconnect, but stays in the mesh until you delete the Dataplane",
                     violation.reason
                 );
-                problem(key, Severity::Error, &violation.field, reason)
+                problem(ProblemCode::ProxyExcluded, key, Severity::Error, &violation.field, reason)
             })
         })
     }

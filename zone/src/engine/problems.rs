@@ -6,11 +6,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use torii_api_types::status::ProblemCode;
 use torii_index::{PortConflict, ProxyId, ShadowedGateway, UnmatchedReference};
-use torii_ir::Diagnostic;
-use torii_proto::torii::status::v1::{Category, Problem, Severity};
-use torii_resource::ResourceKey;
-use torii_resource::kinds::Mesh;
+use torii_ir::{Category, Diagnostic};
+use torii_proto::torii::status::v1::{Problem, Severity};
+use torii_resource::kinds::{Mesh, MeshGateway};
+use torii_resource::{Kind as _, ResourceKey};
 
 use crate::health::endpoint_health::DegradedService;
 use crate::problem::problem;
@@ -47,11 +48,23 @@ impl ProblemSources {
             } else {
                 Severity::Error
             };
-            problem(&unused.key, severity, "", unused.reason.as_str())
+            problem(
+                ProblemCode::InvalidConfiguration,
+                &unused.key,
+                severity,
+                "",
+                unused.reason.as_str(),
+            )
         });
         let ca_errors = self.ca_errors.iter().map(|(mesh, reason)| {
             let mesh = ResourceKey::of::<Mesh>("", mesh);
-            problem(&mesh, Severity::Error, "mtls", reason.as_str())
+            problem(
+                ProblemCode::CaUnavailable,
+                &mesh,
+                Severity::Error,
+                "mtls",
+                reason.as_str(),
+            )
         });
         let shadowed = self.shadowed.iter().map(shadowed_gateway);
         let mut all: Vec<Problem> = unused
@@ -75,7 +88,13 @@ fn missing_mesh(proxy: &ProxyId) -> Problem {
     let mesh = ResourceKey::of::<Mesh>("", &proxy.mesh);
     Problem {
         proxy: proxy.to_string(),
-        ..problem(&mesh, Severity::Error, "", reason)
+        ..problem(
+            ProblemCode::MeshNotFound,
+            &mesh,
+            Severity::Error,
+            "",
+            reason,
+        )
     }
 }
 
@@ -93,7 +112,13 @@ fn shadowed_gateway(shadowed: &ShadowedGateway) -> Problem {
     let reason = format!("is shadowed by {winner}, which {cause}");
     Problem {
         proxy: shadowed.proxy.to_string(),
-        ..problem(&shadowed.gateway, severity, "selectors", reason)
+        ..problem(
+            ProblemCode::GatewayShadowed,
+            &shadowed.gateway,
+            severity,
+            "selectors",
+            reason,
+        )
     }
 }
 
@@ -103,10 +128,13 @@ fn unmatched_reference(unmatched: &UnmatchedReference) -> Problem {
         field,
         reason,
     } = unmatched;
-    Problem {
-        category: Category::NoEffect.into(),
-        ..problem(policy, Severity::Warning, field, reason)
-    }
+    problem(
+        ProblemCode::TargetNotFound,
+        policy,
+        Severity::Warning,
+        field,
+        reason,
+    )
 }
 
 fn port_conflict(conflict: &PortConflict) -> Problem {
@@ -121,7 +149,13 @@ fn port_conflict(conflict: &PortConflict) -> Problem {
     );
     Problem {
         proxy: second.to_string(),
-        ..problem(gateway, Severity::Error, "listeners", reason)
+        ..problem(
+            ProblemCode::PortConflict,
+            gateway,
+            Severity::Error,
+            "listeners",
+            reason,
+        )
     }
 }
 
@@ -151,6 +185,30 @@ impl From<&Diagnostic> for ErrorKey {
             severity: error.severity,
             category: error.category,
         }
+    }
+}
+
+impl ErrorKey {
+    fn code(&self) -> ProblemCode {
+        let is_mtls = self.resource.kind.as_str() == Mesh::DESCRIPTOR.name
+            && self.field.split('.').next() == Some("mtls");
+        match self.category {
+            Category::Configuration if is_mtls => ProblemCode::InvalidMtls,
+            Category::Configuration => ProblemCode::InvalidConfiguration,
+            Category::NoEffect => ProblemCode::NoMatchingListener,
+            Category::Endpoints => ProblemCode::NoEndpoints,
+            Category::NoRoutes => ProblemCode::ListenerWithoutRoutes,
+        }
+    }
+
+    /// Returns N if the field path is in `conf.listeners[N]` of a MeshGateway.
+    fn listener(&self) -> Option<u32> {
+        let (index, _) = self
+            .field
+            .strip_prefix("conf.listeners[")?
+            .split_once(']')?;
+        let is_gateway = self.resource.kind.as_str() == MeshGateway::DESCRIPTOR.name;
+        index.parse().ok().filter(|_| is_gateway)
     }
 }
 
@@ -195,8 +253,9 @@ impl ConfigErrors {
             Problem {
                 proxy: first.unwrap_or_default(),
                 other_proxies: u32::try_from(others).unwrap_or(u32::MAX),
-                category: error.category.into(),
+                listener: error.listener(),
                 ..problem(
+                    error.code(),
                     &error.resource,
                     error.severity,
                     &error.field,

@@ -164,10 +164,8 @@ async fn proxies_keep_config_when_mesh_is_deleted() {
     engine.rebuild(&zone.store.view()).await;
     assert!(Arc::ptr_eq(&before, &served()));
     let problems = handle.status().borrow().problems.clone();
-    assert_eq!(
-        (&*problems[0].kind, &*problems[0].name),
-        ("Mesh", "default")
-    );
+    let resource = problems[0].resource.as_ref().unwrap();
+    assert_eq!((&*resource.kind, &*resource.name), ("Mesh", "default"));
 
     write(&zone, "{type: Mesh, name: default}").await;
     engine.rebuild(&zone.store.view()).await;

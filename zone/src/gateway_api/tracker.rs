@@ -7,9 +7,10 @@ use std::sync::Arc;
 use imbl::OrdMap;
 
 use torii_api_types::gateway_api::{ApiObjectId, StatusMap, changed_entries, reason};
+use torii_api_types::status::{ProblemCategory, ProblemCode};
 use torii_gateway_api::{ResolvedGateway, RouteKind};
 use torii_ir::ResourceRef;
-use torii_proto::torii::status::v1::{Category, Problem};
+use torii_proto::torii::status::v1::Problem;
 use torii_resource::gateway_api::status::{
     ACCEPTED, ApiCondition, ObjectStatus, PROGRAMMED, ParentStatus, RESOLVED_REFS, SERVED, find,
 };
@@ -80,11 +81,16 @@ impl StatusTracker {
     pub(super) fn set_problems(&mut self, problems: &[Problem]) {
         let mut notes = BTreeMap::<ResourceKey, String>::new();
         // Traffic problems come and go with Envoy's counters, and each change would be a write.
-        let problems = problems.iter().filter(|problem| {
-            gateway_api::is_kind(&problem.kind) && problem.category() != Category::Traffic
-        });
         for problem in problems {
-            let key = ResourceKey::new(&problem.kind, "", &problem.name);
+            let is_traffic =
+                || ProblemCode::from(problem.code.clone()).category() == ProblemCategory::Traffic;
+            let object = problem.resource.as_ref();
+            let Some(object) =
+                object.filter(|object| gateway_api::is_kind(&object.kind) && !is_traffic())
+            else {
+                continue;
+            };
+            let key = ResourceKey::new(&object.kind, "", &object.name);
             let note = notes.entry(key).or_default();
             if note.len() < MAX_MESSAGE_CHARS {
                 note.push_str(if note.is_empty() { "" } else { "; " });

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use tokio::sync::watch;
 
+use torii_api_types::status::ProblemCode;
 use torii_index::ProxyId;
 use torii_proto::torii::status::v1::{Problem, Severity};
 
@@ -56,9 +57,15 @@ impl NameConflicts {
     pub(crate) fn problems(&self) -> Vec<Problem> {
         let rejections = self.0.borrow();
         // Degraded, because nothing serves requests at the rejected proxy's address.
-        let problems = rejections
-            .iter()
-            .map(|(id, (_, reason))| problem(&id.key(), Severity::Error, "", reason.as_str()));
+        let problems = rejections.iter().map(|(id, (_, reason))| {
+            problem(
+                ProblemCode::DuplicateProxyName,
+                &id.key(),
+                Severity::Error,
+                "",
+                reason.as_str(),
+            )
+        });
         problems.collect()
     }
 }

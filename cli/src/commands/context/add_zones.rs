@@ -3,6 +3,7 @@
 use std::path::Path;
 
 use clap::Args;
+use torii_api_types::status::{ControlPlaneRole, ZoneKind};
 use torii_client::RestClient;
 use torii_client::context::{
     ConnectionFlags, Context, ContextFile, ControlPlaneTarget, RedactedString,
@@ -37,7 +38,7 @@ impl AddZones {
     pub(super) async fn run(self, terminal: Terminal) -> Result<(), Failure> {
         let client = connect(&self.connection, terminal)?;
         let status = client.status().await?;
-        if status.role != "global" {
+        if status.role != ControlPlaneRole::Global {
             return Err(Failure::Usage(format!(
                 "the context is that of zone {}; select the global control plane with --context",
                 status.name
@@ -45,7 +46,10 @@ impl AddZones {
         }
         let mut zones = self.zones.clone();
         if zones.is_empty() {
-            let torii = status.zones.into_iter().filter(|zone| zone.kind != "kuma");
+            let torii = status
+                .zones
+                .into_iter()
+                .filter(|zone| zone.kind != ZoneKind::Kuma);
             zones.extend(torii.map(|zone| zone.name));
         }
         if zones.is_empty() {

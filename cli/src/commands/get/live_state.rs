@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
-use torii_api_types::status::{ReportedProxy, ReportedZone, Status, product_version};
+use torii_api_types::status::{
+    ControlPlaneRole, ReportedProxy, ReportedZone, Status, product_version,
+};
 use torii_client::{ClientError, RestClient};
 use torii_resource::Kind as _;
 use torii_resource::kind::Descriptor;
@@ -91,7 +93,7 @@ fn add_to_proxies(status: &Status, kind: &Descriptor, proxies: &mut [Value]) {
         .map(|zone| (zone.name.as_str(), ZoneProxies::new(zone)))
         .collect();
     // A zone control plane knows all of its own proxies.
-    let is_from_zone = status.role == "zone";
+    let is_from_zone = status.role == ControlPlaneRole::Zone;
     for resource in proxies {
         let zone = zones.get(zone_of(resource).as_str());
         let proxy = zone.and_then(|zone| zone.find(kind, resource));

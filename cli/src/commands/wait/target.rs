@@ -2,15 +2,14 @@
 
 use std::collections::BTreeSet;
 
-use torii_api_types::gateway_api::is_waiting;
 use torii_api_types::status::{
-    ProblemCategory, PropagationStatus, ProxyState, ReportedProblem, ReportedProxy,
-    ReportedProxyType, ReportedZone, ResourceScope, Severity, Status, proxy_problems,
+    ProblemCategory, ProblemCode, PropagationStatus, ProxyState, ReportedProblem, ReportedProxy,
+    ReportedProxyType, ReportedZone, ResourceScope, Severity, Status, ZoneKind, proxy_problems,
 };
 use torii_client::DocumentOutcome;
 use torii_resource::duration::DurationArg;
 use torii_resource::kinds::Mesh;
-use torii_resource::{Kind as _, ResourceKey};
+use torii_resource::{Kind as _, Outcome, ResourceKey};
 
 use super::Baseline;
 use crate::output::status::proxy_state;
@@ -50,13 +49,13 @@ impl WaitTarget {
         scopes: impl IntoIterator<Item = ResourceScope>,
         outcomes: &[DocumentOutcome],
     ) -> Self {
-        let keys_with = |wanted: &str| -> BTreeSet<ResourceKey> {
+        let keys_with = |wanted: Outcome| -> BTreeSet<ResourceKey> {
             let matching = outcomes.iter().filter(|item| item.outcome == wanted);
             matching
                 .map(|item| ResourceKey::new(item.kind.as_str(), &item.mesh, &item.name))
                 .collect()
         };
-        let (unchanged, deleted) = (keys_with("unchanged"), keys_with("deleted"));
+        let (unchanged, deleted) = (keys_with(Outcome::Unchanged), keys_with(Outcome::Deleted));
         let resources = scopes.into_iter().map(|scope| match scope.key() {
             key if unchanged.contains(key) => (scope, WriteKind::Unchanged),
             key if deleted.contains(key) => (scope, WriteKind::Deleted),
@@ -172,7 +171,7 @@ impl WaitTarget {
         let is_known = zones
             .iter()
             .any(|zone| zone.reports_proxies() && !zone.proxies.is_empty());
-        let has_kuma_zone = zones.iter().any(|zone| zone.kind == "kuma");
+        let has_kuma_zone = zones.iter().any(|zone| zone.kind == ZoneKind::Kuma);
         let unserved = self.written().filter_map(|scope| scope.unserved(zones));
         outcome.extend(unserved.map(|problem| {
             if is_known && has_kuma_zone {
@@ -193,8 +192,8 @@ impl WaitTarget {
             });
             outcome.extend(unserved.map(|scope| ReportedProblem {
                 severity: Severity::Error,
-                category: ProblemCategory::NoEffect,
-                resource: scope.key().to_string(),
+                code: ProblemCode::NoProxies,
+                resource: Some(scope.key().clone()),
                 reason: "no proxy of a connected zone serves it".to_owned(),
                 ..ReportedProblem::default()
             }));
@@ -202,7 +201,7 @@ impl WaitTarget {
         if !is_known && outcome.errors.is_empty() && self.written().next().is_some() {
             outcome.errors.push(ReportedProblem {
                 severity: Severity::Error,
-                category: ProblemCategory::NoEffect,
+                code: ProblemCode::NoProxies,
                 reason: format!("no proxy serves revision {}", propagation.revision),
                 ..ReportedProblem::default()
             });
@@ -236,16 +235,18 @@ impl WaitTarget {
             let is_new = !existing.contains(&identity(problem));
             let mut written = self.written();
             let is_own = written.any(|scope| scope.is_affected_by(problem, &status.zones));
-            let is_caused = is_new && self.is_in_mesh(&problem.mesh);
+            let is_caused = is_new && self.is_in_mesh(problem.mesh());
             let is_own_api = is_own
                 && self
                     .written()
                     .any(|scope| scope.is_gateway_api() && scope.is_affected_by(problem, &[]));
-            match problem.category {
-                _ if is_waiting(problem) => is_own_api.then(|| ReportedProblem {
-                    severity: Severity::Error,
-                    ..problem.clone()
-                }),
+            match problem.category() {
+                _ if problem.code == ProblemCode::NotAcknowledged => {
+                    is_own_api.then(|| ReportedProblem {
+                        severity: Severity::Error,
+                        ..problem.clone()
+                    })
+                }
                 ProblemCategory::NoEffect if is_own_api => Some(problem.clone()),
                 // `evaluate` judges these at the requested revision.
                 ProblemCategory::Proxy | ProblemCategory::ControlPlane => None,
@@ -291,7 +292,7 @@ impl WaitTarget {
         };
         Some(ReportedProblem {
             severity,
-            category: ProblemCategory::ControlPlane,
+            code: ProblemCode::ZoneUnavailable,
             zone: zone.name.clone(),
             reason,
             ..ReportedProblem::default()
@@ -305,7 +306,7 @@ fn is_api_parent(scope: &ResourceScope) -> bool {
 }
 
 /// Identifies a problem regardless of its proxies and its reason, which can contain a time.
-fn identity(problem: &ReportedProblem) -> (Severity, &str, &str, &str) {
+fn identity(problem: &ReportedProblem) -> (Severity, &str, &Option<ResourceKey>, &str) {
     (
         problem.severity,
         &problem.zone,
@@ -327,7 +328,7 @@ fn missing(zone: &str, proxy: &ReportedProxy, timeout: DurationArg) -> Vec<Repor
     if !problems.iter().any(ReportedProblem::is_error) {
         problems.push(ReportedProblem {
             severity: Severity::Error,
-            category: ProblemCategory::Proxy,
+            code: ProblemCode::ProxyPending,
             zone: zone.to_owned(),
             proxy: proxy.id.clone(),
             reason: format!(
@@ -347,7 +348,7 @@ impl WaitOutcome {
     pub(super) fn unknown(revision: u64, cause: &str) -> Self {
         let error = ReportedProblem {
             severity: Severity::Error,
-            category: ProblemCategory::ControlPlane,
+            code: ProblemCode::StatusUnavailable,
             reason: format!("revision {revision} was stored, but its status is unknown: {cause}"),
             ..ReportedProblem::default()
         };
@@ -362,7 +363,7 @@ impl WaitOutcome {
         use ProblemCategory::{Endpoints, NoEffect, Traffic};
         let mut errors = self.errors.iter();
         errors.len() > 0
-            && errors.all(|error| matches!(error.category, NoEffect | Endpoints | Traffic))
+            && errors.all(|error| matches!(error.category(), NoEffect | Endpoints | Traffic))
     }
 
     fn extend(&mut self, problems: impl IntoIterator<Item = ReportedProblem>) {

@@ -2,13 +2,14 @@
 //! Exit code 1 occurs before waiting and is covered by `cli/tests/e2e/bad_input.rs`.
 
 use torii_api_types::status::{
-    ProblemCategory, ReportedGateway, ReportedListener, ReportedProblem, ReportedProxy,
-    ReportedProxyType, ReportedZone, Severity,
+    ControlPlaneRole, ProblemCode, ReportedGateway, ReportedListener, ReportedProblem,
+    ReportedProxy, ReportedProxyType, ReportedZone, Severity, ZoneKind,
 };
 use torii_client::DocumentOutcome;
 use torii_client::context::ControlPlaneTarget;
 use torii_resource::format::universal;
 use torii_resource::tags::{SERVICE, Tags};
+use torii_resource::{Outcome, ResourceKey};
 use torii_testing::stub_server::{StubReply, StubServer};
 
 use super::*;
@@ -59,7 +60,7 @@ fn east() -> ReportedZone {
     ReportedZone {
         name: "east".to_owned(),
         connected: Some(true),
-        kind: "torii".to_owned(),
+        kind: ZoneKind::Torii,
         epoch: 1,
         revision: 42,
         proxies: vec![gateway("edge", "a", ProxyState::Acknowledged)],
@@ -73,12 +74,15 @@ fn with_proxy(proxy: ReportedProxy) -> ReportedZone {
     zone
 }
 
-fn with_error(category: ProblemCategory, resource: &str, field: &str) -> ReportedZone {
+fn with_error(code: ProblemCode, resource: &str, field: &str) -> ReportedZone {
+    let (kind, name) = resource.split_once(' ').unwrap();
+    let (mesh, name) = name.split_once('/').unwrap_or(("", name));
     let mut zone = east();
     zone.problems.push(ReportedProblem {
         severity: Severity::Error,
-        category,
-        resource: resource.to_owned(),
+        code,
+        resource: Some(ResourceKey::new(kind, mesh, name)),
+        listener: (0..2).find(|index| field.starts_with(&format!("conf.listeners[{index}]"))),
         field: field.to_owned(),
         ..ReportedProblem::default()
     });
@@ -89,14 +93,14 @@ fn west(connected: bool, kind: &str) -> ReportedZone {
     ReportedZone {
         name: "west".to_owned(),
         connected: Some(connected),
-        kind: kind.to_owned(),
+        kind: ZoneKind::from_name(kind),
         ..ReportedZone::default()
     }
 }
 
 /// Judges a write with this outcome that takes the zones from `before` to `after`.
 fn judge(
-    (yaml, outcome): (&str, &str),
+    (yaml, outcome): (&str, Outcome),
     before: &[ReportedZone],
     after: &[ReportedZone],
 ) -> WaitOutcome {
@@ -112,8 +116,9 @@ fn judge(
         kind: resource.key.kind.to_string(),
         mesh: resource.key.mesh.clone(),
         name: resource.key.name.clone(),
-        outcome: outcome.to_owned(),
-        ..DocumentOutcome::default()
+        outcome,
+        before: None,
+        after: None,
     };
     let scope = ResourceScope::from_parsed(&resource);
     let target = WaitTarget::new(Baseline(status(before)), [scope], &[outcome]);
@@ -130,7 +135,9 @@ fn judge(
 /// Returns whether an update fails in a zone that was in the same state before.
 fn fails_in(yaml: &str, zone: ReportedZone) -> bool {
     let zones = [zone];
-    !judge((yaml, "updated"), &zones, &zones).errors.is_empty()
+    !judge((yaml, Outcome::Updated), &zones, &zones)
+        .errors
+        .is_empty()
 }
 
 #[test]
@@ -173,7 +180,10 @@ fn unchanged_policy_does_not_need_lost_sidecar() {
         "default/web",
         ProxyState::Disconnected,
     ))];
-    assert_eq!(judge((PERMISSION, "unchanged"), &zones, &zones).errors, []);
+    assert_eq!(
+        judge((PERMISSION, Outcome::Unchanged), &zones, &zones).errors,
+        []
+    );
 }
 
 #[test]
@@ -181,14 +191,18 @@ fn unselected_proxy_that_rejects_the_change_fails() {
     let zone = |state| [with_proxy(sidecar("cart", "default/cart", state))];
     let (before, after) = (zone(ProxyState::Acknowledged), zone(ProxyState::Rejected));
     assert_eq!(
-        judge((PERMISSION, "updated"), &before, &after).errors.len(),
+        judge((PERMISSION, Outcome::Updated), &before, &after)
+            .errors
+            .len(),
         1
     );
 }
 
 #[test]
 fn existing_error_fails_only_changes_that_depend_on_it() {
-    use ProblemCategory::{Configuration, Traffic};
+    use ProblemCode::{
+        CaUnavailable, EndpointsFailing as Traffic, InvalidConfiguration as Configuration,
+    };
     let (edge, backend) = ("MeshGateway default/edge", "conf.tcp.rules[0].backends[0]");
     let rows = [
         (
@@ -216,7 +230,7 @@ fn existing_error_fails_only_changes_that_depend_on_it() {
         ),
         (ROUTE, Configuration, "Secret default/site-0", "", true),
         (ROUTE, Configuration, "Secret default/site-1", "", false),
-        (ROUTE, Configuration, "Mesh default", "mtls", true),
+        (ROUTE, CaUnavailable, "Mesh default", "mtls", true),
         (
             ROUTE,
             Configuration,
@@ -249,14 +263,14 @@ fn existing_error_fails_only_changes_that_depend_on_it() {
 #[test]
 fn new_error_in_another_resource_fails_unless_route_is_deleted() {
     let broken = [with_error(
-        ProblemCategory::Configuration,
+        ProblemCode::InvalidConfiguration,
         "MeshGatewayRoute default/cart",
         "conf",
     )];
     let outcome = |write| judge(write, &[east()], &broken);
-    assert_eq!(outcome((PERMISSION, "updated")).errors.len(), 1);
-    assert_eq!(outcome((PERMISSION, "deleted")).errors.len(), 1);
-    let deleted = outcome((ROUTE, "deleted"));
+    assert_eq!(outcome((PERMISSION, Outcome::Updated)).errors.len(), 1);
+    assert_eq!(outcome((PERMISSION, Outcome::Deleted)).errors.len(), 1);
+    let deleted = outcome((ROUTE, Outcome::Deleted));
     assert_eq!((deleted.errors.len(), deleted.warnings.len()), (0, 1));
 }
 
@@ -267,7 +281,7 @@ fn route_without_gateway_fails_and_may_recover() {
         ..east()
     };
     for zones in [vec![only_sidecar], vec![west(true, "kuma")], Vec::new()] {
-        let outcome = judge((ROUTE, "created"), &zones, &zones);
+        let outcome = judge((ROUTE, Outcome::Created), &zones, &zones);
         assert!(
             outcome.errors[0].reason.contains("no gateway serves"),
             "{outcome:?}"
@@ -305,7 +319,11 @@ fn zone_state_decides_between_error_and_warning() {
         ),
     ];
     for (before, after, expected) in rows {
-        let outcome = judge((ROUTE, "updated"), &[east(), before], &[east(), after]);
+        let outcome = judge(
+            (ROUTE, Outcome::Updated),
+            &[east(), before],
+            &[east(), after],
+        );
         let problems = outcome.errors.iter().chain(&outcome.warnings);
         let lines: Vec<_> = problems
             .map(|problem| issue::line(problem, false))
@@ -324,7 +342,7 @@ fn success_message_names_only_first_selected_proxies() {
         "default/web",
         ProxyState::Acknowledged,
     ))];
-    let served = judge((ROUTE, "updated"), &zones, &zones).served;
+    let served = judge((ROUTE, Outcome::Updated), &zones, &zones).served;
     assert_eq!(
         success_message(42, &served),
         "revision 42 is served by: east default/a\n"
@@ -354,7 +372,7 @@ async fn failed_watch_exits_with_not_served() {
 #[tokio::test]
 async fn baseline_rejects_zone_context() {
     let status = Status {
-        role: "zone".to_owned(),
+        role: ControlPlaneRole::Zone,
         name: "east".to_owned(),
         ..Status::default()
     };

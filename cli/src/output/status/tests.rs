@@ -1,6 +1,9 @@
 //! Tests the rendered status output.
 
-use torii_api_types::status::{ReportedProblem, ReportedProxy, ReportedRejection, Severity};
+use torii_api_types::status::{
+    ControlPlaneRole, ReportedProblem, ReportedProxy, ReportedRejection, Severity, ZoneKind,
+};
+use torii_resource::ResourceKey;
 
 use super::*;
 
@@ -22,7 +25,7 @@ fn zone(name: &str, connected: Option<bool>, proxies: Vec<ReportedProxy>) -> Rep
         name: name.to_owned(),
         connected,
         authenticated: true,
-        kind: "torii".to_owned(),
+        kind: ZoneKind::Torii,
         version: "2.13.9-preview.torii-0.1.0".to_owned(),
         node: "global-2".to_owned(),
         revision: 42,
@@ -50,7 +53,11 @@ fn status() -> Status {
         vec![proxy("default/gateway-east", ProxyState::Acknowledged, 42)],
     );
     east.problems.push(ReportedProblem {
-        resource: "MeshGatewayRoute default/edge-gateway-route".to_owned(),
+        resource: Some(ResourceKey::new(
+            "MeshGatewayRoute",
+            "default",
+            "edge-gateway-route",
+        )),
         field: "conf.http.rules[0].backends[0]".to_owned(),
         reason: "service shop has no Dataplane in this zone, so requests get 503".to_owned(),
         severity: Severity::Error,
@@ -82,7 +89,7 @@ fn status() -> Status {
         vec![proxy("default/gateway-north", ProxyState::Unknown, 42)],
     );
     Status {
-        role: "global".to_owned(),
+        role: ControlPlaneRole::Global,
         name: "global-1".to_owned(),
         version: "0.1.0".to_owned(),
         cluster_id: "c1".to_owned(),
@@ -119,7 +126,7 @@ fn renders_every_kind_of_problem() {
 fn empty_sections_are_omitted() {
     let text = render(
         &Status {
-            role: "global".to_owned(),
+            role: ControlPlaneRole::Global,
             name: "global-1".to_owned(),
             ..Status::default()
         },

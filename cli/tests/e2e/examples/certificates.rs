@@ -81,7 +81,7 @@ async fn check_invalid_certificate_keeps_last_known_good(
                 .map_err(|error| error.to_string())?;
             let problems = status.zones.iter().flat_map(|zone| &zone.problems);
             let is_reported = problems.clone().any(|problem| {
-                problem.resource == "MeshGateway default/edge-gateway"
+                problem.title() == "MeshGateway default/edge-gateway"
                     && problem.field == "conf.listeners[1].tls.certificates[0]"
                     && problem.reason.contains("last known good")
             });

@@ -1,7 +1,7 @@
 use torii_resource::gateway_api::status::{ACCEPTED, ListenerStatus};
 
 use super::*;
-use crate::status::{ProblemCategory, Severity};
+use crate::status::{ProblemCategory, ProblemCode, Severity};
 
 fn id(kind: &str, name: &str, global: bool) -> ApiObjectId {
     ApiObjectId {
@@ -92,9 +92,11 @@ fn gateway_without_proxy_is_one_error_and_unknown_is_a_warning() {
         "zone east: Gateway edge.shop: Pending: no proxy"
     );
     assert_eq!(
-        (problem.severity, problem.category),
+        (problem.severity, problem.category()),
         (Severity::Error, ProblemCategory::NoEffect)
     );
     let problems = gateway(unknown(PROGRAMMED, reason::PENDING, ""));
-    assert!(matches!(&problems[..], [problem] if is_waiting(problem) && !problem.is_error()));
+    assert!(
+        matches!(&problems[..], [problem] if problem.code == ProblemCode::NotAcknowledged && !problem.is_error())
+    );
 }

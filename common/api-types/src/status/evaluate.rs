@@ -6,12 +6,12 @@ use std::collections::BTreeSet;
 
 use jiff::Timestamp;
 
-use torii_resource::kinds::{Dataplane, Mesh, Zone};
-use torii_resource::{Kind as _, Resource, ResourceKey};
+use torii_resource::kinds::{Dataplane, Zone};
+use torii_resource::{Resource, ResourceKey};
 
 use super::{
-    ProblemCategory, ProxyState, ReportedProblem, ReportedProxy, ReportedProxyType, ReportedZone,
-    ResourceScope, Severity, Status,
+    ControlPlaneRole, ProblemCategory, ProblemCode, ProxyState, ReportedProblem, ReportedProxy,
+    ReportedProxyType, ReportedZone, ResourceScope, Severity, Status,
 };
 
 impl Status {
@@ -35,24 +35,18 @@ impl Status {
         unserved: impl FnOnce(Vec<ReportedZone>) -> Vec<ReportedProblem>,
     ) -> Self {
         let mut problems = std::mem::take(&mut self.problems);
-        let control_plane = |severity, reason| ReportedProblem {
-            severity,
-            category: ProblemCategory::ControlPlane,
-            reason,
-            ..ReportedProblem::default()
-        };
-        let warnings = self.warnings.iter().cloned();
-        problems.extend(warnings.map(|warning| control_plane(Severity::Warning, warning)));
+        let warning = |text| ReportedProblem::warning(ProblemCode::ControlPlaneWarning, text);
+        problems.extend(self.warnings.iter().map(warning));
         problems.extend(self.raft.iter().flat_map(|raft| raft.problems(&self.name)));
         for node in &self.nodes {
             if node.reachable == Some(false) {
                 let reason = format!("node {} is unreachable from {}", node.name, self.name);
-                problems.push(control_plane(Severity::Error, reason));
+                problems.push(ReportedProblem::error(ProblemCode::NodeUnreachable, reason));
             }
         }
         problems.extend(self.version_problems());
         // A zone knows its own proxies even without the global control plane.
-        let is_local = self.role == "zone";
+        let is_local = self.role == ControlPlaneRole::Zone;
         let available = available_services(&self.zones);
         for zone in &self.zones {
             problems.extend(sync_problems(zone, is_local));
@@ -73,9 +67,6 @@ impl Status {
         if is_local || self.zones.iter().all(ReportedZone::reports_proxies) {
             problems.extend(unserved(distinct_gateways(&self.zones)));
         }
-        for problem in &mut problems {
-            problem.mesh = mesh_of(&problem.resource).to_owned();
-        }
         problems.sort_by_key(|problem| Reverse(problem.severity));
         Self { problems, ..self }
     }
@@ -83,10 +74,10 @@ impl Status {
     /// Removes the proxies and problems of other meshes. Those that belong to no mesh remain.
     pub fn retain_mesh(&mut self, mesh: &str) {
         let is_relevant = |other: &str| other.is_empty() || other == mesh;
-        self.problems.retain(|problem| is_relevant(&problem.mesh));
+        self.problems.retain(|problem| is_relevant(problem.mesh()));
         for zone in &mut self.zones {
             zone.proxies.retain(|proxy| is_relevant(proxy.mesh()));
-            zone.problems.retain(|problem| is_relevant(&problem.mesh));
+            zone.problems.retain(|problem| is_relevant(problem.mesh()));
         }
     }
 }
@@ -105,12 +96,13 @@ impl ReportedProxy {
         self.state == ProxyState::Pending && !self.reason.is_empty()
     }
 
-    /// Returns the resource that defines the proxy, in the form of [`ReportedProblem::resource`].
-    pub(super) fn resource(&self) -> String {
+    /// Returns the resource that defines the proxy.
+    pub fn key(&self) -> ResourceKey {
+        let (prefix, name) = self.id.split_once('/').unwrap_or_default();
         match self.mesh() {
             // The id starts with the kind.
-            "" => self.id.replacen('/', " ", 1),
-            _ => format!("{} {}", Dataplane::DESCRIPTOR.name, self.id),
+            "" => ResourceKey::new(prefix, "", name),
+            mesh => ResourceKey::of::<Dataplane>(mesh, name),
         }
     }
 }
@@ -136,7 +128,7 @@ fn distinct_gateways(zones: &[ReportedZone]) -> Vec<ReportedZone> {
         let problems = zone
             .problems
             .iter()
-            .filter(|problem| problem.category == ProblemCategory::NoEffect);
+            .filter(|problem| problem.category() == ProblemCategory::NoEffect);
         let problems: Vec<_> = problems.cloned().collect();
         let mut seen = BTreeSet::new();
         let proxies = zone.proxies.iter().filter(|proxy| {
@@ -170,14 +162,14 @@ fn sync_problems(zone: &ReportedZone, is_local: bool) -> impl Iterator<Item = Re
         }
         (Some(false), reason) => Some(format!("has not been connected since {reason}")),
     };
-    let reasons = [fenced, behind, unknown].into_iter().flatten();
-    reasons.map(|reason| ReportedProblem {
-        severity: Severity::Error,
-        category: ProblemCategory::ControlPlane,
-        zone: zone.name.clone(),
-        resource: ResourceKey::of::<Zone>("", &zone.name).to_string(),
-        reason,
-        ..ReportedProblem::default()
+    let causes = [
+        (ProblemCode::ZoneFenced, fenced),
+        (ProblemCode::ZoneNotSyncing, behind),
+        (ProblemCode::ZoneUnavailable, unknown),
+    ];
+    causes.into_iter().filter_map(|(code, reason)| {
+        let problem = ReportedProblem::error(code, reason?).in_zone(&zone.name);
+        Some(problem.about(&ResourceKey::of::<Zone>("", &zone.name)))
     })
 }
 
@@ -189,13 +181,12 @@ pub fn proxy_problems(
     is_replaced: bool,
 ) -> Vec<ReportedProblem> {
     let mut problems = Vec::new();
-    let mut report = |severity, reason| {
+    let mut report = |code, severity, reason| {
         problems.push(ReportedProblem {
             severity,
-            category: ProblemCategory::Proxy,
+            code,
             zone: zone.to_owned(),
-            mesh: proxy.mesh().to_owned(),
-            resource: proxy.resource(),
+            resource: Some(proxy.key()),
             reason,
             proxy: proxy.id.clone(),
             ..ReportedProblem::default()
@@ -209,10 +200,11 @@ pub fn proxy_problems(
             rejection.revision,
             rejection.message.trim()
         );
-        report(Severity::Error, reason);
+        report(ProblemCode::RejectedByEnvoy, Severity::Error, reason);
     }
     if !proxy.pending_reason.is_empty() {
         report(
+            ProblemCode::ProxyPending,
             Severity::Warning,
             format!("waiting: {}", proxy.pending_reason),
         );
@@ -226,10 +218,18 @@ pub fn proxy_problems(
     match proxy.state {
         ProxyState::Disconnected => {
             let since = format_since(proxy.disconnected_since_unix_ms);
-            report(lost, format!("disconnected{since}: {reason}"));
+            report(
+                ProblemCode::ProxyDisconnected,
+                lost,
+                format!("disconnected{since}: {reason}"),
+            );
         }
-        _ if proxy.is_unresponsive() => report(lost, reason.clone()),
-        ProxyState::Acknowledged if !reason.is_empty() => report(Severity::Warning, reason.clone()),
+        _ if proxy.is_unresponsive() => {
+            report(ProblemCode::ProxyUnresponsive, lost, reason.clone())
+        }
+        ProxyState::Acknowledged if !reason.is_empty() => {
+            report(ProblemCode::ProxyIdle, Severity::Warning, reason.clone())
+        }
         _ => {}
     }
     problems
@@ -241,15 +241,6 @@ fn format_since(unix_ms: u64) -> String {
     time.map_or_else(String::new, |time| {
         format!(" since {}", time.strftime("%Y-%m-%d %H:%M:%SZ"))
     })
-}
-
-/// Returns the mesh in `KIND MESH/NAME` or `Mesh NAME`, or an empty string.
-fn mesh_of(resource: &str) -> &str {
-    match resource.split_once(' ') {
-        Some((kind, name)) if kind == Mesh::DESCRIPTOR.name => name,
-        Some((_, name)) => name.split_once('/').map_or("", |(mesh, _)| mesh),
-        None => "",
-    }
 }
 
 #[cfg(test)]

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::{ProblemCategory, ReportedProblem, Severity};
+use super::{ProblemCode, ReportedProblem, Severity};
 
 /// The Raft settings of the responding global node, and what it has measured.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -35,8 +35,7 @@ impl RaftTiming {
             .filter(|(_, millis)| **millis * 5 > self.heartbeat_interval_ms * 4);
         let problems = slow.map(|(node, millis)| ReportedProblem {
             severity: Severity::Warning,
-            category: ProblemCategory::ControlPlane,
-            resource: format!("node {node}"),
+            code: ProblemCode::SlowNetwork, subject: format!("node {node}"),
             reason: format!(
                 "the round-trip time from {local} is {millis} ms, too slow for the heartbeat interval of {} ms, so reads can fail and the leader can change: set --heartbeat-interval {heartbeat}ms --election-timeout {}ms on all nodes, or place them closer together",
                 self.heartbeat_interval_ms,
@@ -67,7 +66,7 @@ mod tests {
         let [problem] = &problems[..] else {
             panic!("{problems:?}")
         };
-        assert!(!problem.is_error() && problem.resource == "node c");
+        assert!(!problem.is_error() && problem.title() == "node c");
         let fix = "--heartbeat-interval 900ms --election-timeout 3600ms";
         assert!(problem.reason.contains(fix), "{problem}");
     }

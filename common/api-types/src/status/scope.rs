@@ -19,17 +19,14 @@ use torii_resource::targetref::{TargetKind, TargetRef};
 use torii_resource::{JsonKind as _, Kind as _, Resource, ResourceKey, Stamp, name, registry};
 
 use super::{
-    ProblemCategory, ProxyState, ReportedListener, ReportedProblem, ReportedProxy,
-    ReportedProxyType, ReportedZone, Severity,
+    ProblemCategory, ProblemCode, ProxyState, ReportedListener, ReportedProblem, ReportedProxy,
+    ReportedProxyType, ReportedZone,
 };
-use crate::gateway_api::is_about_content;
 
 /// The proxies that a resource configures.
 #[derive(Clone, Debug)]
 pub struct ResourceScope {
     key: ResourceKey,
-    /// `key` in the form of [`ReportedProblem::resource`].
-    title: String,
     /// The zone in which the resource was created. `None` if it applies to all zones.
     zone: Option<String>,
     rule: SelectionRule,
@@ -153,7 +150,6 @@ impl ResourceScope {
         let is_from_zone = resource.label(label::ORIGIN) == Some("zone");
         let zone = resource.label(label::ZONE).filter(|_| is_from_zone);
         Self {
-            title: key.to_string(),
             key: key.clone(),
             zone: zone.map(ToOwned::to_owned),
             rule,
@@ -258,7 +254,7 @@ impl ResourceScope {
             }
             SelectionRule::Mesh => true,
             SelectionRule::Security(_) | SelectionRule::Unknown => {
-                proxy.state == ProxyState::Acknowledged || proxy.resource() == self.title
+                proxy.state == ProxyState::Acknowledged || proxy.key() == self.key
             }
         }
     }
@@ -280,41 +276,44 @@ impl ResourceScope {
     ///
     /// The sync state of [`Self::proxies`] is not included.
     pub fn is_affected_by(&self, problem: &ReportedProblem, zones: &[ReportedZone]) -> bool {
-        if problem.resource == self.title || is_about_content(problem, &self.key) {
+        if problem.involves(&self.key) {
             return true;
         }
-        if problem.mesh != self.mesh() || problem.category != ProblemCategory::Configuration {
+        if problem.mesh() != self.mesh() || problem.category() != ProblemCategory::Configuration {
             return false;
         }
-        let Some((kind, name)) = problem.resource.split_once(' ') else {
+        let Some(ResourceKey { kind, name, .. }) = &problem.resource else {
             return false;
         };
+        let kind = kind.as_str();
         if kind == Mesh::DESCRIPTOR.name {
-            return problem.field.is_empty() || problem.field.starts_with("mtls");
+            return problem.field.is_empty()
+                || matches!(
+                    problem.code,
+                    ProblemCode::CaUnavailable | ProblemCode::InvalidMtls
+                );
         }
-        if Self::ROUTE_KINDS.contains(&kind) {
+        if Self::ROUTE_KINDS.contains(&kind) || problem.code == ProblemCode::ListenerWithoutRoutes {
             return false;
         }
-        let name = name.split_once('/').map_or(name, |(_, name)| name);
         let in_zone = |(zone, _): &(&str, _)| problem.zone.is_empty() || problem.zone == *zone;
         self.proxies(zones).filter(in_zone).any(|(_, proxy)| {
             let mut listeners = self.listeners(proxy);
             if kind == Secret::DESCRIPTOR.name {
                 // The problems of a Secret's listeners do not include their other Secrets.
                 self.needs_gateway()
-                    && listeners.any(|(_, listener)| listener.secrets.iter().any(|own| own == name))
+                    && listeners.any(|(_, listener)| listener.secrets.contains(name))
             } else if kind == MeshGateway::DESCRIPTOR.name {
-                let index = listener_index(&problem.field);
+                let index = problem.listener.map(|index| index as usize);
                 proxy
                     .gateway
                     .as_ref()
-                    .is_some_and(|gateway| gateway.name == name)
+                    .is_some_and(|gateway| gateway.name == *name)
                     && listeners.any(|(own, _)| index.is_none_or(|index| index == own))
             } else {
-                // A problem without a field is about another process that uses the proxy's name.
                 self.needs_gateway()
-                    && !problem.field.is_empty()
-                    && problem.resource == proxy.resource()
+                    && problem.code != ProblemCode::DuplicateProxyName
+                    && problem.is_about(&proxy.key())
             }
         })
     }
@@ -326,8 +325,8 @@ impl ResourceScope {
         }
         let problems = zones.iter().flat_map(|zone| &zone.problems);
         let without_effect = problems
-            .filter(|problem| problem.category == ProblemCategory::NoEffect)
-            .filter(|problem| problem.resource == self.title)
+            .filter(|problem| problem.category() == ProblemCategory::NoEffect)
+            .filter(|problem| problem.is_about(&self.key))
             .map(|problem| u64::from(problem.other_proxies) + 1)
             .sum::<u64>();
         // One more proxy settles it, however many zones there are.
@@ -348,17 +347,16 @@ impl ResourceScope {
             }
             _ => return None,
         };
+        let code = match selected {
+            0 => ProblemCode::NoProxies,
+            _ => ProblemCode::NoMatchingListener,
+        };
         Some(ReportedProblem {
-            severity: Severity::Error,
-            category: ProblemCategory::NoEffect,
-            mesh: self.key.mesh.clone(),
-            resource: self.title.clone(),
             field: match self.rule {
                 SelectionRule::GatewayRoute(_) => "spec.targetRef".to_owned(),
                 _ => "selectors".to_owned(),
             },
-            reason: reason.to_owned(),
-            ..ReportedProblem::default()
+            ..ReportedProblem::error(code, reason).about(&self.key)
         })
     }
 
@@ -393,10 +391,4 @@ fn matches(selectors: &[Selector], tags: &Tags) -> bool {
     selectors
         .iter()
         .any(|selector| match_rank(&selector.r#match, tags).is_some())
-}
-
-/// Returns N if the field is in `conf.listeners[N]`.
-fn listener_index(field: &str) -> Option<usize> {
-    let (index, _) = field.strip_prefix("conf.listeners[")?.split_once(']')?;
-    index.parse().ok()
 }

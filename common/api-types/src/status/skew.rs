@@ -5,7 +5,7 @@ use std::ops::RangeInclusive;
 use torii_resource::ResourceKey;
 use torii_resource::kinds::Zone;
 
-use super::{ProblemCategory, ProxyState, ReportedProblem, ReportedZone, Severity, Status};
+use super::{ProblemCode, ProxyState, ReportedProblem, ReportedZone, Status, ZoneKind};
 
 /// Minor version of a global node, relative to the newest node.
 const NODE_SKEW: RangeInclusive<i64> = -1..=0;
@@ -46,16 +46,20 @@ impl Status {
             let reason = unsupported(&node.version, &peer, &newest?.version, NODE_SKEW)?;
             Some(warning(format!("node {}", node.name), reason))
         }));
-        for zone in self.zones.iter().filter(|zone| zone.kind == "torii") {
+        for zone in self
+            .zones
+            .iter()
+            .filter(|zone| zone.kind == ZoneKind::Torii)
+        {
             let version = product_version(&zone.version);
             let reason = oldest.into_iter().chain(newest).find_map(|node| {
                 let peer = format!("global node {}", node.name);
                 unsupported(version, &peer, &node.version, ZONE_SKEW)
             });
-            problems.extend(reason.map(|reason| ReportedProblem {
-                zone: zone.name.clone(),
-                ..warning(ResourceKey::of::<Zone>("", &zone.name).to_string(), reason)
-            }));
+            let key = ResourceKey::of::<Zone>("", &zone.name);
+            let problem =
+                reason.map(|reason| ReportedProblem::warning(ProblemCode::VersionSkew, reason));
+            problems.extend(problem.map(|problem| problem.about(&key).in_zone(&zone.name)));
             problems.extend(agent_problem(zone));
         }
         let supported = self.nodes.iter().map(|node| node.max_cluster_version).min();
@@ -64,7 +68,10 @@ impl Status {
                 "the cluster is at version {}, and all nodes support version {supported}: run `torii global finalize-upgrade` when you no longer need to roll back",
                 self.cluster_version
             );
-            problems.push(warning(String::new(), reason));
+            problems.push(ReportedProblem::warning(
+                ProblemCode::UpgradeNotFinalized,
+                reason,
+            ));
         }
         problems
     }
@@ -83,11 +90,10 @@ fn agent_problem(zone: &ReportedZone) -> Option<ReportedProblem> {
     });
     let (first, reason) = unsupported.next()?;
     Some(ReportedProblem {
-        category: ProblemCategory::Proxy,
         zone: zone.name.clone(),
         proxy: first.id.clone(),
         other_proxies: u32::try_from(unsupported.count()).unwrap_or(u32::MAX),
-        ..warning(first.resource(), reason)
+        ..ReportedProblem::warning(ProblemCode::AgentVersionSkew, reason).about(&first.key())
     })
 }
 
@@ -118,13 +124,10 @@ fn parse(version: &str) -> Option<(u32, u32)> {
 }
 
 /// Skew is a warning, because everything may still be served.
-fn warning(resource: String, reason: String) -> ReportedProblem {
+fn warning(subject: String, reason: String) -> ReportedProblem {
     ReportedProblem {
-        severity: Severity::Warning,
-        category: ProblemCategory::ControlPlane,
-        resource,
-        reason,
-        ..ReportedProblem::default()
+        subject,
+        ..ReportedProblem::warning(ProblemCode::VersionSkew, reason)
     }
 }
 

@@ -3,7 +3,7 @@
 
 use torii_proto::torii::status::v1::ProxyReport;
 
-use super::{PropagationStatus, ProxyState, ReportedProxy, ReportedZone};
+use super::{PropagationStatus, ProxyState, ReportedProxy, ReportedZone, ZoneKind};
 
 /// How long to wait for a disconnected proxy, in milliseconds, because Envoy reconnects with
 /// backoff. A proxy that has been disconnected for longer is reported immediately.
@@ -72,7 +72,7 @@ impl ReportedProxy {
 impl ReportedZone {
     /// Returns whether the zone reports proxy status: it is connected and is not a Kuma zone.
     pub fn reports_proxies(&self) -> bool {
-        self.connected == Some(true) && self.kind != "kuma"
+        self.connected == Some(true) && self.kind != ZoneKind::Kuma
     }
 
     /// Returns whether the zone has stored all changes up to this revision.

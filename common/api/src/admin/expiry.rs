@@ -17,7 +17,7 @@ use torii_resource::mesh_ca::{self, CaDataSource};
 use torii_resource::{Kind as _, Resource, ResourceKey};
 use torii_store::{Store, StoreEvent, View};
 
-use torii_api_types::status::{NextExpiry, ReportedProblem, Severity};
+use torii_api_types::status::{NextExpiry, ProblemCode, ReportedProblem};
 
 /// Gauge with the earliest expiry of each credential kind, in seconds since the Unix epoch. Zone
 /// tokens have one series per zone.
@@ -105,6 +105,8 @@ pub struct ExpiringCredential {
     pub kind: CredentialKind,
     /// Resource that holds it, such as `Secret default/site` or `Zone east`.
     pub owner: String,
+    /// The key of `owner`, if that is a resource.
+    pub resource: Option<ResourceKey>,
     /// Validity period.
     pub validity: Validity,
     /// What the operator should do before it expires.
@@ -122,6 +124,7 @@ pub fn report(
         .map(|credential| NextExpiry {
             kind: credential.kind.as_str().to_owned(),
             owner: credential.owner.clone(),
+            resource: credential.resource.clone(),
             expires_at: credential.validity.until,
         });
     let mut expiring: Vec<&ExpiringCredential> = credentials
@@ -163,6 +166,7 @@ impl ExpiringCredential {
         let Self {
             kind,
             owner,
+            resource,
             validity,
             remedy,
         } = self;
@@ -174,24 +178,25 @@ impl ExpiringCredential {
             seconds => format!("{seconds} s"),
         };
         let kind_name = kind.as_str();
-        let (severity, reason) = if self.is_premature(now) {
+        let problem = if self.is_premature(now) {
             let reason = format!(
                 "the {kind_name} is not valid before {:.0}, so clients reject it: use one that is valid now",
                 validity.from
             );
-            (Severity::Error, reason)
+            ReportedProblem::error(ProblemCode::CredentialInvalid, reason)
         } else if validity.is_expired(now) {
             let reason = format!("the {kind_name} expired {time} ago: {remedy}");
-            (Severity::Error, reason)
+            ReportedProblem::error(ProblemCode::CredentialInvalid, reason)
         } else {
             let reason = format!("the {kind_name} expires in {time}: {remedy}");
-            (Severity::Warning, reason)
+            ReportedProblem::warning(ProblemCode::CredentialExpiring, reason)
         };
-        ReportedProblem {
-            resource: owner.clone(),
-            reason,
-            severity,
-            ..ReportedProblem::default()
+        match resource {
+            Some(resource) => problem.about(resource),
+            None => ReportedProblem {
+                subject: owner.clone(),
+                ..problem
+            },
         }
     }
 }
@@ -204,6 +209,7 @@ pub fn caller_token(principal: &Principal) -> Option<ExpiringCredential> {
     Some(ExpiringCredential {
         kind: CredentialKind::CallerToken,
         owner: format!("User token {id}"),
+        resource: None,
         validity: principal.validity()?,
         remedy: "issue a new token with `torii generate user-token` before this one expires"
             .to_owned(),
@@ -215,6 +221,7 @@ pub fn control_plane_ca(owner: &str, certificate_pem: &str) -> Option<ExpiringCr
     Some(ExpiringCredential {
         kind: CredentialKind::ControlPlaneCa,
         owner: owner.to_owned(),
+        resource: None,
         validity: Validity::from_pem(certificate_pem.as_bytes())?,
         remedy: "clients that trust this CA cannot connect after it expires".to_owned(),
     })
@@ -320,6 +327,7 @@ impl Certificates {
             Some(ExpiringCredential {
                 kind,
                 owner: key.to_string(),
+                resource: Some(key.clone()),
                 validity: self.0.get(key)?.validity?,
                 remedy: match kind {
                     CredentialKind::MeshCa => {
@@ -549,7 +557,7 @@ mod tests {
             assert_eq!(problems(tls_secret("site.shop", "global", 1)), []);
             assert_eq!(problems(object(kind, name, "zone", spec.clone())), []);
             let found = problems(object(kind, name, "global", spec.clone()));
-            assert_eq!(found[0].resource, "TLSSecret site.shop");
+            assert_eq!(found[0].title(), "TLSSecret site.shop");
             assert!(found[0].reason.contains("expired"), "{found:?}");
             assert_eq!(problems(tls_secret("site.shop", "zone", 90)), []);
         }

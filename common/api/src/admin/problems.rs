@@ -32,7 +32,7 @@ pub fn template_warnings(view: &View) -> Vec<ReportedProblem> {
                 .unwrap_or_default()
                 .iter()
                 .map(|warning| ReportedProblem {
-                    resource: template.key.to_string(),
+                    resource: Some(template.key.clone()),
                     field: warning.field.clone(),
                     reason: warning.reason.clone(),
                     ..ReportedProblem::default()
@@ -49,7 +49,7 @@ pub fn record_metrics(status: &Status) {
             let count = status
                 .problems
                 .iter()
-                .filter(|problem| (problem.severity, problem.category) == (severity, category))
+                .filter(|problem| (problem.severity, problem.category()) == (severity, category))
                 .count();
             metrics::gauge!(METRIC, "severity" => severity.as_str(), "category" => category.as_str())
                 .set(count as f64);

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use torii_api_types::adoption::{AdoptedMesh, AdoptionChange, AdoptionEffect, ZoneAdoption};
 use torii_api_types::inspect::policies::DataplanePolicies;
-use torii_api_types::status::ReportedZone;
+use torii_api_types::status::{ReportedZone, ZoneKind};
 use torii_proto::kuma::mesh::v1alpha1::{Mesh as MeshSpec, Selector};
 use torii_resource::gateway_api::GATEWAY_TAG;
 use torii_resource::kinds::{Dataplane, Mesh, TrafficPermission};
@@ -33,7 +33,7 @@ const UNKNOWN: [&str; 3] = [
 pub fn review(view: &View, zone: &ReportedZone) -> ZoneAdoption {
     let mut review = ZoneAdoption {
         zone: zone.name.clone(),
-        held: zone.kind != "torii" && !zone.fence_reason.is_empty(),
+        held: zone.kind != ZoneKind::Torii && !zone.fence_reason.is_empty(),
         ..ZoneAdoption::default()
     };
     if !review.held {

@@ -14,7 +14,7 @@ use torii_resource::meta::label;
 use torii_resource::{Kind as _, Resource, ResourceKey};
 use torii_store::View;
 
-use torii_api_types::status::{ProxyState, ReportedProxy, ReportedZone};
+use torii_api_types::status::{ProxyState, ReportedProxy, ReportedZone, ZoneKind};
 
 use super::document::{self, Health, to_time};
 use super::gateway::Gateways;
@@ -54,7 +54,7 @@ impl<'a> Proxies<'a> {
             self.0.get(&(zone, id.as_str())).copied()
         };
         // The insights of a Kuma zone have the stored name.
-        let from_kuma = get(&dataplane.key.name).filter(|(zone, _)| zone.kind == "kuma");
+        let from_kuma = get(&dataplane.key.name).filter(|(zone, _)| zone.kind == ZoneKind::Kuma);
         from_kuma.or_else(|| get(&name))
     }
 

@@ -5,16 +5,16 @@ use torii_api_types::inspect::{
     ResourceMetadata, ZoneInsight, ZoneOverview, ZoneSubscription, ZoneSubscriptionStatus,
     ZoneVersionInfo, ZoneVersions,
 };
-use torii_api_types::status::ReportedZone;
+use torii_api_types::status::{ReportedZone, ZoneKind};
 use torii_resource::ResourceKey;
-use torii_resource::kinds::Zone as ZoneKind;
+use torii_resource::kinds::Zone;
 use torii_store::View;
 
 use super::document::{self, to_time};
 
 /// Returns the Zone resource, if there is one, with its connection state.
 pub(super) fn overview(view: &View, zone: &ReportedZone) -> ZoneOverview {
-    let (metadata, spec) = match view.get(&ResourceKey::of::<ZoneKind>("", &zone.name)) {
+    let (metadata, spec) = match view.get(&ResourceKey::of::<Zone>("", &zone.name)) {
         Some(resource) => document::overview(resource),
         // A zone control plane has no Zone resource for itself.
         None => {
@@ -41,8 +41,8 @@ fn insight(zone: &ReportedZone) -> Option<ZoneInsight> {
         return None;
     }
     // kumactl reads the store type from this field.
-    let config = match zone.kind.as_str() {
-        "torii" => json!({"store": {"type": "torii"}}),
+    let config = match zone.kind {
+        ZoneKind::Torii => json!({"store": {"type": "torii"}}),
         _ => json!({}),
     };
     let disconnected_at = zone.disconnected_at_unix_ms.max(zone.connected_at_unix_ms);

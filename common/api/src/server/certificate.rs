@@ -55,6 +55,7 @@ pub fn expiry_of(files: &CertificateFiles) -> ExpiringCredential {
     ExpiringCredential {
         kind: CredentialKind::RestCertificate,
         owner: "--api-cert-file".to_owned(),
+        resource: None,
         validity: Validity {
             from: Timestamp::from_second(info.not_before).unwrap_or(Timestamp::UNIX_EPOCH),
             until: Timestamp::from_second(info.not_after).unwrap_or(Timestamp::MAX),

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use serde_json::{Value, json};
 use torii_api::inspect::{InsightSnapshot, InsightSource, routes};
-use torii_api_types::status::{ProxyState, ReportedProxy, ReportedZone};
+use torii_api_types::status::{ProxyState, ReportedProxy, ReportedZone, ZoneKind};
 use torii_resource::format::universal;
 use torii_resource::policy::AttachmentPoint;
 use torii_resource::registry::KINDS;
@@ -32,7 +32,7 @@ impl InsightSnapshot for RecordedZones {
         let zone = |name: &str| ReportedZone {
             name: name.to_owned(),
             connected: Some(true),
-            kind: "torii".to_owned(),
+            kind: ZoneKind::Torii,
             connected_at_unix_ms: 1_800_000_000_000,
             proxies: vec![gateway(name, ProxyState::Acknowledged)],
             ..ReportedZone::default()

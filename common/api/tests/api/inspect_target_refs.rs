@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 use torii_api::inspect::adoption::review;
-use torii_api_types::status::{ReportedProxy, ReportedZone};
+use torii_api_types::status::{ReportedProxy, ReportedZone, ZoneKind};
 
 use crate::fixture::Fixture;
 use crate::inspect::{inspect_fixture, store};
@@ -127,7 +127,7 @@ async fn review_shrinks_as_resources_are_imported() {
     report.activity.certificate_backend = "ca".to_owned();
     let zone = ReportedZone {
         name: "old".to_owned(),
-        kind: "kuma".to_owned(),
+        kind: ZoneKind::Kuma,
         fence_reason: "held".to_owned(),
         kuma_proxies: vec![report],
         ..ReportedZone::default()

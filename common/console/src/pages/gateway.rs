@@ -5,8 +5,9 @@ use std::time::Duration;
 use axum::http::StatusCode;
 use maud::{Markup, html};
 use torii_api_types::gateway_routes::GatewayRouteList;
-use torii_api_types::status::{ReportedProxy, Status};
+use torii_api_types::status::{ControlPlaneRole, ReportedProxy, Status};
 use torii_api_types::traffic::{RouteName, TrafficReport};
+use torii_resource::ResourceKey;
 use torii_resource::http_path::encode_segment;
 
 use super::routes::{self, RouteTraffic};
@@ -101,15 +102,15 @@ pub(super) async fn page(request: PageRequest) -> PageResult {
         route_traffic.backends = read(&[("level", "backend")]).await?.rows;
     }
     let definition = list.as_ref().ok().and_then(|list| list.gateway.as_ref());
-    let titles = [
-        format!("MeshGateway {mesh}/{name}"),
-        format!("Gateway {name}"),
+    let keys = [
+        ResourceKey::new("MeshGateway", &mesh, &name),
+        ResourceKey::new("Gateway", "", &name),
     ];
     let problems = status.problems.iter().filter(|problem| {
         let is_own = |(zone, proxy): &(&str, &ReportedProxy)| {
             problem.zone == *zone && problem.proxy == proxy.id
         };
-        proxies.iter().any(is_own) || titles.contains(&problem.resource)
+        proxies.iter().any(is_own) || keys.iter().any(|key| problem.is_about(key))
     });
     let body = html! {
         (widgets::problems(&request, &Vec::from_iter(problems)))
@@ -204,7 +205,7 @@ fn route_cards(
 fn zone_selector(request: &PageRequest, status: &Status, gateway: &GatewayInstances<'_>) -> Markup {
     let selected = request.parameter("zone");
     html! {
-        @if status.role != "zone" {
+        @if status.role != ControlPlaneRole::Zone {
             form {
                 input type="hidden" name="mesh" value=(gateway.mesh);
                 input type="hidden" name="name" value=(gateway.name);

@@ -6,6 +6,7 @@ use jiff::Timestamp;
 use maud::{Markup, html};
 use serde_json::Value;
 use torii_api_types::proxy_config::ProxyConfig;
+use torii_api_types::status::ProblemCode;
 use torii_resource::format::yaml;
 use torii_resource::http_path::encode_segment;
 use x509_parser::pem::parse_x509_pem;
@@ -47,7 +48,7 @@ pub(super) async fn page(request: PageRequest) -> PageResult {
         .iter()
         .filter(|problem| problem.zone == zone.name && problem.proxy == id);
     // Rejections are shown in full above the list.
-    let problems = problems.filter(|problem| !problem.reason.starts_with("Envoy rejected "));
+    let problems = problems.filter(|problem| problem.code != ProblemCode::RejectedByEnvoy);
     let tags = html! {
         @for tags in &proxy.tags { div.chips.padded { @for (key, value) in tags { span.chip { (key) ": " (value) } } } }
     };

@@ -3,7 +3,9 @@
 use std::cmp::Reverse;
 
 use maud::{Markup, html};
-use torii_api_types::status::{ReportedProxy, ReportedZone, Status, product_version};
+use torii_api_types::status::{
+    ControlPlaneRole, ReportedProxy, ReportedZone, Status, product_version,
+};
 
 use crate::page::{ConsoleError, ConsolePage, PageRequest, PageResult};
 use crate::view::widgets::{self, PAGE_SIZE, Tone, badge, callout, card, empty, paged, time};
@@ -38,7 +40,7 @@ pub(super) async fn list(request: PageRequest) -> PageResult {
                                 th scope="row" { a href=(links::zone(&zone.name)) { (zone.name) } }
                                 td { (badge(fleet::zone_state(&status, zone))) }
                                 td { (connection(&status, zone)) }
-                                td { (zone.kind) " " (product_version(&zone.version)) }
+                                td { (zone.kind.as_str()) " " (product_version(&zone.version)) }
                                 td.number { (zone.revision) }
                                 td.number {
                                     @if fleet::is_reporting(&status, zone) {
@@ -64,7 +66,7 @@ fn connection(status: &Status, zone: &ReportedZone) -> Markup {
         @if zone.connected == Some(true) {
             "to " (zone.node)
             @if let Some(at) = fleet::from_unix_ms(zone.connected_at_unix_ms) { span.muted { ", opened " (time(at)) } }
-        } @else if status.role == "zone" {
+        } @else if status.role == ControlPlaneRole::Zone {
             "not connected"
         } @else {
             (widgets::data_age(zone))
@@ -94,7 +96,7 @@ pub(super) async fn page(request: PageRequest) -> PageResult {
         dl.card.facts {
             div { dt { "Connection" } dd { (connection(&status, zone)) } }
             div { dt { "Stored revision" } dd { (zone.revision) @if !request.is_zone() { span.muted { " of " (status.revision) } } } }
-            div { dt { "Version" } dd { (zone.kind) " " (product_version(&zone.version)) } }
+            div { dt { "Version" } dd { (zone.kind.as_str()) " " (product_version(&zone.version)) } }
             div {
                 dt { "Zone token" }
                 dd { @match zone.token {

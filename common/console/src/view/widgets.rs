@@ -5,6 +5,8 @@ use std::collections::BTreeMap;
 use jiff::Timestamp;
 use maud::{Markup, html};
 use torii_api_types::status::{ReportedProblem, ReportedZone};
+use torii_resource::ResourceKey;
+use torii_resource::kinds::Zone;
 
 use crate::fleet::{self, StateLabel};
 use crate::links;
@@ -167,7 +169,7 @@ pub(crate) fn problems(request: &PageRequest, all: &[&ReportedProblem]) -> Marku
     let mut distinct: Vec<(&ReportedProblem, usize)> = Vec::new();
     let mut positions = BTreeMap::new();
     for &problem in all {
-        let key = (&problem.resource, &problem.field, &problem.reason);
+        let key = (problem.title(), &problem.field, &problem.reason);
         let position: usize = *positions.entry(key).or_insert(distinct.len());
         match distinct.get_mut(position) {
             Some((first, others)) => *others += usize::from(first.zone != problem.zone),
@@ -178,7 +180,9 @@ pub(crate) fn problems(request: &PageRequest, all: &[&ReportedProblem]) -> Marku
     let list = html! {
         ul.problems {
             @for &(problem, others) in shown {
-                @let subject = match problem.resource.as_str() { "" => "Control plane", resource => resource };
+                @let title = problem.title();
+                @let subject = match title.as_str() { "" => "Control plane", title => title };
+                @let is_zone = problem.is_about(&ResourceKey::of::<Zone>("", &problem.zone));
                 li {
                     (badge(if problem.is_error() { (Tone::Bad, "Error") } else { (Tone::Warn, "Warning") }))
                     div {
@@ -186,7 +190,7 @@ pub(crate) fn problems(request: &PageRequest, all: &[&ReportedProblem]) -> Marku
                             Some(url) => a href=(url) { (subject) },
                             None => strong { (subject) },
                         }
-                        @if !problem.zone.is_empty() && subject.strip_prefix("Zone ") != Some(problem.zone.as_str()) { span.muted { " in zone " (problem.zone) } }
+                        @if !problem.zone.is_empty() && !is_zone { span.muted { " in zone " (problem.zone) } }
                         @if others > 0 { span.muted { " and " (others) " more" } }
                         p { @if !problem.field.is_empty() { code { (problem.field) } " " } (with_code(&problem.reason)) }
                     }

@@ -3,6 +3,8 @@
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
+use crate::ResourceKey;
+
 use super::{GatewayAddress, ParentRef};
 
 /// The object is valid and attached.
@@ -78,6 +80,9 @@ pub struct ApiCondition {
     pub reason: String,
     /// The cause and the fix.
     pub message: String,
+    /// The TLSSecrets and CABundles whose content causes a fault. Kubernetes has no such field.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub related: Vec<ResourceKey>,
 }
 
 /// Whether a condition holds.
@@ -103,6 +108,7 @@ impl ApiCondition {
             },
             reason: reason.to_owned(),
             message: message.into(),
+            related: Vec::new(),
         }
     }
 

@@ -91,7 +91,7 @@ async fn each_phase_waits_for_all_nodes_and_rotation_discards_old_key() {
 fn pending_clients_lists_zones_and_users_that_would_lose_access() {
     let zone = |name: &str, kind: &str, connected: bool, digest: &str| ReportedZone {
         name: name.to_owned(),
-        kind: kind.to_owned(),
+        kind: ZoneKind::from_name(kind),
         connected: Some(connected),
         trust_bundle_digest: digest.to_owned(),
         ..ReportedZone::default()

@@ -1,7 +1,7 @@
 //! The Gateways and problems that `torii status` shows for the objects of the global control plane.
 
 use torii_api_types::gateway_api::{ApiObjectId, GatewayInZone, object_problems, waiting_problem};
-use torii_api_types::status::{ProblemCategory, ReportedProblem, Severity};
+use torii_api_types::status::{ProblemCode, ReportedProblem, Severity};
 use torii_resource::ZoneSelection;
 use torii_resource::gateway_api::status::{ObjectStatus, PROGRAMMED};
 use torii_resource::meta::label;
@@ -121,7 +121,7 @@ fn unserved_problem(
     } else if answers.is_empty() {
         let reason = "no zone that supports Gateway API is selected".to_owned();
         Some(ReportedProblem {
-            category: ProblemCategory::NoEffect,
+            code: ProblemCode::NoProxies,
             ..error(gateway, reason)
         })
     } else {
@@ -134,13 +134,7 @@ fn is_gateway(id: &ApiObjectId) -> bool {
 }
 
 fn error(object: &Object, reason: String) -> ReportedProblem {
-    ReportedProblem {
-        severity: Severity::Error,
-        category: ProblemCategory::Configuration,
-        resource: object.resource.key.to_string(),
-        reason,
-        ..ReportedProblem::default()
-    }
+    ReportedProblem::error(ProblemCode::InvalidConfiguration, reason).about(&object.resource.key)
 }
 
 fn warning(object: &Object, reason: String) -> ReportedProblem {

@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use torii_api_types::gateway_api::{StatusMap, next_report};
+use torii_api_types::status::ZoneKind;
 use torii_proto::torii::status::v1::GatewayApiReport;
 
 use super::{StatusAggregate, precedence};
@@ -32,7 +33,7 @@ impl StatusAggregate {
         };
         let report = state.report.as_ref().filter(|report| report.sequence > 0);
         let link = match (report, objects) {
-            _ if state.kind == "kuma" => {
+            _ if ZoneKind::from_name(&state.kind) == ZoneKind::Kuma => {
                 ZoneLink::Unsupported("is a Kuma zone and does not receive Gateway API objects")
             }
             (None, _) => ZoneLink::Silent,

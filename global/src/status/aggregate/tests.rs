@@ -1,4 +1,4 @@
-use torii_api_types::status::{ProxyState, Severity};
+use torii_api_types::status::{ProxyState, Severity, ZoneKind};
 use torii_proto::torii::status::v1::{NodeStatus, ProxyReport, ZoneReport, ZoneState};
 
 use torii_kds::kuma::ZoneInstanceId;
@@ -33,7 +33,7 @@ fn report(revision: u64, full: bool, proxies: Vec<ProxyReport>) -> ZoneReport {
 fn connection(number: u64) -> Connection {
     Connection {
         number,
-        kind: "torii",
+        kind: ZoneKind::Torii,
         version: "1.2.3".to_owned(),
         authenticated: true,
         at_unix_ms: number,
@@ -396,7 +396,7 @@ fn switching_to_kuma_clears_previous_report() {
     aggregate.record_connect("east", connection(1));
     aggregate.apply_report("east", report(4, true, vec![proxy("default/a", 4, false)]));
     let kuma = Connection {
-        kind: "kuma",
+        kind: ZoneKind::Kuma,
         ..connection(2)
     };
     aggregate.record_connect("east", kuma);

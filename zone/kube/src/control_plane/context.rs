@@ -4,7 +4,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use torii_api_types::status::Status;
+use torii_api_types::status::{ControlPlaneRole, Status};
 use torii_auth::local_ca::CA_CERTIFICATE;
 use torii_auth::tls::write_private;
 use torii_client::context::{ContextError, ContextFile, ControlPlaneTarget, RedactedString};
@@ -34,7 +34,7 @@ pub(crate) struct ConnectedControlPlane {
 impl ConnectedControlPlane {
     /// Returns the control plane's mode, which determines the kinds that it accepts.
     pub(crate) fn mode(&self) -> Mode {
-        if self.status.role == "zone" {
+        if self.status.role == ControlPlaneRole::Zone {
             Mode::Zone(self.status.name.clone())
         } else {
             Mode::Global

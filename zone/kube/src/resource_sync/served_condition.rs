@@ -3,7 +3,8 @@
 use std::collections::BTreeSet;
 
 use torii_api_types::status::{
-    ProblemCategory, ProxyState, ReportedProblem, ReportedProxy, ResourceScope, Status,
+    ControlPlaneRole, ProblemCategory, ProblemCode, ProxyState, ReportedProblem, ReportedProxy,
+    ResourceScope, Status,
 };
 use torii_resource::ResourceKey;
 
@@ -25,11 +26,10 @@ pub(super) fn blocking_problems<'a>(
     cp_status: &'a Status,
     key: &ResourceKey,
 ) -> impl Iterator<Item = &'a ReportedProblem> {
-    let name = key.to_string();
     cp_status
         .problems
         .iter()
-        .filter(move |problem| problem.resource == name && problem.is_error())
+        .filter(move |problem| problem.is_about(key) && problem.is_error())
 }
 
 /// Returns how many of the proxies that a resource selects have ACKed `revision`, e.g. `2/3`, and a
@@ -44,7 +44,7 @@ pub(super) fn served_status(
     let proxies: Vec<_> = scope.proxies(&cp_status.zones).collect();
     // A zone reports proxy revisions from the global control plane, not from its own store, so only
     // the proxy state can be used.
-    let min_revision = if cp_status.role == "zone" {
+    let min_revision = if cp_status.role == ControlPlaneRole::Zone {
         0
     } else {
         revision
@@ -73,13 +73,16 @@ pub(super) fn served_status(
             ),
         )
     } else if let Some(first) = errors.first() {
-        let reason = match first.category {
+        let reason = match first.category() {
             ProblemCategory::NoEffect if proxies.is_empty() => NO_PROXIES,
             ProblemCategory::Endpoints | ProblemCategory::Traffic => "BackendUnavailable",
             _ => "ConfigurationError",
         };
         new_condition(ConditionStatus::False, reason, describe(&errors))
-    } else if warnings.iter().any(|one| one.is_unmatched_reference()) {
+    } else if warnings
+        .iter()
+        .any(|one| one.code == ProblemCode::TargetNotFound)
+    {
         new_condition(
             ConditionStatus::False,
             "TargetNotFound",
@@ -118,12 +121,11 @@ pub(super) fn served_status(
 
 /// Lists problems with their severities. The resource is named only if it is not `own`.
 fn describe(problems: &[&ReportedProblem], own: &ResourceKey) -> String {
-    let own = own.to_string();
     let lines = problems.iter().map(|problem| {
-        let resource = Some(&*problem.resource).filter(|resource| *resource != own);
+        let resource = (!problem.is_about(own)).then(|| problem.title());
         let parts = [
             problem.severity.as_str(),
-            resource.unwrap_or_default(),
+            resource.as_deref().unwrap_or_default(),
             &problem.field,
             &problem.reason,
         ];
@@ -156,7 +158,7 @@ mod tests {
             &<MeshGateway as Kind>::Spec::default(),
         );
         let cp_status = Status {
-            role: "global".to_owned(),
+            role: ControlPlaneRole::Global,
             zones: vec![ReportedZone {
                 connected: Some(true),
                 proxies,
@@ -218,7 +220,7 @@ mod tests {
         });
         let problem = ReportedProblem {
             severity: Severity::Error,
-            resource: "MeshGateway default/edge".to_owned(),
+            resource: Some(ResourceKey::of::<MeshGateway>("default", "edge")),
             field: "conf".to_owned(),
             reason: "no".to_owned(),
             ..ReportedProblem::default()

@@ -1,6 +1,6 @@
 use torii_index::ShadowedGateway;
-use torii_ir::Diagnostic;
-use torii_proto::torii::status::v1::{Category, Severity};
+use torii_ir::{Category, Diagnostic};
+use torii_proto::torii::status::v1::Severity;
 use torii_resource::ResourceKey;
 
 use super::{ConfigErrors, ProblemSources};

@@ -1,5 +1,6 @@
 use torii_ads::{AnsweredConfig, ProxyStatus, Rejection};
 use torii_api_types::gateway_api::GatewayDeployment;
+use torii_api_types::status::wire_name;
 use torii_render::TypeUrl;
 use torii_resource::Stamp;
 use torii_resource::gateway_api::ParentRef;
@@ -241,8 +242,7 @@ fn route_of_invalid_listener_is_not_served() {
 fn diagnostics_of_route_are_the_message_of_served() {
     let mut fixture = Fixture::served();
     fixture.tracker.set_problems(&[Problem {
-        kind: "HTTPRoute".to_owned(),
-        name: "a.shop".to_owned(),
+        resource: Some(wire_name(&ResourceKey::new("HTTPRoute", "", "a.shop"))),
         field: "spec.rules[0]".to_owned(),
         reason: "is shadowed by shop/older".to_owned(),
         ..Problem::default()

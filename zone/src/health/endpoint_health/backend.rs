@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use torii_api_types::status::ProblemCode;
 use torii_index::ProxyId;
 use torii_ir::{self as ir, Source};
 use torii_proto::torii::status::v1::{Problem, Severity};
@@ -48,7 +49,13 @@ pub(crate) fn failing_backends<'a>(
             service.service
         );
         let route = source.resource.key();
-        let error = problem(&route, Severity::Error, &source.field, reason);
+        let error = problem(
+            ProblemCode::EndpointsFailing,
+            &route,
+            Severity::Error,
+            &source.field,
+            reason,
+        );
         traffic_problem(proxies.into_iter(), error)
     });
     problems.collect()

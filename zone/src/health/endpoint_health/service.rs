@@ -4,9 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
+use torii_api_types::status::ProblemCode;
 use torii_index::{Index, Instance, ProxyId};
 use torii_ir::Endpoint;
-use torii_proto::torii::status::v1::{Category, Problem, Severity};
+use torii_proto::torii::status::v1::{Problem, Severity};
 use torii_resource::gateway_api::BackendService;
 use torii_resource::json_kind::JsonKind as _;
 use torii_resource::{Kind as _, ResourceKey, kinds};
@@ -204,7 +205,16 @@ impl DegradedService {
             Some(_) => Severity::Error,
             None => Severity::Warning,
         };
-        traffic_problem(self.failing.keys(), problem(resource, severity, "", reason))
+        traffic_problem(
+            self.failing.keys(),
+            problem(
+                ProblemCode::EndpointsFailing,
+                resource,
+                severity,
+                "",
+                reason,
+            ),
+        )
     }
 }
 
@@ -214,7 +224,6 @@ pub(super) fn traffic_problem<'a>(
     problem: Problem,
 ) -> Problem {
     Problem {
-        category: Category::Traffic.into(),
         proxy: proxies.next().map(ToString::to_string).unwrap_or_default(),
         other_proxies: u32::try_from(proxies.len()).unwrap_or(u32::MAX),
         ..problem

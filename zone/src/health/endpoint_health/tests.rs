@@ -110,10 +110,11 @@ fn unhealthy_endpoint_is_one_problem_until_it_recovers() {
     let reported = problems(&tracker, &index);
     assert_eq!(reported.len(), 1, "{reported:?}");
     let problem = &reported[0];
+    let resource = problem.resource.as_ref().unwrap();
     assert_eq!(
         (
-            &*problem.kind,
-            &*problem.name,
+            &*resource.kind,
+            &*resource.name,
             &*problem.proxy,
             problem.other_proxies,
             problem.severity()

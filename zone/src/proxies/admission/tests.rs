@@ -143,7 +143,7 @@ async fn excluded_proxy_cannot_register_or_reconnect_and_is_reported() {
             .iter()
             .filter(|problem| problem.reason.contains("restrictions[0]"));
         problems
-            .map(|problem| problem.name.clone())
+            .map(|problem| problem.resource.clone().unwrap().name)
             .collect::<Vec<_>>()
     };
     assert_eq!(reported(), ["applied", "running"]);

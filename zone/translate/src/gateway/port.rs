@@ -6,8 +6,8 @@ use std::sync::Arc;
 
 use torii_index::GatewayGroupView;
 use torii_ir::{
-    self as ir, DiagnosticLocation, Diagnostics, DownstreamTls, ResourceRef, SecretContent,
-    SecretName, Traffic,
+    self as ir, Category, DiagnosticLocation, Diagnostics, DownstreamTls, ResourceRef,
+    SecretContent, SecretName, Traffic,
 };
 use torii_proto::kuma::mesh::v1alpha1::mesh_gateway::listener::Protocol;
 use torii_proto::kuma::mesh::v1alpha1::mesh_gateway::tls::Mode;
@@ -250,6 +250,11 @@ fn report_no_route(
     for (_, listener) in &group.listeners {
         let field = format!("conf.listeners[{}]", listener.index);
         let reason = "the listener is not served because it has no TCP route with a backend";
-        report.note_as(Severity::Error, location, field, reason);
+        report.note_in(
+            (Category::NoRoutes, Severity::Error),
+            location,
+            field,
+            reason,
+        );
     }
 }

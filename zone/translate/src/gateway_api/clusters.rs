@@ -10,8 +10,8 @@ use torii_gateway_api::{
     BackendTarget, BackendUse, ResolvedGateway, ResolvedListener, ResolvedService,
 };
 use torii_index::Protocol;
-use torii_ir::{self as ir, DiagnosticLocation, Diagnostics};
-use torii_proto::torii::status::v1::{Category, Severity};
+use torii_ir::{self as ir, Category, DiagnosticLocation, Diagnostics};
+use torii_proto::torii::status::v1::Severity;
 use torii_resource::tags::Tags;
 
 use super::{

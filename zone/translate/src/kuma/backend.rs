@@ -6,10 +6,10 @@ use std::sync::Arc;
 use torii_index::{GatewayGroupView, IndexedRoute, MissingSecretPolicy, UpstreamView};
 use torii_ir::name::UNRESOLVED_CLUSTER;
 use torii_ir::{
-    self as ir, DiagnosticLocation, Diagnostics, NoEndpointsReason, PermissionAction, Source,
-    Target,
+    self as ir, Category, DiagnosticLocation, Diagnostics, NoEndpointsReason, PermissionAction,
+    Source, Target,
 };
-use torii_proto::torii::status::v1::{Category, Severity};
+use torii_proto::torii::status::v1::Severity;
 use torii_resource::tags::Tags;
 use torii_resource::targetref::TargetRefPolicy;
 use torii_resource::{Kind as _, ResourceKey, kinds};

@@ -2,9 +2,9 @@
 //! (policies §4.9, §4.13, §4.10, §4.11).
 
 use torii_index::{GatewayGroupView, IndexedRoute, MeshSettings};
-use torii_ir::{DiagnosticLocation, Diagnostics};
+use torii_ir::{Category, DiagnosticLocation, Diagnostics};
 use torii_proto::kuma::mesh::v1alpha1::mesh_gateway::Listener;
-use torii_proto::torii::status::v1::{Category, Severity};
+use torii_proto::torii::status::v1::Severity;
 use torii_resource::gateway_warnings::{GatewayBinding, ListenerBinding};
 use torii_resource::ignored_fields::MESH_METRICS;
 use torii_resource::kinds::{self, TrafficLog, TrafficRoute, VirtualOutbound};

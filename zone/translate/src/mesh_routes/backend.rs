@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use torii_index::{ListenerView, UpstreamView};
-use torii_ir::{DiagnosticLocation, Diagnostics, ResourceRef, Source, Target};
-use torii_proto::torii::status::v1::{Category, Severity};
+use torii_ir::{Category, DiagnosticLocation, Diagnostics, ResourceRef, Source, Target};
+use torii_proto::torii::status::v1::Severity;
 use torii_resource::tags::Tags;
 use torii_resource::targetref::{BackendRef, TargetRefPolicy};
 

@@ -4,8 +4,8 @@
 use std::collections::BTreeMap;
 
 use torii_index::GatewayGroupView;
-use torii_ir::{DiagnosticLocation, Diagnostics};
-use torii_proto::torii::status::v1::{Category, Severity};
+use torii_ir::{Category, DiagnosticLocation, Diagnostics};
+use torii_proto::torii::status::v1::Severity;
 use torii_resource::hostname;
 use torii_resource::kinds::MeshHTTPRoute;
 use torii_resource::targetref::{TargetKind, TargetRefPolicy};

@@ -5,8 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use torii_index::{Protocol, UpstreamView};
-use torii_ir::{DiagnosticLocation, Diagnostics};
-use torii_proto::torii::status::v1::Category;
+use torii_ir::{Category, DiagnosticLocation, Diagnostics};
 use torii_resource::kinds::{MeshHTTPRoute, MeshTCPRoute, TrafficRoute};
 use torii_resource::policy::Policy;
 use torii_resource::tags::{MESH, Tags};

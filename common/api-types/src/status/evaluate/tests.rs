@@ -1,10 +1,10 @@
 use torii_resource::format::universal;
 use torii_resource::tags::{SERVICE, Tags};
-use torii_resource::{Resource, Stamp};
+use torii_resource::{Resource, ResourceKey, Stamp};
 
 use crate::status::{
-    ProblemCategory, ProxyState, ReportedGateway, ReportedListener, ReportedProblem, ReportedProxy,
-    ReportedProxyType, ReportedZone, Severity, Status,
+    ProblemCode, ProxyState, ReportedGateway, ReportedListener, ReportedProblem, ReportedProxy,
+    ReportedProxyType, ReportedZone, Severity, Status, ZoneKind,
 };
 
 const RESOURCES: &str = "
@@ -77,9 +77,9 @@ fn evaluate_with(resources: &str, zones: Vec<ReportedZone>) -> Status {
     status.evaluate(&resources.collect::<Vec<_>>())
 }
 
-fn errors(status: &Status) -> Vec<&str> {
+fn errors(status: &Status) -> Vec<String> {
     let errors = status.problems.iter().filter(|problem| problem.is_error());
-    errors.map(|problem| &*problem.resource).collect()
+    errors.map(ReportedProblem::title).collect()
 }
 
 #[test]
@@ -92,7 +92,7 @@ fn resources_that_no_gateway_serves_are_errors() {
     let served_elsewhere = vec![zone(Vec::new()), zone(vec![gateway("a")])];
     assert_eq!(evaluate(served_elsewhere).problems, []);
     let kuma = ReportedZone {
-        kind: "kuma".to_owned(),
+        kind: ZoneKind::Kuma,
         ..zone(Vec::new())
     };
     assert_eq!(evaluate(vec![kuma]).problems, []);
@@ -117,8 +117,8 @@ fn route_without_effect_is_error_only_if_no_gateway_serves_it() {
     let with_other_proxies = |other_proxies| {
         let mut zone = zone(vec![gateway("a"), gateway("b")]);
         zone.problems.push(ReportedProblem {
-            category: ProblemCategory::NoEffect,
-            resource: "MeshGatewayRoute default/shop".to_owned(),
+            code: ProblemCode::NoMatchingListener,
+            resource: Some(ResourceKey::new("MeshGatewayRoute", "default", "shop")),
             other_proxies,
             ..ReportedProblem::default()
         });

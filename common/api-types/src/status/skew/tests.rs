@@ -2,7 +2,7 @@ use serde_json::json;
 
 use super::*;
 use crate::explain::RequestOutcome;
-use crate::status::{ReportedNode, ReportedProxy};
+use crate::status::{ReportedNode, ReportedProxy, ZoneKind};
 
 fn status(nodes: [&str; 2], zone: &str, agent: &str) -> Status {
     let node = |(name, version): (&str, &str)| ReportedNode {
@@ -19,7 +19,7 @@ fn status(nodes: [&str; 2], zone: &str, agent: &str) -> Status {
     let zone = ReportedZone {
         name: "east".to_owned(),
         connected: Some(true),
-        kind: "torii".to_owned(),
+        kind: ZoneKind::Torii,
         version: format!("2.13.9-preview.torii-{zone}"),
         proxies: vec![proxy("default/a"), proxy("default/b")],
         ..ReportedZone::default()
@@ -38,7 +38,7 @@ fn affected(status: Status) -> Vec<String> {
         .evaluate([])
         .problems
         .into_iter()
-        .map(|problem| problem.resource)
+        .map(|problem| problem.title())
         .collect()
 }
 
@@ -70,7 +70,7 @@ fn unsupported_skew_names_component() {
 #[test]
 fn kuma_zone_has_no_skew() {
     let mut status = status(["0.1.0", "0.1.0"], "", "");
-    (status.zones[0].kind, status.zones[0].version) = ("kuma".into(), "2.14.3".into());
+    (status.zones[0].kind, status.zones[0].version) = (ZoneKind::Kuma, "2.14.3".into());
     assert_eq!(affected(status), [""; 0]);
 }
 
@@ -103,7 +103,7 @@ fn response_of_later_version_decodes() {
     let mut document = serde_json::to_value(status(["0.9.0", "0.9.0"], "0.9.0", "")).unwrap();
     document["later"] = json!({ "a": 1 });
     document["problems"] = json!([{
-        "severity": "later", "category": "later", "resource": "", "field": "", "reason": "", "proxy": "",
+        "severity": "later", "code": "Later", "field": "", "reason": "", "proxy": "",
     }]);
     let proxy = &mut document["zones"][0]["proxies"][0];
     for field in ["state", "type", "later"] {

@@ -86,11 +86,9 @@ impl ReportFilter {
         }
     }
 
-    /// Returns whether the caller may read the resource with this title, or `None` if the title is not
-    /// that of a resource.
-    fn shows_title(&self, title: &str, zone: &str) -> Option<bool> {
-        let key = parse_title(title)?;
-        Some(key.kind.as_str() == Zone::DESCRIPTOR.name || self.shows(&key, zone))
+    /// Like [`Self::shows`], but every reader may know about zones.
+    fn shows_subject(&self, key: &ResourceKey, zone: &str) -> bool {
+        key.kind.as_str() == Zone::DESCRIPTOR.name || self.shows(key, zone)
     }
 
     /// Filters a status.
@@ -98,16 +96,19 @@ impl ReportFilter {
         self.zones(&mut status.zones);
         let zones = &status.zones;
         status.problems.retain_mut(|problem| {
-            if problem.category != ProblemCategory::Proxy {
+            if problem.category() != ProblemCategory::Proxy {
                 return self.shows_problem(problem, &problem.zone);
             }
             HIDDEN.clone_into(&mut problem.reason);
             let mut proxies = zones.iter().flat_map(|zone| &zone.proxies);
             proxies.any(|proxy| proxy.id == problem.proxy)
         });
-        status
-            .expirations
-            .retain(|expiry| self.shows_title(&expiry.owner, "") != Some(false));
+        status.expirations.retain(|expiry| {
+            expiry
+                .resource
+                .as_ref()
+                .is_none_or(|key| self.shows_subject(key, ""))
+        });
         status.gateways.retain(|gateway| {
             NamespacedName::parse(&gateway.gateway).is_some_and(|name| {
                 self.shows(
@@ -130,8 +131,11 @@ impl ReportFilter {
     }
 
     fn shows_problem(&self, problem: &ReportedProblem, zone: &str) -> bool {
-        let shown = self.shows_title(&problem.resource, zone);
-        shown.unwrap_or(problem.category == ProblemCategory::ControlPlane)
+        let shown = problem
+            .resource
+            .as_ref()
+            .map(|key| self.shows_subject(key, zone));
+        shown.unwrap_or_else(|| problem.category() == ProblemCategory::ControlPlane)
     }
 
     /// Filters a proxy, and returns whether to show it.

@@ -7,6 +7,7 @@ use torii_api_types::explain::{Explanation, RouteChoice};
 use torii_api_types::status::{ReportedProblem, ReportedZone, Status};
 use torii_auth::Identity;
 use torii_proto::torii::traffic::v1 as traffic;
+use torii_resource::ResourceKey;
 
 use super::{User, detail, http_route, role_for, with_teams};
 use crate::fixture::Fixture;
@@ -186,11 +187,13 @@ async fn watch_follows_permissions_and_ends_when_binding_is_removed() {
 #[tokio::test]
 async fn status_and_counters_cover_only_readable_routes() {
     let (fixture, _) = with_routes().await;
-    let problems = ["HTTPRoute a.blog", "HTTPRoute b.shop", "Secret default/s"].map(|resource| {
-        ReportedProblem {
-            resource: resource.to_owned(),
-            ..ReportedProblem::default()
-        }
+    let keys = [
+        ("HTTPRoute", "", "a.blog"),
+        ("HTTPRoute", "", "b.shop"),
+        ("Secret", "default", "s"),
+    ];
+    let problems = keys.map(|(kind, mesh, name)| {
+        ReportedProblem::default().about(&ResourceKey::new(kind, mesh, name))
     });
     let zone = ReportedZone {
         problems: problems.to_vec(),

@@ -1,0 +1,158 @@
+//! The causes of problems. Code that treats problems differently matches on these, never on text.
+
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+use super::ProblemCategory;
+
+/// Declares [`ProblemCode`] from a list of codes for each category.
+macro_rules! problem_codes {
+    ($($category:ident { $($(#[$attribute:meta])* $code:ident,)* })*) => {
+        /// The cause of a problem. In JSON and in a zone's report, it is the name of the variant.
+        #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+        #[serde(from = "String", into = "String")]
+        pub enum ProblemCode {
+            $($($(#[$attribute])* $code,)*)*
+            /// A code from a newer version.
+            Other(String),
+        }
+
+        impl ProblemCode {
+            /// Returns the name of the code.
+            pub fn as_str(&self) -> &str {
+                match self {
+                    $($(Self::$code => stringify!($code),)*)*
+                    Self::Other(name) => name,
+                }
+            }
+
+            /// Returns what problems with this code are about.
+            pub fn category(&self) -> ProblemCategory {
+                match self {
+                    $($(Self::$code => ProblemCategory::$category,)*)*
+                    Self::Other(_) => ProblemCategory::Configuration,
+                }
+            }
+        }
+
+        impl From<String> for ProblemCode {
+            fn from(name: String) -> Self {
+                match name.as_str() {
+                    $($(stringify!($code) => Self::$code,)*)*
+                    _ => Self::Other(name),
+                }
+            }
+        }
+    };
+}
+
+problem_codes! {
+    Configuration {
+        /// A resource is invalid, or is not served as written.
+        #[default]
+        InvalidConfiguration,
+        /// A TCP listener has no route. This does not concern the routes of other listeners.
+        ListenerWithoutRoutes,
+        /// The mTLS settings of a Mesh cannot be applied.
+        InvalidMtls,
+        /// A zone cannot issue certificates for a Mesh.
+        CaUnavailable,
+        /// A zone has proxies of a Mesh that it does not have.
+        MeshNotFound,
+        /// Another MeshGateway selects the same proxies.
+        GatewayShadowed,
+        /// Two gateways listen on the same address and port.
+        PortConflict,
+        /// The constraints or the zones of a Mesh exclude a running proxy.
+        ProxyExcluded,
+        /// Two processes use the name of one proxy.
+        DuplicateProxyName,
+        /// Two deployments use the name of one zone.
+        DuplicateZoneName,
+        /// One control plane does not accept resources from another.
+        SyncRejected,
+        /// A zone serves the state that it took over, and has yet to sync.
+        StandbyState,
+        /// A Secret is not sent to a zone that needs it.
+        SecretWithheld,
+        /// A token or certificate expires soon.
+        CredentialExpiring,
+        /// A token or certificate has expired, or is not valid yet.
+        CredentialInvalid,
+        /// A reconciler cannot finish its work.
+        ReconcilerBlocked,
+    }
+    NoEffect {
+        /// No running proxy serves a gateway or route.
+        NoProxies,
+        /// A route selects a gateway, but no listener of that gateway can serve it.
+        NoMatchingListener,
+        /// A reference of a policy matches nothing.
+        TargetNotFound,
+        /// The latest version of a Gateway API object is not acknowledged yet.
+        NotAcknowledged,
+    }
+    Endpoints {
+        /// A backend does not exist or has no ready endpoint.
+        NoEndpoints,
+    }
+    Traffic {
+        /// Envoy's connections or requests to endpoints fail.
+        EndpointsFailing,
+    }
+    Proxy {
+        /// Envoy rejected a part of its configuration.
+        RejectedByEnvoy,
+        /// An expected proxy is not connected.
+        ProxyDisconnected,
+        /// Envoy does not respond to an update.
+        ProxyUnresponsive,
+        /// A proxy has yet to acknowledge an update.
+        ProxyPending,
+        /// A proxy is in sync, but serves nothing.
+        ProxyIdle,
+        /// The version of an agent is not supported with that of its zone.
+        AgentVersionSkew,
+    }
+    ControlPlane {
+        /// A setting or an unfinished operation of a control plane needs attention.
+        ControlPlaneWarning,
+        /// A global node cannot be reached.
+        NodeUnreachable,
+        /// The state of a global node differs from that of the others.
+        NodeInconsistent,
+        /// No leader responds.
+        NoLeader,
+        /// Linearizable reads fail.
+        ReadsUnavailable,
+        /// The network between global nodes is too slow for their heartbeats.
+        SlowNetwork,
+        /// The versions of two components are not supported together.
+        VersionSkew,
+        /// All nodes support a newer cluster version.
+        UpgradeNotFinalized,
+        /// A zone rejects or holds the updates of the global control plane.
+        ZoneFenced,
+        /// A zone fails to store the updates of the global control plane.
+        ZoneNotSyncing,
+        /// A zone does not report the state of its proxies.
+        ZoneUnavailable,
+        /// A zone has yet to store a revision.
+        ZonePending,
+        /// The status could not be read.
+        StatusUnavailable,
+    }
+}
+
+impl From<ProblemCode> for String {
+    fn from(code: ProblemCode) -> Self {
+        code.as_str().to_owned()
+    }
+}
+
+impl fmt::Display for ProblemCode {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.as_str())
+    }
+}
