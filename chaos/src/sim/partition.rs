@@ -142,7 +142,7 @@ pub fn count_leader_changes(seed: u64) -> Result<u64, String> {
     Ok(highest_term(&cluster) - before)
 }
 
-/// Conditions under which a cluster with default timeouts must keep its leader.
+/// Conditions for a cluster with default timeouts. It must keep a leader that can write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Deployment {
     /// All nodes are 300 ms apart, with jitter and 1 % loss.
@@ -153,11 +153,15 @@ pub enum Deployment {
     DistantLeader,
     /// The leader's fsync takes up to 5 s.
     SlowLeaderDisk,
+    /// The leader has only its reserved disk space left.
+    FullLeaderDisk,
+    /// The leader's fsync does not return.
+    StalledLeaderDisk,
 }
 
 /// Runs a cluster with default timeouts for a minute. Returns the number of elections and the
-/// fewest writes that a node acknowledged in that time. The clients also read, and wait for each
-/// response.
+/// fewest writes that a node with a working disk acknowledged in that time. The clients also read,
+/// and wait for each response.
 ///
 /// # Errors
 /// Fails if the cluster does not start or a process exits.
@@ -183,12 +187,24 @@ pub fn run_deployment(seed: u64, deployment: Deployment) -> Result<(u64, u64), S
             let leader = cluster.nodes.get(leader);
             leader.inspect(|node| node.machine.set_sync_latency(Duration::from_secs(5)));
         }
+        Deployment::FullLeaderDisk => {
+            let leader = cluster.nodes.get(leader);
+            leader.inspect(|node| node.machine.set_low_space(true));
+        }
+        Deployment::StalledLeaderDisk => {
+            let leader = cluster.nodes.get(leader);
+            leader.inspect(|node| node.machine.set_sync_latency(Duration::from_secs(1 << 20)));
+        }
     }
+    let has_failed = matches!(
+        deployment,
+        Deployment::FullLeaderDisk | Deployment::StalledLeaderDisk
+    );
     let writes = |cluster: &SimCluster| -> Vec<u64> {
-        cluster
-            .nodes
-            .iter()
-            .map(|node| node.handle.acknowledged_writes())
+        let nodes = cluster.nodes.iter().enumerate();
+        nodes
+            .filter(|(node_index, _)| !has_failed || *node_index != leader)
+            .map(|(_, node)| node.handle.acknowledged_writes())
             .collect()
     };
     let (term, before) = (highest_term(&cluster), writes(&cluster));

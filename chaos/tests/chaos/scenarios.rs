@@ -126,6 +126,15 @@ fn default_timeouts_keep_the_leader_across_regions_and_with_a_slow_disk() {
 }
 
 #[test]
+fn leader_that_cannot_write_hands_over_once() {
+    for deployment in [Deployment::FullLeaderDisk, Deployment::StalledLeaderDisk] {
+        let (elections, writes) = run_deployment(1, deployment).unwrap();
+        println!("{deployment:?}: {elections} elections, {writes} writes");
+        assert!(elections == 1 && writes >= 20, "{deployment:?}");
+    }
+}
+
+#[test]
 fn same_seed_produces_identical_trace() {
     let plan = RunPlan {
         full_trace: true,

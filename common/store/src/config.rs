@@ -50,7 +50,7 @@ pub struct StoreConfig {
     /// Maximum number of commands in one log entry; at least 1. Commands that arrive while an entry
     /// is in flight share the next entry.
     pub max_commands_per_entry: usize,
-    /// Free disk space in bytes below which the leader rejects writes, so that it can still purge
+    /// Free disk space in bytes below which the node rejects writes, so that it can still purge
     /// its log and restart.
     pub reserve_bytes: u64,
     /// Interval between consistency checks. The leader skips the check if there are no new

@@ -7,6 +7,7 @@ pub(crate) mod codec;
 pub(crate) mod encryption;
 pub(crate) mod frame;
 pub(crate) mod fs;
+pub(crate) mod monitor;
 #[cfg(test)]
 mod power_loss;
 pub mod quarantine;

@@ -6,7 +6,6 @@
 
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 
 use jiff::Timestamp;
 
@@ -14,7 +13,6 @@ use crate::disk::fs::{OsDir, StoreDir, free_bytes};
 use crate::disk::wal_disk::WalDisk;
 use crate::disk::{Disk, LogScan};
 use crate::error::OpenError;
-use crate::metrics;
 use crate::version::NewerFormat;
 
 /// File that a later version must create before it changes how the log is framed or where it is
@@ -73,66 +71,6 @@ impl StoreEnv for OsEnv {
 
     fn free_bytes(&self) -> Option<u64> {
         free_bytes(&self.data_dir)
-    }
-}
-
-/// Disk space reserved for purges, votes, snapshots and restarts.
-///
-/// While free space is below the reserve, the node keeps running but accepts no writes or log
-/// entries.
-#[derive(Clone, Debug)]
-pub(crate) struct DiskReserve {
-    env: Arc<dyn StoreEnv>,
-    reserved_bytes: u64,
-    /// Node name, for error messages.
-    node_name: String,
-    /// Whether the last check found the disk full, so that only transitions are logged.
-    full: Arc<AtomicBool>,
-}
-
-impl DiskReserve {
-    pub(crate) fn new(env: Arc<dyn StoreEnv>, reserved_bytes: u64, node_name: String) -> Self {
-        Self {
-            env,
-            reserved_bytes,
-            node_name,
-            full: Arc::default(),
-        }
-    }
-
-    /// Checks that there is enough free space to write.
-    ///
-    /// # Errors
-    /// Returns a user-facing message if the disk is full.
-    pub(crate) fn check(&self) -> Result<(), String> {
-        let free = self.env.free_bytes().unwrap_or(u64::MAX);
-        let full = free < self.reserved_bytes;
-        if self.full.swap(full, Ordering::Relaxed) != full {
-            metrics::set_disk_full(full);
-            if full {
-                tracing::error!(
-                    free,
-                    reserve = self.reserved_bytes,
-                    "the disk is full; rejecting writes until space is freed"
-                );
-            } else {
-                tracing::info!(free, "disk space recovered; accepting writes");
-            }
-        }
-        if full {
-            return Err(format!(
-                "the disk is full on node {}: {} MiB free, {} MiB reserved; free some space on that node",
-                self.node_name,
-                free >> 20,
-                self.reserved_bytes >> 20
-            ));
-        }
-        Ok(())
-    }
-
-    /// Returns the node's wall-clock time.
-    pub(crate) fn now(&self) -> Timestamp {
-        self.env.now()
     }
 }
 

@@ -22,9 +22,10 @@ use crate::cluster::status::{self, StopReason};
 use crate::cluster::timing::{ClusterTiming, TimingRecorder};
 use crate::config::{RaftTimeouts, StoreConfig};
 use crate::disk::encryption::StoreKeys;
+use crate::disk::monitor::{DiskMonitor, DiskState};
 use crate::disk::quarantine;
 use crate::disk::writer::DiskTask;
-use crate::env::{DiskReserve, OsEnv, StoreEnv};
+use crate::env::{OsEnv, StoreEnv};
 use crate::error::{Error, OpenError};
 use crate::metrics;
 use crate::open::{self, OpenedStore};
@@ -39,6 +40,7 @@ use crate::state::command::{
 use crate::watch::{ResourceChange, RevisionUnavailable, Watch, WatchHub};
 
 mod alarm;
+mod disks;
 mod forward;
 mod key_rotation;
 mod leader_placement;
@@ -74,7 +76,7 @@ pub(crate) struct Inner {
     stop_reason: watch::Receiver<StopReason>,
     stop_tx: watch::Sender<StopReason>,
     disk_task: Mutex<Option<DiskTask>>,
-    reserve: DiskReserve,
+    disk: DiskMonitor,
     batcher: ProposalBatcher,
     keys: StoreKeys,
     timeouts: RaftTimeouts,
@@ -148,6 +150,7 @@ impl Store {
             applied,
             peers,
             disk_task,
+            write_progress,
             keys,
             peer_acks,
             snapshots,
@@ -168,6 +171,9 @@ impl Store {
             timeouts,
             contacts: config.peers.clone(),
         };
+        let disk = DiskMonitor::new(env, config.reserve_bytes, config.name.clone());
+        let measuring = disk.clone().run(write_progress, stop_reason.clone());
+        supervisor.spawn_fallible("store-disk-monitor", measuring);
         let stream_broken = Arc::new(Notify::new());
         let monitor = PeerMonitor {
             raft: raft.clone(),
@@ -176,6 +182,7 @@ impl Store {
             lost_leader,
             stream_broken: Arc::clone(&stream_broken),
             timing: Arc::clone(&timing),
+            disk: disk.clone(),
             timeouts,
         };
         supervisor.spawn("store-elections", async move {
@@ -194,8 +201,7 @@ impl Store {
             inconsistent: inconsistent.clone(),
         };
         supervisor.spawn("store-consistency-check", consistency_check.run());
-        let reserve = DiskReserve::new(env, config.reserve_bytes, config.name.clone());
-        let batcher = ProposalBatcher::start(raft.clone(), reserve.clone(), &config, &supervisor);
+        let batcher = ProposalBatcher::start(raft.clone(), disk.clone(), &config, &supervisor);
         let inner = Inner {
             local_id: config.node_id,
             request_timeout: config.request_timeout,
@@ -207,7 +213,7 @@ impl Store {
             stop_reason,
             stop_tx,
             disk_task: Mutex::new(Some(disk_task)),
-            reserve,
+            disk,
             batcher,
             keys,
             timeouts,
@@ -233,7 +239,8 @@ impl Store {
     /// # Errors
     /// - [`Error::Conflict`], [`Error::Rejected`]: nothing was changed, and retrying the same
     ///   proposal will not help.
-    /// - [`Error::Retry`]: nothing was changed because no leader was available in time.
+    /// - [`Error::Retry`]: nothing was changed because no leader was available in time, or because
+    ///   this node or the leader cannot write.
     /// - [`Error::Unknown`]: the write may have been committed, or may still be.
     /// - [`Error::Stopped`]: this node no longer serves requests.
     pub async fn propose(&self, proposal: Proposal) -> Result<Committed, Error> {
@@ -260,9 +267,11 @@ impl Store {
 
     async fn commit(&self, task: Task, key: Option<IdempotencyKey>) -> Result<Committed, Error> {
         self.check_cluster_version(&task)?;
+        // The leader might commit the write, but this node could not apply it and respond.
+        self.inner.check_disk()?;
         let start = std::time::Instant::now();
         let command = LogCommand {
-            time: self.inner.reserve.now(),
+            time: self.inner.disk.now(),
             node: self.inner.local_id,
             task,
             idempotency_key: key,
@@ -290,12 +299,20 @@ impl Store {
     /// Returns a view that includes every write committed before this call (Raft ReadIndex).
     ///
     /// # Errors
-    /// Returns [`Error::Retry`] if no leader confirms the read in time, and [`Error::Stopped`] if
-    /// this node has stopped.
+    /// Returns [`Error::Retry`] if no leader confirms the read in time or this node cannot store the
+    /// entries that it lacks, and [`Error::Stopped`] if this node has stopped.
     pub async fn linearizable(&self) -> Result<View, Error> {
         let deadline = Instant::now() + self.inner.request_timeout;
+        let is_follower = !self.is_leader();
+        if is_follower && matches!(self.inner.disk.latest(), DiskState::Stalled { .. }) {
+            // Raft waits for the disk, so this node may not even know the leader.
+            self.inner.check_disk()?;
+        }
         let read_index = self.inner.read_index(deadline).await;
         let read_index = read_index.inspect_err(|_| metrics::record_read_failure())?;
+        if is_follower && *self.inner.applied.borrow() < read_index {
+            self.inner.check_disk()?;
+        }
         if self.inner.wait_until_applied(read_index, deadline).await {
             Ok(self.view())
         } else {

@@ -64,6 +64,7 @@ pub use cluster::peer::transport::{CallFuture, Messages, PeerTransport, Replies,
 pub use cluster::timing::ClusterTiming;
 pub use config::{InvalidRaftTimeouts, RaftTimeouts, StoreConfig};
 pub use disk::encryption::{StoreKeyError, StoreKeys};
+pub use disk::monitor::DiskState;
 pub use error::{Error, OpenError};
 pub use handle::{KeyRotationError, PeerService, Restore, Store, UnreachableVoter};
 pub use state::View;

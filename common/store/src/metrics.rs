@@ -4,6 +4,8 @@ use std::time::Duration;
 
 use torii_core::Revision;
 
+use crate::disk::monitor::DiskState;
+
 /// Histogram: seconds from proposing a write to applying it on the proposing node.
 pub const COMMIT_DURATION_SECONDS: &str = "torii_store_commit_duration_seconds";
 /// Histogram: seconds for one log write and fsync on the disk thread.
@@ -16,6 +18,10 @@ pub const WATCHERS: &str = "torii_store_watchers";
 pub const INCONSISTENT_NODES: &str = "torii_store_inconsistent_nodes";
 /// Gauge: 1 while the node rejects writes because its disk is full.
 pub const DISK_FULL: &str = "torii_store_disk_full";
+/// Gauge: free bytes in the data directory's file system.
+pub const DISK_FREE_BYTES: &str = "torii_store_disk_free_bytes";
+/// Gauge: age in seconds of the log write in progress, or 0.
+pub const PENDING_WRITE_SECONDS: &str = "torii_store_pending_write_seconds";
 /// Counter: responses in which a follower was missing entries that it had acknowledged.
 pub const FOLLOWER_LOG_REVERSIONS: &str = "torii_store_follower_log_reversions_total";
 /// Gauge, by `peer`: round-trip time to another node in seconds, or NaN while it does not respond.
@@ -46,6 +52,14 @@ pub fn describe() {
     metrics::describe_gauge!(
         DISK_FULL,
         "1 while the node rejects writes because its disk is full, otherwise 0."
+    );
+    metrics::describe_gauge!(
+        DISK_FREE_BYTES,
+        "Free space in the file system of the data directory."
+    );
+    metrics::describe_gauge!(
+        PENDING_WRITE_SECONDS,
+        "Age of the oldest unfinished write to the Raft log, or 0. From 10 s, the node rejects writes."
     );
     metrics::describe_counter!(
         FOLLOWER_LOG_REVERSIONS,
@@ -91,8 +105,12 @@ pub(crate) fn set_inconsistent_nodes(nodes: usize) {
     metrics::gauge!(INCONSISTENT_NODES).set(nodes as f64);
 }
 
-pub(crate) fn set_disk_full(full: bool) {
-    metrics::gauge!(DISK_FULL).set(f64::from(u8::from(full)));
+#[expect(clippy::cast_precision_loss, reason = "a gauge is a float")]
+pub(crate) fn set_disk(state: DiskState, free_bytes: Option<u64>, write_seconds: u64) {
+    let is_full = matches!(state, DiskState::Full { .. });
+    metrics::gauge!(DISK_FULL).set(f64::from(u8::from(is_full)));
+    metrics::gauge!(DISK_FREE_BYTES).set(free_bytes.map_or(f64::NAN, |bytes| bytes as f64));
+    metrics::gauge!(PENDING_WRITE_SECONDS).set(write_seconds as f64);
 }
 
 pub(crate) fn record_log_reversion() {

@@ -19,7 +19,7 @@ use crate::cluster::status::StopReason;
 use crate::config::{RaftTimeouts, StoreConfig};
 use crate::disk::codec;
 use crate::disk::encryption::StoreKeys;
-use crate::disk::writer::{DiskTask, DiskWriter};
+use crate::disk::writer::{DiskTask, DiskWriter, WriteProgress};
 use crate::disk::{Disk, DiskWrite, LogScan, Slot};
 use crate::env::{StoreEnv, run_blocking};
 use crate::error::OpenError;
@@ -53,6 +53,7 @@ pub(crate) struct OpenedStore {
     pub(crate) applied: watch::Receiver<u64>,
     pub(crate) peers: Arc<Peers>,
     pub(crate) disk_task: DiskTask,
+    pub(crate) write_progress: WriteProgress,
     pub(crate) keys: StoreKeys,
     pub(crate) peer_acks: Arc<PeerAcks>,
     pub(crate) snapshots: Arc<SnapshotStore>,
@@ -96,6 +97,7 @@ pub(crate) async fn open(
         DiskWriter::start(Arc::clone(&disk))
             .map_err(|error| OpenError::from_io(&log_path, &error))?
     };
+    let write_progress = writer.progress();
     let node = config.node_id;
     let cache_bytes = if config.is_single() && config.address.is_empty() {
         log::SINGLE_NODE_CACHE_BYTES
@@ -166,6 +168,7 @@ pub(crate) async fn open(
         applied,
         peers,
         disk_task,
+        write_progress,
         keys,
         peer_acks,
         snapshots,

@@ -35,19 +35,29 @@ impl StoreSupervisor {
         name: &'static str,
         task: impl Future<Output = ()> + Send + 'static,
     ) {
+        self.spawn_fallible(name, task.map(Ok));
+    }
+
+    /// Like [`StoreSupervisor::spawn`], for a task that can return a reason to stop the store.
+    pub(crate) fn spawn_fallible(
+        &self,
+        name: &'static str,
+        task: impl Future<Output = Result<(), String>> + Send + 'static,
+    ) {
         let Self { raft, stop_tx } = self.clone();
         let task = async move {
             failpoint::argument(name);
-            task.await;
+            task.await
         };
         // Boxed to avoid moving a large future.
         let task = Box::pin(AssertUnwindSafe(task).catch_unwind());
         tokio::spawn(async move {
             let reason = match task.await {
                 Err(panic) => format!("task {name} panicked: {}", panic_message(&*panic)),
+                Ok(Err(reason)) => reason,
                 // These tasks exit normally when Raft stops, and Raft reports its own reason.
-                Ok(()) if raft.is_initialized().await.is_err() => return,
-                Ok(()) => format!("task {name} exited unexpectedly"),
+                Ok(Ok(())) if raft.is_initialized().await.is_err() => return,
+                Ok(Ok(())) => format!("task {name} exited unexpectedly"),
             };
             stop(&raft, &stop_tx, StopReason::Failed(reason)).await;
         });

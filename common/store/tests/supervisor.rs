@@ -16,6 +16,7 @@ async fn store_stops_and_names_task_on_task_panic() {
     failpoint::is_enabled("any");
     for task in [
         "store-consistency-check",
+        "store-disk-monitor",
         "store-elections",
         "store-group-commit",
         "store-compaction",

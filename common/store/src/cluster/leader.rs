@@ -8,7 +8,7 @@ use openraft::errors::{ClientWriteError, RaftError};
 use serde::{Deserialize, Serialize};
 use tokio::time::timeout;
 
-use crate::env::DiskReserve;
+use crate::disk::monitor::DiskMonitor;
 use crate::error::Error;
 use crate::raft::types::{EncryptedCommand, Payload, Raft};
 use crate::state::command::Committed;
@@ -31,7 +31,7 @@ pub(crate) enum ProposeResult {
     Stopped(String),
     /// The command may have been committed, or may still be.
     Unknown(String),
-    /// Not proposed because the leader's disk is full.
+    /// Not proposed because the leader's disk is full or stalled.
     DiskFull(String),
 }
 
@@ -42,13 +42,13 @@ pub(crate) type ReadIndex = Result<u64, String>;
 /// in order.
 async fn propose(
     raft: &Raft,
-    reserve: &DiskReserve,
+    disk: &DiskMonitor,
     commands: Vec<EncryptedCommand>,
     time_limit: Duration,
 ) -> Vec<ProposeResult> {
     let count = commands.len();
     let for_all = |proposed: ProposeResult| vec![proposed; count];
-    if let Err(reason) = reserve.check() {
+    if let Err(reason) = disk.check() {
         return for_all(ProposeResult::DiskFull(reason));
     }
     let payload = Payload::new(commands);

@@ -71,6 +71,11 @@ impl Membership {
         self.nodes.iter().find(|node| node.id == leader)
     }
 
+    /// Returns the number of voters that form a majority.
+    pub fn quorum(&self) -> usize {
+        self.nodes.iter().filter(|node| node.voter).count() / 2 + 1
+    }
+
     /// Returns the voter with this ID.
     pub(crate) fn voter(&self, id: u64) -> Option<Node> {
         let voter = |node: &&Node| node.voter && node.id == id;

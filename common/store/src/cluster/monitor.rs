@@ -1,11 +1,14 @@
 //! Watches the connections to the other nodes and to the leader.
 //!
-//! Every node pings every other node, which measures the round-trip time and keeps a connection
-//! open for the next election. If the leader refuses the connection, its process has exited, and
-//! the node campaigns without waiting for the election timeout. Such a campaign begins with a
-//! pre-vote, which fails unless a quorum has lost the leader too.
+//! Every node pings every other node, which measures the round-trip time, returns the state of that
+//! node's disk, and keeps a connection open for the next election.
+//!
+//! If the leader refuses the connection, its process has exited, and the node campaigns without
+//! waiting for the election timeout. Such a campaign begins with a pre-vote, which fails unless a
+//! quorum has lost the leader too.
 
 use std::collections::BTreeSet;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -20,9 +23,11 @@ use tokio::time::{Instant, sleep, timeout};
 use crate::cluster::members::{Membership, Node};
 use crate::cluster::peer::client::Peers;
 use crate::cluster::peer::rpc::{PeerRpc, RpcError};
+use crate::cluster::peer::wire;
 use crate::cluster::status::set_lost_leader;
 use crate::cluster::timing::TimingRecorder;
 use crate::config::RaftTimeouts;
+use crate::disk::monitor::DiskMonitor;
 use crate::raft::runtime::random;
 use crate::raft::types::{Peer, Raft, Vote};
 
@@ -42,6 +47,7 @@ pub(crate) struct PeerMonitor {
     /// Notified when a leader's stream to this node breaks.
     pub(crate) stream_broken: Arc<Notify>,
     pub(crate) timing: Arc<TimingRecorder>,
+    pub(crate) disk: DiskMonitor,
     pub(crate) timeouts: RaftTimeouts,
 }
 
@@ -74,7 +80,16 @@ impl PeerMonitor {
                 let is_leader = state.server_state == ServerState::Leader;
                 (*state.vote_ref(), state.vote_last_modified(), is_leader)
             });
-            let Ok((vote, mut contact, is_leader)) = state.await else {
+            let mut state = pin!(state);
+            let state = match timeout(self.timeouts.election() * 2, &mut state).await {
+                Ok(state) => state,
+                Err(_) => {
+                    // Raft waits for the disk, so it neither leads nor learns of a new leader.
+                    set_lost_leader(&self.lost_leader, Some(self.vote()));
+                    state.await
+                }
+            };
+            let Ok((vote, mut contact, is_leader)) = state else {
                 return;
             };
             if is_leader {
@@ -119,8 +134,8 @@ impl PeerMonitor {
         }
     }
 
-    /// Pings a node and records the round-trip time. Returns the node's ID and whether it refuses
-    /// connections.
+    /// Pings a node and records the round-trip time and its disk. Returns the node's ID and whether
+    /// it refuses connections.
     async fn ping(&self, node: Node) -> (u64, bool) {
         let peer = Peer {
             name: node.name.clone(),
@@ -130,15 +145,19 @@ impl PeerMonitor {
             let start = Instant::now();
             let ping = self.peers.call(node.id, &peer, PeerRpc::Ping);
             let result = timeout(self.timeouts.election() * 2, ping).await.ok()?;
-            Some(result.map(|_| start.elapsed()))
+            Some(result.map(|reply| (start.elapsed(), reply)))
         };
         let mut result = ping().await;
         if let Some(Err(RpcError::NoResponse { .. })) = result {
             // The connection broke. Only a new one shows whether the node is gone.
             result = ping().await;
         }
-        let round_trip = result.as_ref().and_then(|result| result.as_ref().ok());
-        self.timing.record_round_trip(&node, round_trip.copied());
+        let response = result.as_ref().and_then(|result| result.as_ref().ok());
+        let round_trip = response.map(|(round_trip, _)| *round_trip);
+        self.timing.record_round_trip(&node, round_trip);
+        let disk = response.and_then(|(_, reply)| wire::decode::<String>(reply).ok());
+        let disk = disk.and_then(|json| serde_json::from_str(&json).ok());
+        self.disk.record_peer(node.id, disk);
         let is_refused = matches!(result, Some(Err(RpcError::NotSent { .. })));
         (node.id, is_refused)
     }

@@ -5,11 +5,14 @@
 //! disk state after a failed fsync is unknown.
 
 use std::io;
-use std::sync::{Arc, Weak};
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock, Weak};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
+use tokio::sync::mpsc::{
+    UnboundedReceiver, UnboundedSender, WeakUnboundedSender, unbounded_channel,
+};
 
 use crate::disk::{Disk, DiskWrite, MAX_WRITE_BYTES};
 use crate::state::command::MAX_COMMAND_BYTES;
@@ -33,6 +36,57 @@ struct Job {
 #[derive(Clone, Debug)]
 pub(crate) struct DiskWriter {
     jobs: UnboundedSender<Job>,
+    /// See [`WritePosition`].
+    position: Arc<AtomicU64>,
+}
+
+/// Observes the disk thread without keeping it alive.
+#[derive(Debug)]
+pub(crate) struct WriteProgress {
+    jobs: WeakUnboundedSender<Job>,
+    position: Arc<AtomicU64>,
+    failed_test: Arc<OnceLock<String>>,
+}
+
+/// Number of times that the disk thread has started or finished a write.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct WritePosition(u64);
+
+impl WritePosition {
+    pub(crate) fn is_writing(self) -> bool {
+        self.0 & 1 == 1
+    }
+}
+
+impl WriteProgress {
+    pub(crate) fn position(&self) -> WritePosition {
+        WritePosition(self.position.load(Ordering::Relaxed))
+    }
+
+    /// Starts a write without changes, which reaches the disk like any other.
+    pub(crate) fn test_disk(&self) {
+        let failed_test = Arc::clone(&self.failed_test);
+        let callback: WriteCallback = Box::new(move |result| {
+            if let Err(error) = result {
+                failed_test.get_or_init(|| format!("failed to write to the disk: {error}"));
+            }
+        });
+        if let Some(jobs) = self.jobs.upgrade() {
+            // The thread exits only when the store stops.
+            let _ = jobs.send(Job {
+                changes: Vec::new(),
+                callback: Some(callback),
+            });
+        }
+    }
+
+    /// Checks that no [test](Self::test_disk) has failed.
+    ///
+    /// # Errors
+    /// Returns the cause of the first failure.
+    pub(crate) fn check_tests(&self) -> Result<(), String> {
+        self.failed_test.get().cloned().map_or(Ok(()), Err)
+    }
 }
 
 /// Thread or task that performs the disk writes.
@@ -77,11 +131,13 @@ impl DiskWriter {
         // No timer or I/O driver is needed, because the runtime only waits for jobs.
         let runtime = tokio::runtime::Builder::new_current_thread().build()?;
         let weak = Arc::downgrade(&disk);
+        let position = Arc::<AtomicU64>::default();
+        let writing = run(disk, queue, Arc::clone(&position));
         let thread = std::thread::Builder::new()
             .name("store-disk".into())
-            .spawn(move || runtime.block_on(run(disk, queue)))?;
+            .spawn(move || runtime.block_on(writing))?;
         let task = Task::Thread(thread);
-        Ok((Self { jobs }, DiskTask { task, disk: weak }))
+        Ok((Self { jobs, position }, DiskTask { task, disk: weak }))
     }
 
     /// Starts a task on the current runtime instead of a thread, for a simulated disk that never
@@ -89,8 +145,18 @@ impl DiskWriter {
     pub(crate) fn start_simulated(disk: Arc<dyn Disk>) -> (Self, DiskTask) {
         let (jobs, queue) = unbounded_channel();
         let weak = Arc::downgrade(&disk);
-        let task = Task::Simulated(tokio::spawn(run(disk, queue)));
-        (Self { jobs }, DiskTask { task, disk: weak })
+        let position = Arc::<AtomicU64>::default();
+        let task = Task::Simulated(tokio::spawn(run(disk, queue, Arc::clone(&position))));
+        (Self { jobs, position }, DiskTask { task, disk: weak })
+    }
+
+    /// Returns an observer of the disk thread.
+    pub(crate) fn progress(&self) -> WriteProgress {
+        WriteProgress {
+            jobs: self.jobs.downgrade(),
+            position: Arc::clone(&self.position),
+            failed_test: Arc::default(),
+        }
     }
 
     /// Writes `changes` and calls `callback` once they are durable. Writes are applied in call
@@ -117,15 +183,17 @@ impl DiskWriter {
     }
 }
 
-async fn run(disk: Arc<dyn Disk>, mut queue: UnboundedReceiver<Job>) {
+async fn run(disk: Arc<dyn Disk>, mut queue: UnboundedReceiver<Job>, position: Arc<AtomicU64>) {
     let mut failed: Option<io::Error> = None;
     while let Some(group) = next_group(&mut queue).await {
         #[cfg(feature = "mutants")]
         let group = maybe_ack_before_sync(group);
+        position.fetch_add(1, Ordering::Relaxed);
         let result = match &failed {
             Some(error) => Err(clone_error(error)),
             None => commit(&*disk, &group.changes).await,
         };
+        position.fetch_add(1, Ordering::Relaxed);
         if let (Err(error), None) = (&result, &failed) {
             tracing::error!(%error, "disk write failed; stopping the store");
             failed = Some(clone_error(error));

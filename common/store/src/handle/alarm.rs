@@ -85,6 +85,9 @@ impl Inner {
         let failing_for = self.peers.failing_for();
         let members = self.members.borrow();
         let voters = members.nodes.iter().filter(|node| node.voter);
+        // A node that cannot write fails requests too, but `Store::disks` has the cause.
+        let voters =
+            voters.filter(|node| self.disk.peer(node.id).is_none_or(|disk| disk.can_write()));
         let failing = voters.filter(|node| {
             let failing_for = failing_for.get(&node.id);
             failing_for.is_some_and(|failing_for| *failing_for >= UNREACHABLE_THRESHOLD)

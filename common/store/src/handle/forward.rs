@@ -33,11 +33,16 @@ impl Inner {
             match proposed {
                 ProposeResult::Done { index, result } => return Ok((index, result)),
                 ProposeResult::Unknown(reason) => return Err(Error::Unknown(reason)),
-                ProposeResult::DiskFull(reason) => return Err(Error::Retry { reason }),
+                ProposeResult::DiskFull(reason) if leader.id == self.local_id => {
+                    return Err(Error::Retry { reason });
+                }
                 ProposeResult::Stopped(reason) if leader.id == self.local_id => {
                     return Err(Error::Stopped(reason));
                 }
-                ProposeResult::NotLeader(reason) | ProposeResult::Stopped(reason) => {
+                // A leader that cannot write is about to hand over.
+                ProposeResult::NotLeader(reason)
+                | ProposeResult::Stopped(reason)
+                | ProposeResult::DiskFull(reason) => {
                     self.wait_before_retry(deadline, &reason).await?
                 }
             }

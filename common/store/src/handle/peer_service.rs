@@ -158,7 +158,8 @@ impl Store {
                     raft.pre_vote(request).await.map_err(|_| stopped())?,
                 ))
             }
-            PeerRpc::Ping => encode(&()),
+            // As JSON, which any version can extend or ignore (decision 022).
+            PeerRpc::Ping => encode(&serde_json::json!(self.inner.disk.measure()).to_string()),
             PeerRpc::ReachableVoters => encode(&self.reachable_voters().await),
             PeerRpc::TransferLeader(payload) => {
                 let Stored::<TransferLeaderRequest<Types>>(request) = decode(&payload)?;
@@ -169,7 +170,7 @@ impl Store {
             }
             PeerRpc::Snapshot { header, data } => {
                 self.check_can_follow()?;
-                self.check_disk_space()?;
+                self.check_can_write()?;
                 let receive = self
                     .inner
                     .snapshot_receiver
@@ -206,7 +207,7 @@ impl Store {
         let Stored::<AppendEntriesRequest<Types>>(request) = decode(payload)?;
         self.check_can_follow()?;
         if !request.entries.is_empty() {
-            self.check_disk_space()?;
+            self.check_can_write()?;
         }
         Ok(request)
     }
@@ -247,10 +248,10 @@ impl Store {
         reachable.into_keys().chain([inner.local_id]).collect()
     }
 
-    /// Checks that there is disk space for a leader's entries. A node with a full disk still
-    /// accepts heartbeats, and catches up once space is freed.
-    fn check_disk_space(&self) -> Result<(), Status> {
-        let checked = self.inner.reserve.check();
+    /// Checks that the disk can take a leader's entries. Otherwise the node still accepts
+    /// heartbeats, and catches up once its disk recovers.
+    fn check_can_write(&self) -> Result<(), Status> {
+        let checked = self.inner.disk.check();
         checked.map_err(|reason| rejected(&reason))
     }
 

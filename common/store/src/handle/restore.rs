@@ -72,7 +72,7 @@ impl Store {
     /// # Errors
     /// See [`Store::propose`]. Returns [`Error::Rejected`] if the backup is not fully staged.
     pub async fn restore(&self, restore: Restore) -> Result<Committed, Error> {
-        let now: Timestamp = self.inner.reserve.now();
+        let now: Timestamp = self.inner.disk.now();
         let previous_epoch = self.linearizable().await?.epoch().max(restore.epoch);
         let epoch = u64::try_from(now.as_second()).unwrap_or_default();
         let step = RestoreStep::Install {

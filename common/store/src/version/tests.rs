@@ -28,7 +28,7 @@ use crate::{
 
 const CRATE_DIR: &str = env!("CARGO_MANIFEST_DIR");
 /// Types that are encoded as JSON.
-const SELF_DESCRIBING: [&str; 3] = ["Header", "JsonResource", "Member"];
+const SELF_DESCRIBING: [&str; 4] = ["DiskState", "Header", "JsonResource", "Member"];
 
 fn trace<T: DeserializeOwned>(tracer: &mut Tracer) -> Format {
     tracer.trace_type::<T>(&Samples::new()).unwrap().0

@@ -180,11 +180,7 @@ impl Nemesis<'_> {
         })
         .await
         .unwrap();
-        // A leader with a full disk rejects writes. If the node is a follower, the others continue
-        // without it.
-        if self.deployment.leader().await.unwrap() != node {
-            self.clients.wait_for_writes(PROGRESS_WRITES).await;
-        }
+        self.clients.wait_for_writes(PROGRESS_WRITES).await;
         server.check().await.unwrap();
         disk.free();
         self.start(node).await;

@@ -11,7 +11,7 @@ use tokio::time::{Instant, sleep_until, timeout};
 
 use crate::cluster::leader::{ProposeResult, commit_timed_out, propose};
 use crate::config::StoreConfig;
-use crate::env::DiskReserve;
+use crate::disk::monitor::DiskMonitor;
 use crate::raft::types::{EncryptedCommand, Raft};
 use crate::supervisor::StoreSupervisor;
 
@@ -43,14 +43,14 @@ impl ProposalBatcher {
     /// unknown outcome.
     pub(crate) fn start(
         raft: Raft,
-        reserve: DiskReserve,
+        disk: DiskMonitor,
         config: &StoreConfig,
         supervisor: &StoreSupervisor,
     ) -> Self {
         let time_limit = config.request_timeout;
         let (batcher, task) = Self::with_proposer(config.max_commands_per_entry, move |commands| {
-            let (raft, reserve) = (raft.clone(), reserve.clone());
-            async move { propose(&raft, &reserve, commands, time_limit).await }
+            let (raft, disk) = (raft.clone(), disk.clone());
+            async move { propose(&raft, &disk, commands, time_limit).await }
         });
         supervisor.spawn("store-group-commit", task);
         batcher

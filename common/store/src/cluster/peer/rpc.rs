@@ -35,7 +35,7 @@ pub enum PeerRpc {
     Digest(Bytes),
     /// Asks whether the peer would vote for the sender.
     PreVote(Bytes),
-    /// Checks that the peer is reachable.
+    /// Checks that the peer is reachable, and asks for the state of its disk.
     Ping,
     /// Asks which voters the peer can reach.
     ReachableVoters,

@@ -22,6 +22,11 @@ impl LogReader {
         let tail = lock(&self.tail);
         (tail.vote.unwrap_or_else(|| Vote::new(0, 0)), tail.last)
     }
+
+    /// Returns the first index that is not yet durable.
+    pub(crate) fn synced_entries(&self) -> u64 {
+        lock(&self.tail).durable
+    }
 }
 
 #[cfg(feature = "simulation")]
