@@ -44,7 +44,8 @@ pub struct MemberInfo {
     pub leader: bool,
     /// Whether the node responded.
     pub reachable: bool,
-    /// Number of log entries that the node has yet to apply, or `None` if it is unreachable.
+    /// Number of log entries that the node has yet to sync to its disk and apply, or `None` if it is
+    /// unreachable.
     pub lag: Option<u64>,
     /// Round-trip time from the responding node in milliseconds, if it has been measured.
     #[serde(default, skip_serializing_if = "Option::is_none")]

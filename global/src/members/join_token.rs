@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
-use std::time::Duration;
 
 use futures::future::join_all;
 
@@ -31,7 +30,7 @@ impl Members {
     /// Lists all members with their current replication progress.
     pub(super) async fn list(&self) -> MemberList {
         let membership = self.membership();
-        let local_applied = self.store.wait_for_applied(0, Duration::ZERO).await;
+        let local_applied = self.store.durable_entries();
         let local_id = membership.local_id;
         let queries = membership.nodes.iter().map(|node| async move {
             if node.id == local_id {

@@ -12,7 +12,7 @@ use tokio::time::timeout;
 
 use torii_auth::token;
 use torii_runtime::clock;
-use torii_store::{AdminOperation, Member, Membership, Node, Outcome, Proposal};
+use torii_store::{AdminOperation, DiskState, Member, Membership, Node, Outcome, Proposal};
 
 use super::api_types::{LEADER_KIND, NODE_KIND};
 use super::credentials::{self, JoinTokenState};
@@ -271,14 +271,16 @@ impl Members {
     async fn remove(&self, name: &str) -> Result<(), MembershipError> {
         let _guard = self.change_lock.lock().await;
         let membership = self.membership();
-        let reachable = self.reachable_members(&membership).await;
-        let removal = plan::plan_removal(&membership, &reachable, name)?;
+        let mut available = self.reachable_members(&membership).await;
+        let disks = self.store.disks();
+        available.retain(|id| disks.get(id).is_none_or(DiskState::can_write));
+        let removal = plan::plan_removal(&membership, &available, name)?;
         if let Some(voters) = removal.voters {
             if !voters.contains(&membership.local_id) {
                 let target = membership
                     .nodes
                     .iter()
-                    .find(|node| voters.contains(&node.id) && reachable.contains(&node.id));
+                    .find(|node| voters.contains(&node.id) && available.contains(&node.id));
                 let target = target.ok_or_else(|| {
                     MembershipError::Unavailable(
                         "no reachable voter can take over leadership".to_owned(),
@@ -326,6 +328,13 @@ impl Members {
                 target.name
             )));
         }
+        let disk = self.store.disks().remove(&target.id);
+        if let Some(disk) = disk.filter(|disk| !disk.can_write()) {
+            return Err(MembershipError::Conflict(format!(
+                "cannot transfer leadership to {}: the node {disk}",
+                target.name
+            )));
+        }
         Ok(self.store.transfer_leader(target.id).await?)
     }
 
@@ -343,7 +352,8 @@ impl Members {
         self.query_applied(node).await.is_some()
     }
 
-    /// Returns the number of log entries that `node` has applied, or `None` if it does not respond.
+    /// Returns the number of log entries that `node` has applied and synced, or `None` if it does
+    /// not respond.
     pub(super) async fn query_applied(&self, node: &Member) -> Option<u64> {
         let rpc = MemberRequest::Applied {
             entries: 0,

@@ -112,14 +112,15 @@ pub(super) struct Removal {
     pub(super) learners: BTreeSet<u64>,
 }
 
-/// Plans the removal of a member. `reachable` holds the IDs of the members that respond.
+/// Plans the removal of a member. `available` holds the IDs of the members that respond and can
+/// write.
 ///
 /// # Errors
 /// Returns [`MembershipError::NotFound`] for an unknown name, and [`MembershipError::Conflict`] if
 /// the remaining voters would have no quorum.
 pub(super) fn plan_removal(
     membership: &Membership,
-    reachable: &BTreeSet<u64>,
+    available: &BTreeSet<u64>,
     name: &str,
 ) -> Result<Removal, MembershipError> {
     let (removed, remaining): (Vec<&Node>, Vec<&Node>) =
@@ -144,19 +145,19 @@ pub(super) fn plan_removal(
             "cannot remove {name}: it is the only voter in the cluster. Stop it instead"
         )));
     }
-    let (needed, unreachable): (usize, Vec<&str>) = (
+    let (needed, unavailable): (usize, Vec<&str>) = (
         voters.len() / 2 + 1,
         voters
             .iter()
-            .filter(|node| !reachable.contains(&node.id))
+            .filter(|node| !available.contains(&node.id))
             .map(|node| node.name.as_str())
             .collect(),
     );
-    if voters.len() - unreachable.len() < needed {
+    if voters.len() - unavailable.len() < needed {
         return Err(MembershipError::Conflict(format!(
-            "removing {name} would lose quorum: of the {} remaining voters, {needed} must be reachable. Remove or replace the unreachable nodes first: {}",
+            "removing {name} would lose quorum: of the {} remaining voters, {needed} must be reachable and able to write. Repair, remove or replace these nodes first: {}",
             voters.len(),
-            unreachable.join(", ")
+            unavailable.join(", ")
         )));
     }
     Ok(Removal {
@@ -371,7 +372,7 @@ mod tests {
         let error = plan_removal(&membership, &without_c, "b").unwrap_err();
         assert!(matches!(error, MembershipError::Conflict(_)), "{error}");
         assert!(
-            error.to_string().contains("unreachable nodes first: c"),
+            error.to_string().contains("these nodes first: c"),
             "{error}"
         );
         assert!(matches!(

@@ -24,8 +24,8 @@ const RETRY_DELAY: Duration = Duration::from_millis(100);
 /// A membership request between nodes. Does not implement `Debug` because it may contain a token.
 #[derive(Clone, Serialize, Deserialize)]
 pub(super) enum MemberRequest {
-    /// Asks any node how many log entries it has applied. The node responds once it has applied
-    /// `entries`, or after `max_wait`.
+    /// Asks any node how many log entries it has applied and synced to its disk. The node responds
+    /// once it has applied `entries`, or after `max_wait`.
     Applied {
         entries: u64,
         #[serde(rename = "patience")]
@@ -226,8 +226,8 @@ impl Members {
             _ if !self.authorizer.is_authorized(caller) => Err(not_a_member(&caller.name)),
             MemberRequest::Applied { entries, max_wait } => {
                 let max_wait = (*max_wait).min(CHANGE_TIMEOUT);
-                let applied = self.store.wait_for_applied(*entries, max_wait).await;
-                Ok(MemberResponse::Applied(applied))
+                self.store.wait_for_applied(*entries, max_wait).await;
+                Ok(MemberResponse::Applied(self.store.durable_entries()))
             }
             MemberRequest::Version => Ok(MemberResponse::Version(
                 ClusterVersion::supported().number(),
