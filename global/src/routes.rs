@@ -17,7 +17,7 @@ use tokio::time::timeout;
 
 use torii_api::admin::blocked::blocked_problem;
 use torii_api::admin::expiry::{self, CredentialKind, ExpiringCredential};
-use torii_api::admin::problems;
+use torii_api::admin::{last_backup, problems};
 use torii_api::inspect::{self, InsightSnapshot};
 use torii_api::rest_certificate;
 use torii_api::{AuthenticatedRequest, Problem, Routes, UrlPath, inspect::proxy_query};
@@ -44,7 +44,7 @@ use crate::restore;
 use crate::status::gossip::SharedStatus;
 use crate::status::out_of_scope;
 use crate::status::propagation::propagation_status;
-use crate::status::raft::{raft_timing, read_problem};
+use crate::status::raft::{disk_problems, failure_tolerance, node_disk, raft_timing, read_problem};
 use crate::status::unserved::UnservedCache;
 use crate::zones;
 
@@ -277,21 +277,6 @@ impl InsightSnapshot for GlobalRouteState {
 }
 
 impl GlobalRouteState {
-    /// Returns the problems of the cluster's nodes. They are always part of the status, so that
-    /// monitoring picks them up.
-    async fn node_problems(&self) -> Vec<document::ReportedProblem> {
-        let (inconsistent, unreachable, reads) = tokio::join!(
-            self.store.inconsistent_nodes(),
-            self.store.unreachable_voters(),
-            read_problem(&self.store)
-        );
-        // A missing leader is reported once, through the consistency check.
-        let reads = reads.filter(|_| inconsistent.is_ok());
-        let mut problems = to_node_problems(inconsistent, &unreachable.unwrap_or_default());
-        problems.extend(reads);
-        problems
-    }
-
     /// Collects the expiring credentials of the caller, the cluster, the zones and the meshes.
     fn expiring_credentials(
         &self,
@@ -336,13 +321,29 @@ impl GlobalRouteState {
     }
 
     async fn status(&self, caller_token: Option<ExpiringCredential>) -> Status {
-        self.evaluate(caller_token, self.node_problems().await)
+        let (inconsistent, unreachable, reads) = tokio::join!(
+            self.store.inconsistent_nodes(),
+            self.store.unreachable_voters(),
+            read_problem(&self.store)
+        );
+        // A missing leader is reported once, through the consistency check.
+        let reads = reads.filter(|_| inconsistent.is_ok());
+        let unreachable = unreachable.as_deref().ok();
+        let mut problems = to_node_problems(inconsistent, unreachable.unwrap_or_default());
+        problems.extend(reads);
+        let mut status = self.evaluate(caller_token, problems);
+        if let Some(raft) = &mut status.raft {
+            let tolerance = unreachable.map(|voters| failure_tolerance(&status.nodes, voters));
+            raft.failure_tolerance = Some(tolerance.unwrap_or(0));
+        }
+        status
     }
 
     /// Updates the problem gauges. They omit what only the leader knows, so that a scrape never
     /// waits for another node.
     pub(crate) fn record_metrics(&self) {
         problems::record_metrics(&self.evaluate(None, Vec::new()));
+        last_backup::record_metric(&self.store.view());
     }
 
     fn evaluate(
@@ -355,6 +356,7 @@ impl GlobalRouteState {
         warnings.extend(self.audit_log.warning());
         warnings.extend(ca_state::rotation_warning(&view));
         let members = self.store.members().borrow().clone();
+        let disks = self.store.disks();
         let nodes = members
             .nodes
             .iter()
@@ -368,6 +370,7 @@ impl GlobalRouteState {
                 } else {
                     self.shared.is_peer_connected(&node.name)
                 },
+                disk: node_disk(disks.get(&node.id)),
                 version: self.shared.node_versions(&node.name).0,
                 max_cluster_version: self.shared.node_versions(&node.name).1,
             })
@@ -383,6 +386,7 @@ impl GlobalRouteState {
             clock::now(),
         );
         problems.extend(node_problems);
+        problems.extend(disk_problems(&members, &disks));
         problems.extend(problems::template_warnings(&view));
         problems.extend(out_of_scope::problems(&view));
         problems.extend(zones::withheld_secret_problems(&view));

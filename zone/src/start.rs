@@ -209,6 +209,7 @@ pub async fn run(
         .with_audit_log(components.audit_log.clone())
         .with_providers(oidc_providers.list())
         .watching(route_state.inventory.changes())
+        .watching(store.disk())
         .watching(route_state.queries.engine.status())
         .watching(route_state.kds_status.subscribe());
     let routers = ZoneRouters {

@@ -2,7 +2,7 @@
 
 use torii_api_types::gateway_api::GatewayInZone;
 use torii_api_types::status::{
-    ProxyState, ReportedNode, ReportedProxyType, ReportedZone, Status, product_version,
+    NodeDisk, ProxyState, ReportedNode, ReportedProxyType, ReportedZone, Status, product_version,
 };
 use torii_resource::gateway_api::status::ApiConditionStatus;
 
@@ -49,7 +49,10 @@ fn or_unknown(text: &str) -> &str {
 }
 
 fn render_nodes(nodes: &[ReportedNode], color: bool) -> String {
-    let mut table = TextTable::new(&["NODE", "ADDRESS", "ROLE", "REACHABLE", "VERSION"], color);
+    let mut table = TextTable::new(
+        &["NODE", "ADDRESS", "ROLE", "REACHABLE", "DISK", "VERSION"],
+        color,
+    );
     let mut nodes: Vec<&ReportedNode> = nodes.iter().collect();
     nodes.sort_by(|a, b| a.name.cmp(&b.name));
     for node in nodes {
@@ -63,11 +66,19 @@ fn render_nodes(nodes: &[ReportedNode], color: bool) -> String {
             Some(false) => ("no", Some(TextStyle::Bad)),
             None => UNKNOWN,
         };
+        let disk = match node.disk {
+            NodeDisk::Unknown => UNKNOWN,
+            NodeDisk::Healthy => ("healthy", Some(TextStyle::Good)),
+            NodeDisk::Low => ("low", Some(TextStyle::Warning)),
+            NodeDisk::Full => ("full", Some(TextStyle::Bad)),
+            NodeDisk::Stalled => ("stalled", Some(TextStyle::Bad)),
+        };
         table.row([
             (node.name.as_str(), None),
             (&node.address, None),
             (role, None),
             reachable,
+            disk,
             (or_unknown(&node.version), None),
         ]);
     }
@@ -84,7 +95,8 @@ fn render_raft(status: &Status) -> Option<String> {
         .collect();
     let commit = raft.commit_latency_ms.map(|millis| format!("{millis} ms"));
     Some(format!(
-        "round-trip time: {}; commit latency: {}; elections: {}\n",
+        "quorum: {}\nround-trip time: {}; commit latency: {}; elections: {}\n",
+        or_unknown(&raft.describe_failure_tolerance().unwrap_or_default()),
         or_unknown(&round_trips.join(", ")),
         or_unknown(&commit.unwrap_or_default()),
         raft.elections

@@ -24,7 +24,7 @@ use crate::{is_default, known_or_default};
 pub use code::ProblemCode;
 pub use evaluate::proxy_problems;
 pub use problem::{ProblemCategory, ReportedProblem, Severity, original_key, wire_name};
-pub use raft::RaftTiming;
+pub use raft::{NodeDisk, RaftTiming};
 pub use scope::ResourceScope;
 pub use skew::product_version;
 pub use sync_state::{at_revision, is_in_sync};
@@ -53,7 +53,7 @@ pub struct Status {
     pub revision: u64,
     /// Raft members of the responding control plane's store.
     pub nodes: Vec<ReportedNode>,
-    /// Round-trip times, commit latency and elections. Absent on a zone.
+    /// Failure tolerance, round-trip times, commit latency and elections. Absent on a zone.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub raft: Option<RaftTiming>,
     /// All known zones: those that are connected and those that have a Zone resource.
@@ -165,6 +165,9 @@ pub struct ReportedNode {
     pub leader: bool,
     /// Whether the responding node can reach it. `None` if unknown.
     pub reachable: Option<bool>,
+    /// Whether its disk accepts writes.
+    #[serde(default, deserialize_with = "known_or_default")]
+    pub disk: NodeDisk,
     /// Torii version. Empty if unknown.
     #[serde(default)]
     pub version: String,

@@ -6,5 +6,6 @@ pub mod audit;
 pub mod blocked;
 pub mod expiry;
 pub(crate) mod index;
+pub mod last_backup;
 pub mod maintenance;
 pub mod problems;

@@ -1,10 +1,14 @@
-//! Reports how Raft performs on this node.
+//! Reports how Raft performs on this node, which nodes can write, and how many more may fail.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use tokio::time::timeout;
-use torii_api_types::status::{ProblemCode, RaftTiming, ReportedProblem, Severity};
-use torii_store::Store;
+use torii_api::admin::problems::disk_problem;
+use torii_api_types::status::{
+    NodeDisk, ProblemCode, RaftTiming, ReportedNode, ReportedProblem, Severity,
+};
+use torii_store::{DiskState, Membership, Store, UnreachableVoter};
 
 /// Returns the node's Raft settings and measurements.
 pub(crate) fn raft_timing(store: &Store) -> RaftTiming {
@@ -21,12 +25,64 @@ pub(crate) fn raft_timing(store: &Store) -> RaftTiming {
         round_trip_ms: round_trips.collect(),
         commit_latency_ms: timing.commit_latency.map(millis),
         elections: timing.elections,
+        failure_tolerance: None,
     }
+}
+
+/// Converts a node's entry of [`Store::disks`].
+pub(crate) fn node_disk(disk: Option<&DiskState>) -> NodeDisk {
+    match disk {
+        None => NodeDisk::Unknown,
+        Some(DiskState::Healthy) => NodeDisk::Healthy,
+        Some(DiskState::Low { .. }) => NodeDisk::Low,
+        Some(DiskState::Full { .. }) => NodeDisk::Full,
+        Some(DiskState::Stalled { .. }) => NodeDisk::Stalled,
+    }
+}
+
+/// Returns the problem of each member's disk, and an error if these disks cost the quorum.
+pub(crate) fn disk_problems(
+    members: &Membership,
+    disks: &BTreeMap<u64, DiskState>,
+) -> Vec<ReportedProblem> {
+    let problems = members.nodes.iter().filter_map(|node| {
+        Some(ReportedProblem {
+            subject: format!("node {}", node.name),
+            ..disk_problem(*disks.get(&node.id)?)?
+        })
+    });
+    let voters = members.nodes.iter().filter(|node| node.voter);
+    let responding: Vec<&DiskState> = voters.filter_map(|node| disks.get(&node.id)).collect();
+    let writable = responding.iter().filter(|disk| disk.can_write()).count();
+    let quorum = members.quorum();
+    // If too few nodes respond, there is no leader, which is reported instead.
+    let unavailable = (writable < quorum && responding.len() >= quorum).then(|| ReportedProblem {
+        severity: Severity::Error,
+        code: ProblemCode::WritesUnavailable,
+        reason: format!(
+            "writes are unavailable: {writable} of the voters can write, and a quorum needs {quorum}"
+        ),
+        ..ReportedProblem::default()
+    });
+    unavailable.into_iter().chain(problems).collect()
+}
+
+/// Returns how many more voters may fail before writes stop. `unreachable` is the leader's view.
+/// Only a voter that is known to store entries counts.
+pub(crate) fn failure_tolerance(nodes: &[ReportedNode], unreachable: &[UnreachableVoter]) -> usize {
+    let voters = || nodes.iter().filter(|node| node.voter);
+    let working = voters().filter(|node| {
+        matches!(node.disk, NodeDisk::Healthy | NodeDisk::Low)
+            && unreachable.iter().all(|voter| voter.name != node.name)
+    });
+    working.count().saturating_sub(voters().count() / 2 + 1)
 }
 
 /// Tries a linearizable read, and returns an error if it fails although there is a leader.
 pub(crate) async fn read_problem(store: &Store) -> Option<ReportedProblem> {
     store.members().borrow().leader?;
+    // Otherwise the disk is the cause, and has its own problem.
+    store.disk().borrow().can_write().then_some(())?;
     let time_limit = store.timing().timeouts.election();
     let cause = match timeout(time_limit, store.linearizable()).await {
         Ok(result) => result.err()?.to_string(),
@@ -40,4 +96,59 @@ pub(crate) async fn read_problem(store: &Store) -> Option<ReportedProblem> {
         ),
         ..ReportedProblem::default()
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use torii_store::Node;
+
+    use super::*;
+
+    #[test]
+    fn only_voters_that_store_entries_count_toward_failure_tolerance() {
+        use NodeDisk::{Full, Healthy, Low, Stalled, Unknown};
+        let tolerance = |disks: &[NodeDisk], unreachable: &[UnreachableVoter]| {
+            let nodes = disks.iter().enumerate().map(|(index, disk)| ReportedNode {
+                name: index.to_string(),
+                voter: index < 5,
+                disk: *disk,
+                ..ReportedNode::default()
+            });
+            failure_tolerance(&Vec::from_iter(nodes), unreachable)
+        };
+        let unreachable = UnreachableVoter {
+            name: "1".to_owned(),
+            address: String::new(),
+        };
+        assert_eq!(tolerance(&[Healthy], &[]), 0);
+        assert_eq!(tolerance(&[Low; 6], &[]), 2);
+        assert_eq!(tolerance(&[Healthy; 5], &[unreachable]), 1);
+        for failed in [Full, Stalled, Unknown] {
+            assert_eq!(tolerance(&[Healthy, Low, failed], &[]), 0);
+        }
+    }
+
+    #[test]
+    fn stalled_disks_are_named_with_their_age_and_can_cost_the_quorum() {
+        let node = |id: u64| Node {
+            id,
+            name: id.to_string(),
+            address: String::new(),
+            voter: true,
+        };
+        let members = Membership {
+            nodes: (0..3).map(node).collect(),
+            ..Membership::default()
+        };
+        let (healthy, stalled) = (DiskState::Healthy, DiskState::Stalled { seconds: 80 });
+        let problems = |disks: [DiskState; 3]| {
+            let problems = disk_problems(&members, &(0..).zip(disks).collect());
+            assert!(problems.iter().all(ReportedProblem::is_error));
+            Vec::from_iter(problems.iter().map(ToString::to_string))
+        };
+        let one = problems([healthy, stalled, healthy]);
+        assert!(one.len() == 1 && one[0].starts_with("node 1: ") && one[0].contains("80 s"));
+        let two = problems([healthy, stalled, stalled]);
+        assert!(two.len() == 3 && two[0].starts_with("writes are unavailable"));
+    }
 }

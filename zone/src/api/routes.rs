@@ -37,6 +37,7 @@ use crate::failover::replication::ReplicationTracker;
 use crate::failover::standby;
 use crate::gateway_api::GatewayApiStatus;
 use crate::kds_client::{KdsClientStatus, accept_global};
+use crate::problem::disk_problem;
 use crate::proxies::inventory::ProxyInventory;
 use crate::proxies::name_conflicts::NameConflicts;
 
@@ -265,6 +266,10 @@ impl ZoneRouteState {
         let kds_status = self.kds_status.borrow().clone();
         problems.extend(kds_status.problems(&self.queries.zone));
         problems.extend(self.name_conflicts.problems());
+        problems.extend(disk_problem(
+            &self.queries.zone,
+            *self.store.disk().borrow(),
+        ));
         let (cluster_id, epoch, revision) = progress
             .checkpoint
             .map(|checkpoint| {

@@ -126,6 +126,14 @@ problem_codes! {
         NoLeader,
         /// Linearizable reads fail.
         ReadsUnavailable,
+        /// Too few voters can write to their disks.
+        WritesUnavailable,
+        /// A store's disk is close to its reserve.
+        DiskLow,
+        /// A store's disk has only its reserve left, so the store accepts no writes.
+        DiskFull,
+        /// A write to a store's disk does not finish.
+        DiskStalled,
         /// The network between global nodes is too slow for their heartbeats.
         SlowNetwork,
         /// The versions of two components are not supported together.

@@ -1,4 +1,5 @@
-//! The network between the global nodes, and whether it is too slow for their settings.
+//! The disks of the global nodes, the network between them, and whether it is too slow for their
+//! settings.
 
 use std::collections::BTreeMap;
 
@@ -6,6 +7,23 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use super::{ProblemCode, ReportedProblem, Severity};
+
+/// Whether a global node can write to its disk. A problem gives the details.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "lowercase")]
+pub enum NodeDisk {
+    /// The node does not respond.
+    #[default]
+    Unknown,
+    /// Writes finish, and there is enough free space.
+    Healthy,
+    /// The node can write, but its free space is close to the reserve.
+    Low,
+    /// The node cannot write, because only the reserve is left.
+    Full,
+    /// The node cannot write, because a write does not finish.
+    Stalled,
+}
 
 /// The Raft settings of the responding global node, and what it has measured.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -21,9 +39,21 @@ pub struct RaftTiming {
     pub commit_latency_ms: Option<u64>,
     /// Number of leaders that this node has seen elected since it started.
     pub elections: u64,
+    /// Number of further voters that may fail before writes stop. A voter has failed if it is
+    /// unreachable or cannot write.
+    pub failure_tolerance: Option<usize>,
 }
 
 impl RaftTiming {
+    /// Returns the failure tolerance as text, such as `1 more node may fail`.
+    pub fn describe_failure_tolerance(&self) -> Option<String> {
+        Some(match self.failure_tolerance? {
+            0 => "no more nodes may fail".to_owned(),
+            1 => "1 more node may fail".to_owned(),
+            nodes => format!("{nodes} more nodes may fail"),
+        })
+    }
+
     /// Lists the nodes whose round-trip time leaves heartbeats less than a fifth of their interval
     /// to spare. A heartbeat that takes longer than the interval is lost, and reads depend on it.
     pub(super) fn problems(&self, local: &str) -> Vec<ReportedProblem> {

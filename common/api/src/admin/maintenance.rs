@@ -13,9 +13,10 @@ pub use torii_api_types::maintenance::StoreKeyList;
 use torii_api_types::parameters::{ConsistencyParameter, RevisionParameter};
 use torii_audit::{EventKind, note};
 use torii_auth::Action;
-use torii_resource::Revision;
+use torii_resource::{Mode, Revision};
 use torii_store::{Outcome, backup};
 
+use super::last_backup;
 use crate::authn::reauth::wait_until_invalid;
 use crate::authn::request::AuthenticatedRequest;
 use crate::resources::read::{requested_view, with_revision};
@@ -40,8 +41,18 @@ pub(crate) async fn snapshot(request: AuthenticatedRequest) -> Result<Response, 
     request.require(Action::ManageStore)?;
     let view = requested_view(&request).await?;
     let revision = view.revision();
-    let write =
-        move |output: &mut dyn io::Write| backup::write_view(output, &view, jiff::Timestamp::now());
+    // A backup of a past revision lacks the latest changes.
+    let is_recorded = *request.api.mode == Mode::Global && request.parameter("revision").is_none();
+    let store = is_recorded.then(|| request.api.store.clone());
+    let write = move |output: &mut dyn io::Write| {
+        let time = jiff::Timestamp::now();
+        backup::write_view(&mut *output, &view, time)?;
+        output.flush()?;
+        if let Some(store) = store {
+            tokio::spawn(last_backup::record(store, time));
+        }
+        Ok(())
+    };
     Ok(stream_backup(&request, revision, write))
 }
 

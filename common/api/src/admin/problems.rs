@@ -1,10 +1,12 @@
 //! The parts of the status evaluation that both control planes share: the resources that gateways
-//! must serve, settings without effect, and the metric.
+//! must serve, settings without effect, the disk, and the metric.
 
-use torii_api_types::status::{ProblemCategory, ReportedProblem, ResourceScope, Severity, Status};
+use torii_api_types::status::{
+    ProblemCategory, ProblemCode, ReportedProblem, ResourceScope, Severity, Status,
+};
 use torii_resource::kinds::{MeshGateway, ProxyTemplate};
 use torii_resource::{Kind as _, Resource, registry};
-use torii_store::View;
+use torii_store::{DiskState, View};
 
 /// Gauge with the number of problems in `torii status`.
 pub const METRIC: &str = "torii_problems";
@@ -40,6 +42,22 @@ pub fn template_warnings(view: &View) -> Vec<ReportedProblem> {
         );
     }
     problems
+}
+
+/// Returns the problem of a store's disk, if it has one. The caller adds the node or zone.
+pub fn disk_problem(disk: DiskState) -> Option<ReportedProblem> {
+    let (severity, code) = match disk {
+        DiskState::Healthy => return None,
+        DiskState::Low { .. } => (Severity::Warning, ProblemCode::DiskLow),
+        DiskState::Full { .. } => (Severity::Error, ProblemCode::DiskFull),
+        DiskState::Stalled { .. } => (Severity::Error, ProblemCode::DiskStalled),
+    };
+    Some(ReportedProblem {
+        severity,
+        code,
+        reason: disk.to_string(),
+        ..ReportedProblem::default()
+    })
 }
 
 /// Sets [`METRIC`] from an evaluated status.

@@ -168,6 +168,12 @@ async fn backup_is_complete_and_unaffected_by_key_rotation() {
     let before = backup().await;
     assert_eq!(before.header.revision.0, fixture.revision());
     let stored = fixture.api.store.view();
+    torii_testing::eventually("the time of the backup is stored", async || {
+        let view = fixture.api.store.view();
+        let time = before.header.time.as_second().to_string();
+        (view.metadata_value("last-backup")? == time.as_bytes()).then_some(())
+    })
+    .await;
     assert!(
         before
             .resources

@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 
 use maud::{Markup, html};
-use torii_api_types::status::{ProxyState, Status};
+use torii_api_types::status::{NodeDisk, ProxyState, RaftTiming, Status};
 use torii_api_types::traffic::TrafficReport;
 
 use crate::page::{ConsolePage, PageRequest, PageResult};
@@ -135,16 +135,22 @@ fn members(status: &Status) -> Markup {
                         @if node.name == status.name { "this node" }
                         @else if let Some(millis) = round_trip(&node.name) { (millis) " ms away" }
                     }
-                    td.number { (badge(match node.reachable {
-                        Some(true) => (Tone::Good, "Reachable"),
-                        Some(false) => (Tone::Bad, "Unreachable"),
-                        None => (Tone::Unknown, "Unknown"),
+                    td.number { (badge(match (node.reachable, node.disk) {
+                        (Some(false), _) => (Tone::Bad, "Unreachable"),
+                        (_, NodeDisk::Full) => (Tone::Bad, "Disk full"),
+                        (_, NodeDisk::Stalled) => (Tone::Bad, "Disk stalled"),
+                        (_, NodeDisk::Low) => (Tone::Warn, "Disk low"),
+                        (Some(true), NodeDisk::Healthy) => (Tone::Good, "Reachable"),
+                        (None, _) | (_, NodeDisk::Unknown) => (Tone::Unknown, "Unknown"),
                     })) }
                 }
             }
         } }
     };
-    html! { @if !status.nodes.is_empty() { (card("Raft members", &html! { span.muted { "Torii " (status.version) } }, &table)) } }
+    let raft = status.raft.as_ref().filter(|_| status.nodes.len() > 1);
+    let tolerance = raft.and_then(RaftTiming::describe_failure_tolerance);
+    let aside = html! { span.muted { @if let Some(tolerance) = tolerance { (tolerance) ", " } "Torii " (status.version) } };
+    html! { @if !status.nodes.is_empty() { (card("Raft members", &aside, &table)) } }
 }
 
 fn expirations(status: &Status) -> Markup {
