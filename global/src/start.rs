@@ -251,6 +251,9 @@ pub async fn run(
     let zones = kds_server_state(&config, &queries, &keys, &server_info, &shutdown);
     let resync = zones::resync(store.clone(), zones.registry.clone());
     tasks.spawn_loop("zone resync", resync);
+    let replication_gate = readiness.register("replication");
+    let redirect = zones::redirect_zones(store.clone(), zones.registry.clone(), replication_gate);
+    tasks.spawn_loop("zone redirection", redirect);
     let gateway_api = crate::gateway_api::SummedStatus::new(store.clone(), shared.clone());
     tasks.spawn_loop("Gateway API status", gateway_api.clone().run());
     let route_state = Arc::new(GlobalRouteState {
@@ -290,7 +293,9 @@ pub async fn run(
         .with_audit_log(audit_log.clone())
         .with_providers(oidc_providers.list())
         .watching(shared.subscribe())
-        .watching(store.members());
+        .watching(store.members())
+        .watching(store.disk())
+        .watching(store.peer_disks());
     let routers = GlobalRouters {
         peers: ports::peer_router(&store, &members, &queries),
         kds: audit_log.layer(zones::router(&zones), Via::Kds),

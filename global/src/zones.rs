@@ -2,6 +2,7 @@
 
 mod attestation;
 mod authn;
+mod availability;
 mod checkpoint_throttle;
 mod encode;
 mod gateway_api_filter;
@@ -33,6 +34,7 @@ mod zone_to_global;
 mod zone_type;
 mod zone_view;
 
+pub(crate) use availability::redirect_zones;
 pub(crate) use encode::Encoder;
 pub(crate) use hold::{adopt, has_only_defaults, report_hold};
 pub(crate) use mesh_placement::{may_end_placement, placement_keys, reconcile_placements};

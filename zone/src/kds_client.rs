@@ -10,6 +10,7 @@ mod global_to_zone;
 mod ingest;
 mod insights;
 mod kuma_admin;
+mod liveness;
 mod query;
 mod query_stream;
 mod standby_fallback;
@@ -24,6 +25,7 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 use tokio::sync::{Notify, watch};
+use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
@@ -48,6 +50,7 @@ use crate::proxies::inventory::ProxyInventory;
 use crate::proxies::name_conflicts::NameConflicts;
 use crate::storage::replica;
 use ingest::PendingFenceState;
+use liveness::{Liveness, SilenceLimits};
 use standby_fallback::FailedAttempts;
 
 pub(crate) use ingest::accept_global;
@@ -214,10 +217,11 @@ impl KdsClient {
     async fn reconnect_loop(&self, stop: CancellationToken) {
         let mut backoff = Backoff::new(RECONNECT_BACKOFF.0, RECONNECT_BACKOFF.1);
         let mut failures = FailedAttempts::new();
+        let mut limits = SilenceLimits::default();
         for address in rotate_addresses(&self.config) {
             let disconnect = tokio::select! {
                 () = stop.cancelled() => return,
-                disconnect = self.run_connection(address) => disconnect,
+                disconnect = self.run_connection(address, &mut limits) => disconnect,
                 () = self.reconnect.notified() => {
                     self.set_disconnected(None);
                     backoff.reset();
@@ -245,9 +249,14 @@ impl KdsClient {
     }
 
     /// Runs one connection and returns why it ended.
-    async fn run_connection(&self, address: &GlobalAddress) -> Disconnected {
-        let channel = match connect::open_channel(&self.config, &self.trust_bundle(), address).await
-        {
+    async fn run_connection(
+        &self,
+        address: &GlobalAddress,
+        limits: &mut SilenceLimits,
+    ) -> Disconnected {
+        let (liveness, trust_bundle) = (Liveness::default(), self.trust_bundle());
+        let channel = connect::open_channel(&self.config, &trust_bundle, address, &liveness);
+        let channel = match channel.await {
             Ok(channel) => channel,
             Err(error) => return error.to_string().into(),
         };
@@ -264,7 +273,7 @@ impl KdsClient {
             })
             .await
         };
-        let reporting = retry(|| status_stream::run(self, channel.clone()));
+        let reporting = retry(|| status_stream::run(self, channel.clone(), &liveness));
         let reporting_traffic = retry(|| traffic_stream::run(self, channel.clone()));
         let attesting = retry(|| attestation::run(self, channel.clone()));
         let serving_queries = async {
@@ -272,8 +281,16 @@ impl KdsClient {
             self.wait_until_connected().await;
             retry(|| query_stream::run(self, channel.clone())).await
         };
+        let silent = async {
+            let node = address.to_string();
+            let limit = || limits.get(&node, Instant::now());
+            let seconds = liveness.wait_for_silence(limit).await.as_secs();
+            limits.record_silence(&node, Instant::now());
+            format!("the global control plane at {node} has sent nothing for {seconds} s")
+        };
         tokio::select! {
             disconnect = global_to_zone::run(self, address, channel.clone()) => disconnect,
+            reason = silent => reason.into(),
             never = upload => match never {},
             never = reporting => match never {},
             never = reporting_traffic => match never {},
@@ -341,7 +358,7 @@ impl KdsClient {
 async fn retry<F: Future<Output = String>>(mut stream: impl FnMut() -> F) -> Infallible {
     let mut backoff = Backoff::new(RECONNECT_BACKOFF.0, RECONNECT_BACKOFF.1);
     loop {
-        let started = tokio::time::Instant::now();
+        let started = Instant::now();
         let error = stream().await;
         tracing::debug!(%error, "stream to the global control plane ended");
         if started.elapsed() > RECONNECT_BACKOFF.1 {

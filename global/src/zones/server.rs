@@ -8,12 +8,13 @@ use tokio::sync::{mpsc, oneshot};
 use tokio_stream::Stream;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::codec::CompressionEncoding;
+use tonic::metadata::MetadataValue;
 use tonic::service::Routes;
 use tonic::{Request, Response, Status, Streaming};
 
 use torii_api::authn::authn_layer::require_authentication;
 use torii_kds::driver;
-use torii_kds::kuma::{MAX_MESSAGE_BYTES, ZoneInstanceId};
+use torii_kds::kuma::{MAX_MESSAGE_BYTES, ZoneInstanceId, header};
 use torii_proto::kuma::mesh::v1alpha1::global_kds_service_server::{
     GlobalKdsService, GlobalKdsServiceServer,
 };
@@ -188,10 +189,11 @@ impl ZoneStatus for KdsServerState {
             acks,
             status_tx,
         ));
-        Ok(Response::new(Box::pin(driver::with_close_status(
-            ReceiverStream::new(acks_rx),
-            status_rx,
-        ))))
+        let acks = driver::with_close_status(ReceiverStream::new(acks_rx), status_rx);
+        let mut response = Response::<Self::ReportStream>::new(Box::pin(acks));
+        let metadata = response.metadata_mut();
+        metadata.insert(header::HEARTBEATS, MetadataValue::from_static("1"));
+        Ok(response)
     }
 
     async fn stream_queries(

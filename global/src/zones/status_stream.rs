@@ -1,6 +1,10 @@
-//! Receives a zone's status reports and applies them to this node's status.
+//! Receives a zone's status reports and applies them to this node's status. The acknowledgments
+//! also serve as heartbeats, by which the zone detects a dead node.
+
+use std::time::Duration;
 
 use tokio::sync::{mpsc, oneshot};
+use tokio::time::timeout;
 use tonic::{Status, Streaming};
 
 use torii_proto::torii::status::v1::{ReportAck, ZoneReport};
@@ -12,6 +16,8 @@ use super::state::KdsServerState;
 
 /// Capacity of the outgoing acknowledgment queue.
 pub(super) const QUEUE_CAPACITY: usize = 16;
+/// Time without a report after which the last acknowledgment is repeated.
+const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Serves a stream until it ends, then sends the final status to the client.
 pub(super) async fn serve(
@@ -35,14 +41,17 @@ async fn receive(
     mut reports: Streaming<ZoneReport>,
     acks: mpsc::Sender<ReportAck>,
 ) -> Status {
+    let mut sequence = 0;
     loop {
-        let report = match reports.message().await {
-            Ok(Some(report)) => report,
-            Ok(None) => return Status::unavailable("the zone closed the status stream"),
-            Err(status) => return status,
-        };
-        let sequence = report.sequence;
-        zones.shared.apply_report(&client.zone, report);
+        match timeout(HEARTBEAT_INTERVAL, reports.message()).await {
+            Ok(Ok(Some(report))) => {
+                sequence = report.sequence;
+                zones.shared.apply_report(&client.zone, report);
+            }
+            Ok(Ok(None)) => return Status::unavailable("the zone closed the status stream"),
+            Ok(Err(status)) => return status,
+            Err(_) => {}
+        }
         if acks.send(ReportAck { sequence }).await.is_err() {
             return Status::unavailable("the zone stopped reading acknowledgments");
         }

@@ -7,12 +7,13 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::TryFutureExt as _;
 use http::Uri;
 use hyper_util::client::legacy::connect::HttpConnector;
 use hyper_util::rt::TokioIo;
 use rustls::CertificateError;
 use rustls::pki_types::ServerName;
-use tokio::net::{TcpStream, UdpSocket};
+use tokio::net::UdpSocket;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 use tonic::transport::{Channel, Endpoint};
@@ -28,6 +29,7 @@ use torii_auth::{TrustBundle, Validity};
 use torii_kds::kuma::{self, InvalidKdsHeader, ZoneInstanceId};
 
 use super::KdsClient;
+use super::liveness::{Liveness, ObservedSocket};
 use crate::config::{GlobalAddress, ZoneConfig};
 
 /// Timeout for establishing a connection, including TLS.
@@ -74,11 +76,12 @@ pub(super) enum ConnectError {
 }
 
 /// Connects to a global. Only connecting has a timeout; calls on the connection have none
-/// (kds §1.1).
+/// (kds §1.1). Received bytes are reported to `liveness`.
 pub(super) async fn open_channel(
     config: &ZoneConfig,
     trust_bundle: &TrustBundle,
     address: &GlobalAddress,
+    liveness: &Liveness,
 ) -> Result<Channel, ConnectError> {
     let transport_error = |error: tonic::transport::Error| ConnectError::Transport {
         address: address.to_string(),
@@ -86,7 +89,6 @@ pub(super) async fn open_channel(
     };
     let endpoint = Endpoint::from_shared(format!("http://{}", address.authority()))
         .map_err(transport_error)?
-        .tcp_nodelay(true)
         .connect_timeout(CONNECT_TIMEOUT)
         // Kuma treats pings more frequent than every 20 s as abuse (kds §1.1).
         .http2_keep_alive_interval(Duration::from_secs(20))
@@ -94,8 +96,12 @@ pub(super) async fn open_channel(
         .keep_alive_while_idle(true)
         .initial_stream_window_size(4 << 20)
         .initial_connection_window_size(16 << 20);
+    let liveness = liveness.clone();
     if !address.tls {
-        return endpoint.connect().await.map_err(transport_error);
+        let connector =
+            tower::service_fn(move |uri| connect_tcp(uri, liveness.clone()).map_ok(TokioIo::new));
+        let connected = endpoint.connect_with_connector(connector).await;
+        return connected.map_err(transport_error);
     }
     let path = config.global_ca_file.as_ref().ok_or(ConnectError::NoCa)?;
     let trusted = trust_bundle.resolve(&read_file(path).await?)?;
@@ -111,7 +117,13 @@ pub(super) async fn open_channel(
     let host = address.host.clone();
     let san = config.global_san.clone();
     let connector = tower::service_fn(move |uri| {
-        connect_as_either(uri, host.clone(), san.clone(), tls.clone())
+        connect_as_either(
+            uri,
+            host.clone(),
+            san.clone(),
+            tls.clone(),
+            liveness.clone(),
+        )
     });
     let endpoint = endpoint.origin(origin);
     endpoint
@@ -126,7 +138,8 @@ async fn connect_as_either(
     host: String,
     san: Option<String>,
     tls: TlsConnector,
-) -> io::Result<TokioIo<TlsStream<TcpStream>>> {
+    liveness: Liveness,
+) -> io::Result<TokioIo<TlsStream<ObservedSocket>>> {
     let lacks_name = |error: &io::Error| {
         matches!(
             error.get_ref().and_then(|inner| inner.downcast_ref()),
@@ -135,8 +148,9 @@ async fn connect_as_either(
             ))
         )
     };
-    match (connect_tls(uri.clone(), host, tls.clone()).await, san) {
-        (Err(error), Some(san)) if lacks_name(&error) => connect_tls(uri, san, tls).await,
+    let first = connect_tls(uri.clone(), host, tls.clone(), liveness.clone()).await;
+    match (first, san) {
+        (Err(error), Some(san)) if lacks_name(&error) => connect_tls(uri, san, tls, liveness).await,
         (result, _) => result,
     }
 }
@@ -145,11 +159,16 @@ async fn connect_tls(
     uri: Uri,
     host: String,
     tls: TlsConnector,
-) -> io::Result<TokioIo<TlsStream<TcpStream>>> {
+    liveness: Liveness,
+) -> io::Result<TokioIo<TlsStream<ObservedSocket>>> {
     let name = ServerName::try_from(host).map_err(io::Error::other)?;
-    let stream = configure_tcp(HttpConnector::new()).oneshot(uri).await;
-    let stream = stream.map_err(io::Error::other)?.into_inner();
-    tls.connect(name, stream).await.map(TokioIo::new)
+    let socket = connect_tcp(uri, liveness).await?;
+    tls.connect(name, socket).await.map(TokioIo::new)
+}
+
+async fn connect_tcp(uri: Uri, liveness: Liveness) -> io::Result<ObservedSocket> {
+    let socket = configure_tcp(HttpConnector::new()).oneshot(uri).await;
+    Ok(liveness.observe(socket.map_err(io::Error::other)?.into_inner()))
 }
 
 /// Configures the TCP connector. The timeout is split across a hostname's addresses, so that an

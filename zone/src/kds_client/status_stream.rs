@@ -10,12 +10,14 @@ use tonic::transport::Channel;
 
 use torii_api_types::gateway_api::next_report;
 use torii_api_types::status::at_revision;
-use torii_kds::kuma::MAX_MESSAGE_BYTES;
+use torii_kds::kuma::{MAX_MESSAGE_BYTES, header};
 use torii_proto::torii::status::v1::zone_status_client::ZoneStatusClient;
 use torii_proto::torii::status::v1::{Problem, ZoneReport};
 
+use super::liveness::Liveness;
 use super::{KdsClient, KdsClientStatus, connect};
 use crate::engine::EngineProgress;
+use crate::problem::disk_problem;
 use crate::proxies::inventory::InventoryDelta;
 
 /// Maximum time to batch changes while proxies apply an update. Otherwise every ACK would be its
@@ -27,18 +29,20 @@ const MAX_STATUS_BYTES: usize = MAX_MESSAGE_BYTES / 4;
 
 /// Runs the stream and returns why it ended. If the global does not implement it (Kuma), stays idle
 /// for the rest of the connection.
-pub(super) async fn run(kds: &KdsClient, channel: Channel) -> String {
+pub(super) async fn run(kds: &KdsClient, channel: Channel, liveness: &Liveness) -> String {
     let (queue, reports) = mpsc::channel(1);
     let request = match connect::build_request(kds, ReceiverStream::new(reports)).await {
         Ok(request) => request,
         Err(error) => return error.to_string(),
     };
     let mut client = ZoneStatusClient::new(channel).max_encoding_message_size(MAX_MESSAGE_BYTES);
-    let mut acks = match client.report(request).await {
-        Ok(response) => response.into_inner(),
+    let response = match client.report(request).await {
+        Ok(response) => response,
         Err(status) if status.code() == Code::Unimplemented => return std::future::pending().await,
         Err(status) => return status.to_string(),
     };
+    liveness.expect_heartbeats(response.metadata().contains_key(header::HEARTBEATS));
+    let mut acks = response.into_inner();
     let reading = async {
         loop {
             match acks.message().await {
@@ -48,10 +52,12 @@ pub(super) async fn run(kds: &KdsClient, channel: Channel) -> String {
             }
         }
     };
-    tokio::select! {
+    let ended = tokio::select! {
         ended = reading => ended,
         () = send_reports(kds, queue) => "status stream closed".to_owned(),
-    }
+    };
+    liveness.expect_heartbeats(false);
+    ended
 }
 
 async fn send_reports(kds: &KdsClient, queue: mpsc::Sender<ZoneReport>) {
@@ -60,6 +66,7 @@ async fn send_reports(kds: &KdsClient, queue: mpsc::Sender<ZoneReport>) {
     let mut proxies = kds.inventory.changes();
     let mut status = kds.status.subscribe();
     let mut name_conflicts = kds.name_conflicts.changes();
+    let mut disk = kds.store.disk();
     let mut builder = ReportBuilder::default();
     let mut counter = 0;
     let mut statuses = kds.gateway_api.published().0;
@@ -80,6 +87,7 @@ async fn send_reports(kds: &KdsClient, queue: mpsc::Sender<ZoneReport>) {
         let problems = engine_status.borrow_and_update().problems.clone();
         let current_status = status.borrow_and_update().clone();
         name_conflicts.mark_unchanged();
+        disk.mark_unchanged();
         let mut base = base_report(kds, current_progress, problems, &current_status);
         statuses.mark_unchanged();
         // Without statuses the engine has not loaded the store, and the report has no revision.
@@ -103,6 +111,7 @@ async fn send_reports(kds: &KdsClient, queue: mpsc::Sender<ZoneReport>) {
             Ok(()) = proxies.changed() => {}
             Ok(()) = status.changed() => {}
             Ok(()) = name_conflicts.changed() => {}
+            Ok(()) = disk.changed() => {}
             else => return,
         }
         let _ = tokio::time::timeout(MAX_BATCH_DELAY, kds.inventory.wait_until_idle()).await;
@@ -118,6 +127,7 @@ fn base_report(
 ) -> ZoneReport {
     problems.extend(status.problems(&kds.config.name));
     problems.extend(kds.name_conflicts.problems());
+    problems.extend(disk_problem(&kds.config.name, *kds.store.disk().borrow()));
     let (cluster_id, epoch, revision) = progress
         .checkpoint
         .map(|checkpoint| {

@@ -69,7 +69,7 @@ async fn invalidated_token_closes_all_streams_of_zone() {
     let removal = remove(view.get(&key).unwrap());
     fixture.commit(vec![removal]).await;
     assert_eq!(downstream.closed().await.code(), Code::Unauthenticated);
-    let status = status_stream.acks.message().await.unwrap_err();
+    let status = status_stream.closed().await;
     assert_eq!(status.code(), Code::Unauthenticated);
     // The shared key ring may lag and accept the token again, but re-authentication against the
     // store then closes the stream.
@@ -104,7 +104,7 @@ async fn shutdown_closes_all_streams_as_unavailable() {
     let mut status_stream = StatusStream::open(&fixture).await;
     fixture.zones.stop.cancel();
     assert_eq!(downstream.closed().await.code(), Code::Unavailable);
-    let status = status_stream.acks.message().await.unwrap_err();
+    let status = status_stream.closed().await;
     assert_eq!(status.code(), Code::Unavailable);
     fixture.shutdown().await;
 }

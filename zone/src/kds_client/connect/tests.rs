@@ -17,8 +17,13 @@ use torii_auth::TrustBundle;
 use torii_auth::tls::{Ca, ClientAuth, TlsIdentity, server_config};
 use torii_runtime::{ServeOptions, bind, serve_tls};
 
-use super::open_channel;
-use crate::config::ZoneFlags;
+use super::{Channel, ConnectError, Liveness, open_channel};
+use crate::config::{ZoneConfig, ZoneFlags};
+
+async fn connect(config: &ZoneConfig) -> Result<Channel, ConnectError> {
+    let (trust_bundle, liveness) = (TrustBundle::default(), Liveness::default());
+    open_channel(config, &trust_bundle, &config.globals[0], &liveness).await
+}
 
 /// Universal Kuma generates a self-signed server certificate that is its own CA (M7).
 #[tokio::test]
@@ -53,7 +58,7 @@ async fn connects_only_to_global_with_pinned_certificate() {
             ..ZoneFlags::default()
         };
         let config = flags.resolve().unwrap();
-        let connected = open_channel(&config, &TrustBundle::default(), &config.globals[0]).await;
+        let connected = connect(&config).await;
         assert_eq!(connected.is_ok(), trusted, "{connected:?}");
         stop.cancel();
     }
@@ -84,7 +89,7 @@ async fn certificate_without_address_is_accepted_only_for_configured_name() {
             ..ZoneFlags::default()
         };
         let config = flags.resolve().unwrap();
-        let connected = open_channel(&config, &TrustBundle::default(), &config.globals[0]).await;
+        let connected = connect(&config).await;
         assert_eq!(connected.is_ok(), accepted, "{san:?}: {connected:?}");
     }
 }

@@ -327,7 +327,7 @@ impl Upstream {
 /// A zone's status stream, after one acknowledged report.
 pub(super) struct StatusStream {
     _reports: mpsc::Sender<ZoneReport>,
-    pub(super) acks: Streaming<ReportAck>,
+    acks: Streaming<ReportAck>,
 }
 
 impl StatusStream {
@@ -345,10 +345,20 @@ impl StatusStream {
             .await
             .unwrap();
         let mut acks = response.into_inner();
-        assert_eq!(acks.message().await.unwrap().unwrap().sequence, 1);
+        while acks.message().await.unwrap().unwrap().sequence != 1 {}
         Self {
             _reports: reports,
             acks,
+        }
+    }
+
+    /// Skips heartbeats until the stream closes, and returns its status.
+    pub(super) async fn closed(&mut self) -> Status {
+        loop {
+            match self.acks.message().await {
+                Ok(ack) => assert!(ack.is_some(), "the stream ended without a status"),
+                Err(status) => return status,
+            }
         }
     }
 }
