@@ -211,7 +211,7 @@ test-clients = cli/tests/e2e/clients/install.sh && \
 	$(CARGO) test -p torii-cli --test e2e clients::all_clients -- --ignored --nocapture && \
 	$(CARGO) test -p torii-pipeline --test conformance gateway_api::browser -- --ignored
 test-console = $(BUILD) && common/console/browser/run test.js $(OUT)/debug/torii
-test-telemetry = cli/tests/e2e/policies/telemetry/install.sh && \
+test-telemetry = cli/tests/e2e/policies/telemetry/install.sh && promtool test rules deploy/alerts/torii.test.yaml && \
 	$(CARGO) test -p torii-cli --test e2e -- --include-ignored --nocapture policies::telemetry:: traffic::prometheus::
 # This cluster has no node, so its pods do not run.
 test-kubernetes-api = $(BUILD) && TORII_CLUSTER_PROGRAMS="$$(chaos/kubernetes/install)" && export TORII_CLUSTER_PROGRAMS && \

@@ -64,6 +64,8 @@ async fn check(deployment: &LocalDeployment) {
         "ToriiGatewayErrors",
         "ToriiRouteFailing",
         "ToriiConfigRejected",
+        "ToriiControlPlaneDown",
+        "ToriiDiskStalled",
     ] {
         let firing = query(deployment, &format!("ALERTS{{alertname='{alert}'}}")).await;
         assert_eq!(firing, Ok(Vec::new()), "{alert} fires without a cause");
@@ -98,6 +100,9 @@ async fn check(deployment: &LocalDeployment) {
         node.kill9().await;
     }
     wait_for_alert(deployment, "ToriiZoneDisconnected").await;
+    wait_for_alert(deployment, "ToriiControlPlaneDown").await;
+    let missing = "ALERTS{alertname='ToriiControlPlaneMissing',role='global'}";
+    wait_for_data(deployment, missing).await;
 
     let rules = get(deployment, "rules").await.unwrap();
     for rule in rules["groups"][0]["rules"].as_array().unwrap() {

@@ -3,6 +3,30 @@
 groups:
   - name: torii
     rules:
+      # A target counts as Torii's if its job says so, or if it had Torii's metrics within the last day.
+      - alert: ToriiControlPlaneDown
+        expr: >-
+          up{job=~".*torii.*"} == 0
+          or (up == 0 and on (job, instance) last_over_time(torii_store_disk_full[1d]))
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: 'The control plane at {{ $labels.instance }} does not respond'
+      # Service discovery drops the target of a deleted pod or host, and `up` with it.
+      - alert: ToriiControlPlaneMissing
+        expr: >-
+          (group by (role, zone) (last_over_time(torii_store_disk_full[1d])) unless group by (role, zone) (torii_store_disk_full))
+          or absent(last_over_time(torii_store_disk_full[1d]))
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: 'No {{ with $labels.role }}{{ . }} {{ end }}control plane {{ with $labels.zone }}of {{ . }} {{ end }}reports metrics'
+      - alert: ToriiBackupOld
+        expr: time() - max by (job, namespace) (torii_last_backup_timestamp_seconds) > 25 * 3600
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: 'The global control plane has had no backup for more than a day'
       - alert: ToriiProxyDisconnected
         expr: sum by (zone) (torii_zone_proxies{state="disconnected"}) > 0
         for: 5m
@@ -86,6 +110,17 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: 'A credential ({{ $labels.kind }}) expires in {{ $value | humanizeDuration }}'
+      - alert: ToriiDiskLow
+        expr: torii_store_disk_free_bytes < 512 * 1024 * 1024 and torii_store_disk_full == 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: 'A {{ $labels.role }} control plane has only {{ $value | humanize1024 }}B of free disk space'
+      - alert: ToriiDiskStalled
+        expr: torii_store_pending_write_seconds >= 10 and torii_store_disk_full == 0
+        labels: {severity: critical}
+        annotations:
+          summary: 'A {{ $labels.role }} control plane has waited {{ $value | humanizeDuration }} for its disk to finish a write'
       - alert: ToriiDiskFull
         expr: torii_store_disk_full == 1
         labels: {severity: critical}
