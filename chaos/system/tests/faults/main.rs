@@ -8,6 +8,7 @@
 
 #![expect(clippy::unwrap_used, reason = "tests and test helpers")]
 
+mod control_plane;
 mod disk;
 mod links;
 mod overlap;
@@ -17,7 +18,6 @@ mod site;
 mod soak;
 mod store;
 mod workload;
-mod zone;
 
 use std::time::Duration;
 
