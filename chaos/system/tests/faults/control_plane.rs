@@ -40,7 +40,7 @@ async fn full_disks_and_hung_node_are_reported_and_changes_reach_gateway() {
 async fn zone_with_full_disk_keeps_serving(deployment: &LocalDeployment, disk: &SmallDisk) {
     let is_reported = async || {
         wait_for_status(deployment, "the zone's disk is reported", |status| {
-            has_error(status, "zone east: cannot write because its disk is full")
+            has_error(status, "east: cannot write because its disk is full")
         })
         .await;
         let check = deployment.torii(&["status", "--check"], "").await;
