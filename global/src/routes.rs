@@ -447,7 +447,8 @@ fn to_node_problems(
     let inconsistent = match inconsistent {
         Ok(nodes) => nodes,
         Err(error) => {
-            let reason = format!("no leader is reachable, so writes are unavailable: {error}");
+            let reason =
+                format!("no leader is reachable, so this node cannot accept writes: {error}");
             return vec![problem(ProblemCode::NoLeader, String::new(), reason)];
         }
     };
