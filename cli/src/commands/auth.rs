@@ -25,6 +25,9 @@ Exit codes:
   1  the question could not be asked
   3  no";
 
+const BROAD_QUESTION: &str = "The question was about all meshes and namespaces. \
+Narrow it with --namespace or --mesh, and for a route with --hostname.";
+
 /// Show what a user may do
 #[derive(Args, Debug)]
 #[command(subcommand_required = true, arg_required_else_help = true)]
@@ -139,6 +142,7 @@ impl CanI {
                 self.action
             )));
         }
+        let is_broad = kind.is_some() && self.mesh.is_none() && self.namespace.is_none();
         let query = AccessCheckQuery {
             access: self.action.to_string(),
             kind: kind.map(|kind| kind.name.to_owned()),
@@ -153,6 +157,9 @@ impl CanI {
         if self.flags.output == OutputFormat::Table {
             print(if decision.allowed { "yes\n" } else { "no\n" })?;
             error::note(&decision.reason, terminal);
+            if is_broad && !decision.allowed {
+                error::note(BROAD_QUESTION, terminal);
+            }
         } else {
             print_document(&decision, self.flags.output)?;
         }
