@@ -20,7 +20,7 @@ jobs:
           fetch-depth: 0
       - uses: ./.github/actions/setup
       # Some tests need root to set up their networks.
-      - run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" .ci/run
+      - run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" .ci/run --both
       - uses: actions/upload-artifact@v4
         if: ${{ !cancelled() }}
         with:
