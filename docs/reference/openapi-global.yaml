@@ -14344,6 +14344,183 @@ paths:
           $ref: "#/components/responses/Unavailable"
         "504":
           $ref: "#/components/responses/OutcomeUnknown"
+  /torii/login:
+    post:
+      tags:
+      - Tokens
+      summary: Exchanges what a provider has issued for a user token.
+      operationId: logIn
+      requestBody:
+        content:
+          application/json:
+            schema:
+              $ref: openapi-schemas.yaml#/components/schemas/LoginRequest
+        required: true
+      responses:
+        "200":
+          description: The token, unless the login is pending.
+          content:
+            application/json:
+              schema:
+                $ref: openapi-schemas.yaml#/components/schemas/LoginResponse
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          description: No provider is configured, and the request has no valid token.
+          content:
+            application/json:
+              schema:
+                $ref: openapi-schemas.yaml#/components/schemas/ProblemDocument
+        "403":
+          description: The login is refused.
+          content:
+            application/json:
+              schema:
+                $ref: openapi-schemas.yaml#/components/schemas/ProblemDocument
+        "404":
+          description: No provider is configured.
+          content:
+            text/plain:
+              schema:
+                type: string
+        "413":
+          $ref: "#/components/responses/ContentTooLarge"
+        "429":
+          description: The address, user or provider has too many logins.
+          content:
+            application/json:
+              schema:
+                $ref: openapi-schemas.yaml#/components/schemas/ProblemDocument
+        "502":
+          description: The provider is down, or its response is invalid.
+          content:
+            application/json:
+              schema:
+                $ref: openapi-schemas.yaml#/components/schemas/ProblemDocument
+        "503":
+          $ref: "#/components/responses/Unavailable"
+        "504":
+          $ref: "#/components/responses/OutcomeUnknown"
+      security:
+      - {}
+  /torii/login/browser:
+    post:
+      tags:
+      - Tokens
+      summary: Starts a login in a browser.
+      operationId: startBrowserLogin
+      requestBody:
+        content:
+          application/json:
+            schema:
+              $ref: openapi-schemas.yaml#/components/schemas/BrowserLoginRequest
+        required: true
+      responses:
+        "200":
+          description: The page to open.
+          content:
+            application/json:
+              schema:
+                $ref: openapi-schemas.yaml#/components/schemas/BrowserLogin
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          description: No provider is configured, and the request has no valid token.
+          content:
+            application/json:
+              schema:
+                $ref: openapi-schemas.yaml#/components/schemas/ProblemDocument
+        "403":
+          description: The login is refused.
+          content:
+            application/json:
+              schema:
+                $ref: openapi-schemas.yaml#/components/schemas/ProblemDocument
+        "404":
+          description: No provider is configured.
+          content:
+            text/plain:
+              schema:
+                type: string
+        "413":
+          $ref: "#/components/responses/ContentTooLarge"
+        "429":
+          description: The address, user or provider has too many logins.
+          content:
+            application/json:
+              schema:
+                $ref: openapi-schemas.yaml#/components/schemas/ProblemDocument
+        "502":
+          description: The provider is down, or its response is invalid.
+          content:
+            application/json:
+              schema:
+                $ref: openapi-schemas.yaml#/components/schemas/ProblemDocument
+        "503":
+          $ref: "#/components/responses/Unavailable"
+        "504":
+          $ref: "#/components/responses/OutcomeUnknown"
+      security:
+      - {}
+  /torii/login/device:
+    post:
+      tags:
+      - Tokens
+      summary: Starts a login that the user confirms on another device.
+      operationId: startDeviceLogin
+      requestBody:
+        content:
+          application/json:
+            schema:
+              $ref: openapi-schemas.yaml#/components/schemas/DeviceLoginRequest
+        required: true
+      responses:
+        "200":
+          description: The page and the code.
+          content:
+            application/json:
+              schema:
+                $ref: openapi-schemas.yaml#/components/schemas/DeviceLogin
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          description: No provider is configured, and the request has no valid token.
+          content:
+            application/json:
+              schema:
+                $ref: openapi-schemas.yaml#/components/schemas/ProblemDocument
+        "403":
+          description: The login is refused.
+          content:
+            application/json:
+              schema:
+                $ref: openapi-schemas.yaml#/components/schemas/ProblemDocument
+        "404":
+          description: No provider is configured.
+          content:
+            text/plain:
+              schema:
+                type: string
+        "413":
+          $ref: "#/components/responses/ContentTooLarge"
+        "429":
+          description: The address, user or provider has too many logins.
+          content:
+            application/json:
+              schema:
+                $ref: openapi-schemas.yaml#/components/schemas/ProblemDocument
+        "502":
+          description: The provider is down, or its response is invalid.
+          content:
+            application/json:
+              schema:
+                $ref: openapi-schemas.yaml#/components/schemas/ProblemDocument
+        "503":
+          $ref: "#/components/responses/Unavailable"
+        "504":
+          $ref: "#/components/responses/OutcomeUnknown"
+      security:
+      - {}
   /torii/logout:
     post:
       tags:
@@ -17427,8 +17604,8 @@ components:
           - integer
           - "null"
           format: int64
-          description: >-
-            Number of log entries that the node has yet to apply, or `None` if it is
+          description: |-
+            Number of log entries that the node has yet to sync to its disk and apply, or `None` if it is
             unreachable.
           minimum: 0
         roundTripMs:

@@ -57,6 +57,13 @@ components:
         message:
           type: string
           description: The cause and the fix.
+        related:
+          type: array
+          items:
+            $ref: "#/components/schemas/ResourceKey"
+          description: >-
+            The TLSSecrets and CABundles whose content causes a fault. Kubernetes has no
+            such field.
     ApiConditionStatus:
       type: string
       description: Whether a condition holds.
@@ -203,6 +210,29 @@ components:
           description: >-
             Hash of this record and the previous record's chain hash, so it covers all
             earlier records.
+    AuthorizationCodeGrant:
+      type: object
+      description: What a client has after the provider has redirected the browser to it.
+      required:
+      - code
+      - codeVerifier
+      - redirectUri
+      properties:
+        code:
+          type: string
+          description: The parameter `code` of the redirect.
+        issuer:
+          type:
+          - string
+          - "null"
+          description: The parameter `iss` of the redirect, if it has one (RFC 9207).
+        codeVerifier:
+          type: string
+          description: The `codeVerifier` from the start of the login.
+        redirectUri:
+          type: string
+          description: The `redirectUri` with which the login was started.
+      additionalProperties: false
     BackendProblem:
       type: object
       description: Why a backend cannot serve a request, and how Envoy responds instead.
@@ -307,6 +337,40 @@ components:
             The limits of the rule and the binding, such as `namespaces=blog`. All must
             hold.
           default: []
+    BrowserLogin:
+      type: object
+      description: Response to `POST /torii/login/browser`.
+      required:
+      - url
+      - state
+      - codeVerifier
+      properties:
+        url:
+          type: string
+          description: The provider's page to open.
+        state:
+          type: string
+          description: The client must ignore a redirect whose parameter `state` has another value.
+        codeVerifier:
+          type: string
+          description: The secret that proves that the client started this login (RFC 7636).
+    BrowserLoginRequest:
+      type: object
+      description: Body of `POST /torii/login/browser`.
+      required:
+      - redirectUri
+      properties:
+        provider:
+          type:
+          - string
+          - "null"
+          description: Name of the provider. Optional if there is only one.
+        redirectUri:
+          type: string
+          description: >-
+            Where the provider sends the browser afterward. It must be registered at the
+            provider.
+      additionalProperties: false
     Choice:
       type: object
       description: A candidate of a selection step.
@@ -349,6 +413,12 @@ components:
       properties:
         name:
           type: string
+    ControlPlaneRole:
+      type: string
+      description: The type of a control plane.
+      enum:
+      - global
+      - zone
     CrossMeshTrace:
       type: object
       description: The cross-mesh listener that a request is sent to.
@@ -498,6 +568,45 @@ components:
           description: Lifetime, such as `24h`. The default and maximum is ten years.
           default: ""
           example: 24h
+    DeviceLogin:
+      type: object
+      description: Response to `POST /torii/login/device` (RFC 8628).
+      required:
+      - url
+      - userCode
+      - deviceCode
+      - expiresInSeconds
+      - intervalSeconds
+      properties:
+        url:
+          type: string
+          description: The provider's page to open on any device.
+        userCode:
+          type: string
+          description: The code that the user enters or confirms there.
+        deviceCode:
+          type: string
+          description: The secret with which the client asks for the result.
+        expiresInSeconds:
+          type: integer
+          format: int64
+          description: Lifetime of both codes.
+          minimum: 0
+        intervalSeconds:
+          type: integer
+          format: int64
+          description: Minimum time between two requests for the result.
+          minimum: 0
+    DeviceLoginRequest:
+      type: object
+      description: Body of `POST /torii/login/device`.
+      properties:
+        provider:
+          type:
+          - string
+          - "null"
+          description: Name of the provider. Optional if there is only one.
+      additionalProperties: false
     Digest:
       type: string
       description: A 256-bit BLAKE3 hash, displayed as 64 hexadecimal digits.
@@ -1336,6 +1445,105 @@ components:
           items:
             $ref: "#/components/schemas/EditTrace"
           description: Mutations of the response headers.
+    Login:
+      type: object
+      description: The result of a login.
+      required:
+      - token
+      - name
+      - groups
+      - expires
+      properties:
+        token:
+          type: string
+          description: A user token.
+        name:
+          type: string
+          description: Name of the user.
+        groups:
+          type: array
+          items:
+            type: string
+          description: Groups of the user.
+        expires:
+          type: string
+          format: date-time
+          description: When the token expires.
+    LoginGrant:
+      oneOf:
+      - type: object
+        description: The end of a login in a browser.
+        required:
+        - authorizationCode
+        properties:
+          authorizationCode:
+            $ref: "#/components/schemas/AuthorizationCodeGrant"
+            description: The end of a login in a browser.
+      - type: object
+        description: The `deviceCode` from the start of the login.
+        required:
+        - deviceCode
+        properties:
+          deviceCode:
+            type: string
+            description: The `deviceCode` from the start of the login.
+      - type: object
+        description: The token that a CI platform gave to a job.
+        required:
+        - idToken
+        properties:
+          idToken:
+            type: string
+            description: The token that a CI platform gave to a job.
+      description: The proof of a login at a provider.
+    LoginRequest:
+      type: object
+      description: Body of `POST /torii/login`.
+      required:
+      - grant
+      properties:
+        provider:
+          type:
+          - string
+          - "null"
+          description: Name of the provider. Optional if there is only one, and for an ID token.
+        grant:
+          $ref: "#/components/schemas/LoginGrant"
+          description: What the provider has issued.
+      additionalProperties: false
+    LoginResponse:
+      oneOf:
+      - allOf:
+        - $ref: "#/components/schemas/Login"
+          description: The user is logged in.
+        - type: object
+          required:
+          - status
+          properties:
+            status:
+              type: string
+              enum:
+              - complete
+        description: The user is logged in.
+      - type: object
+        description: The user has not confirmed the device code yet.
+        required:
+        - status
+        properties:
+          status:
+            type: string
+            enum:
+            - pending
+      - type: object
+        description: Like `Pending`, and the client must add 5 s to its interval.
+        required:
+        - status
+        properties:
+          status:
+            type: string
+            enum:
+            - slowDown
+      description: Response to `POST /torii/login`.
     LogoutResponse:
       type: object
       description: Response to `POST /torii/logout`.
@@ -1490,10 +1698,24 @@ components:
         owner:
           type: string
           description: Resource that holds it, such as `Zone east`.
+        resource:
+          oneOf:
+          - $ref: "#/components/schemas/ResourceKey"
+            description: The key of `owner`, if that is a resource.
+          - type: "null"
         expiresAt:
           type: string
           format: date-time
           description: Expiration time.
+    NodeDisk:
+      type: string
+      description: Whether a global node can write to its disk. A problem gives the details.
+      enum:
+      - unknown
+      - healthy
+      - low
+      - full
+      - stalled
     NormalizedRequest:
       type: object
       description: A request as route matching sees it.
@@ -1877,16 +2099,6 @@ components:
           description: >-
             Path of the value in that policy, such as
             `spec.to[0].default.http.requestTimeout`.
-    ProblemCategory:
-      type: string
-      description: What a problem is about.
-      enum:
-      - configuration
-      - noEffect
-      - endpoints
-      - traffic
-      - proxy
-      - controlPlane
     ProblemCause:
       type: object
       description: An invalid field in the format that older clients read.
@@ -2251,6 +2463,15 @@ components:
           description: Number of leaders that this node has seen elected since it started.
           default: 0
           minimum: 0
+        failureTolerance:
+          type:
+          - integer
+          - "null"
+          description: |-
+            Number of further voters that may fail before writes stop. A voter has failed if it is
+            unreachable or cannot write.
+          default: null
+          minimum: 0
     ReportedGateway:
       type: object
       description: The MeshGateway that a builtin gateway serves.
@@ -2312,6 +2533,9 @@ components:
           - boolean
           - "null"
           description: Whether the responding node can reach it. `None` if unknown.
+        disk:
+          $ref: "#/components/schemas/NodeDisk"
+          description: Whether its disk accepts writes.
         version:
           type: string
           description: Torii version. Empty if unknown.
@@ -2324,7 +2548,6 @@ components:
       type: object
       description: A difference between what is declared and what is in effect, now or soon.
       required:
-      - resource
       - field
       - reason
       - proxy
@@ -2332,18 +2555,36 @@ components:
         severity:
           $ref: "#/components/schemas/Severity"
           description: Whether it is an error or a warning.
-        category:
-          $ref: "#/components/schemas/ProblemCategory"
-          description: What it is about.
+        code:
+          type: string
+          description: The cause, such as `NoEndpoints`. Later versions can add codes.
         zone:
           type: string
           description: The zone that has the problem. Empty if it is not specific to a zone.
-        mesh:
-          type: string
-          description: The mesh of `resource`. Empty if that belongs to no mesh.
         resource:
+          oneOf:
+          - $ref: "#/components/schemas/ResourceKey"
+            description: >-
+              The resource that has the problem. The name is empty if it concerns a whole
+              kind.
+          - type: "null"
+        related:
+          type: array
+          items:
+            $ref: "#/components/schemas/ResourceKey"
+          description: Other resources that cause the problem, such as a listener's invalid TLSSecret.
+        subject:
           type: string
-          description: The affected resource, such as `MeshGatewayRoute default/edge-gateway-route`.
+          description: What to display in place of `resource`, such as `node global-2`. Usually empty.
+        listener:
+          type:
+          - integer
+          - "null"
+          format: int32
+          description: >-
+            The index in `conf.listeners`, if the problem is limited to one listener of a
+            MeshGateway.
+          minimum: 0
         field:
           type: string
           description: Field path.
@@ -2507,8 +2748,8 @@ components:
           type: boolean
           description: Whether the zone authenticated with a token.
         kind:
-          type: string
-          description: "`torii` or `kuma`. Empty if unknown."
+          $ref: "#/components/schemas/ZoneKind"
+          description: The product that the zone's control plane runs.
         version:
           type: string
           description: Version of the zone's control plane.
@@ -3316,8 +3557,8 @@ components:
       - zones
       properties:
         role:
-          type: string
-          description: "`global` or `zone`."
+          $ref: "#/components/schemas/ControlPlaneRole"
+          description: The type of the responding control plane.
         name:
           type: string
           description: Name of the responding node or zone.
@@ -3355,7 +3596,9 @@ components:
         raft:
           oneOf:
           - $ref: "#/components/schemas/RaftTiming"
-            description: Round-trip times, commit latency and elections. Absent on a zone.
+            description: >-
+              Failure tolerance, round-trip times, commit latency and elections. Absent on a
+              zone.
           - type: "null"
         zones:
           type: array
@@ -3886,6 +4129,13 @@ components:
           items:
             $ref: "#/components/schemas/ZoneSubscription"
           description: The current or last connection.
+    ZoneKind:
+      type: string
+      description: The product that a zone's control plane runs.
+      enum:
+      - torii
+      - kuma
+      - unknown
     ZoneOverview:
       allOf:
       - $ref: "#/components/schemas/ResourceMetadata"
