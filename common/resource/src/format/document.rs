@@ -112,6 +112,20 @@ fn classify_document(
     options: &ReadOptions<'_>,
 ) -> ParsedDocument {
     let format = detect_format(&parsed.node);
+    // Keeping the last values would drop the first resource, and `--prune` would delete it.
+    let is_repeated = |key: &str| parsed.duplicates.iter().any(|found| found.field == key);
+    if let Some(field) = ["kind", "type"].into_iter().find(|key| is_repeated(key)) {
+        let mut violations = Violations::new();
+        violations.add(
+            field,
+            "appears more than once: separate the documents with a line `---`",
+        );
+        return ParsedDocument::Invalid(InvalidDocument {
+            lines: vec![parsed.node.line_for_field(field)],
+            location,
+            violations,
+        });
+    }
     if let Some(reason) = non_resource::skip_reason(&parsed.node, format, options.mode) {
         location.resource = describe_resource(&parsed.node, format);
         let Some(field) = non_resource::field_with_resources(&parsed.node) else {

@@ -152,6 +152,22 @@ fn duplicate_key_uses_last_value_and_warns() {
 }
 
 #[test]
+fn documents_without_separator_are_rejected() {
+    let object =
+        |api: &str, kind: &str| format!("apiVersion: {api}\nkind: {kind}\nmetadata: {{name: a}}\n");
+    let mesh = object("kuma.io/v1alpha1", "Mesh");
+    for text in [
+        "type: Mesh\nname: a\ntype: Mesh\nname: b\n".to_owned(),
+        mesh.repeat(2),
+        format!("{mesh}{}", object("v1", "ConfigMap")),
+    ] {
+        let error = from_text(&text, "x", &ReadOptions::default()).unwrap_err();
+        let message = error.to_string();
+        assert!(message.contains("separate the documents"), "{message}");
+    }
+}
+
+#[test]
 fn unknown_torii_label_produces_warning() {
     let warnings = |label: &str| {
         let text = format!("{{type: ZoneIngress, name: x, labels: {{{label}: west}}}}");
