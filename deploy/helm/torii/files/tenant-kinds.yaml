@@ -1,5 +1,5 @@
 # The kinds that a namespace's owner can safely write, by API group. A test keeps them equal to the kinds for which
-# `KindEntry::is_safe_for_tenants` holds.
+# `KindEntry::is_safe_for_tenants` holds, except MeshProxyPatch: a short one can delay every update in its zone.
 gateway.networking.k8s.io:
   - backendtlspolicies
   - gateways
@@ -19,7 +19,6 @@ kuma.io:
   - meshloadbalancingstrategies
   - meshmetrics
   - meshpassthroughs
-  - meshproxypatches
   - meshratelimits
   - meshretries
   - meshservices

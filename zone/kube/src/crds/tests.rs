@@ -106,7 +106,8 @@ fn tenant_role_has_exactly_kinds_that_are_safe() {
     let mut safe: BTreeMap<String, Vec<String>> = BTreeMap::new();
     for kind in registry::KINDS
         .iter()
-        .filter(|kind| kind.is_safe_for_tenants())
+        // The time that a zone spends on a patch has no limit.
+        .filter(|kind| kind.is_safe_for_tenants() && kind.descriptor.name != "MeshProxyPatch")
     {
         let name = kind.descriptor.name;
         let (group, plural) = if gateway_api::KINDS.contains(&name) {
