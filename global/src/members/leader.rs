@@ -4,7 +4,6 @@
 //! change.
 
 use std::collections::BTreeSet;
-use std::iter;
 use std::time::Duration;
 
 use futures::future::join_all;
@@ -109,9 +108,8 @@ impl Members {
         // Collect the keys of the node's previous incarnation. They are dropped once the node is a
         // member.
         let view = self.store.view();
-        let former_keys =
-            credentials::node_keys(&view, &caller.name).filter(|key| *key != caller.key);
-        let former_keys: Vec<&str> = former_keys.collect();
+        let keys: Vec<&str> = credentials::node_keys(&view, &caller.name).collect();
+        let former_keys = credentials::keys_older_than(&keys, &caller.key);
         if join_token.is_some() {
             // Keep the previous keys, because the previous incarnation may return before this one
             // is a member.
@@ -137,7 +135,7 @@ impl Members {
             match &step {
                 AddStep::Done => {
                     return self
-                        .finish_adding(&before, &former_keys, member, join_token, caller)
+                        .finish_adding(&before, former_keys, member, join_token, caller)
                         .await;
                 }
                 AddStep::AddLearner => self.store.add_learner(member).await?,
@@ -199,8 +197,8 @@ impl Members {
     fn record_key(&self, caller: &PeerCaller, dropped: &[&str]) -> Proposal {
         let view = self.store.view();
         let recorded = credentials::node_keys(&view, &caller.name);
-        let recorded = recorded.filter(|key| *key != caller.key && !dropped.contains(key));
-        let keys: Vec<&str> = iter::once(&*caller.key).chain(recorded).collect();
+        let keys =
+            credentials::with_key(recorded.filter(|key| !dropped.contains(key)), &caller.key);
         Proposal {
             metadata: credentials::set_node_keys(&caller.name, &keys),
             ..Proposal::default()
