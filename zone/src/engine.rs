@@ -41,6 +41,7 @@ use crate::health::endpoint_health::EndpointHealthTracker;
 use crate::metrics;
 use crate::pki::certificates::ProxyCertificates;
 use crate::storage::replica;
+use crate::traffic::TrafficHealth;
 
 pub(crate) use handle::EngineHandle;
 use handle::EngineRequest;
@@ -87,6 +88,7 @@ pub(crate) struct Engine {
     config_errors: ConfigErrors,
     excluded: ExcludedDataplanes,
     problems: ProblemSources,
+    traffic_health: TrafficHealth,
     requests: mpsc::UnboundedReceiver<EngineRequest>,
     /// The latest idle checkpoint. It takes effect once the engine has reached its local revision.
     idle_checkpoint: Option<IdleCheckpoint>,
@@ -122,6 +124,7 @@ impl Engine {
             config_errors: ConfigErrors::default(),
             excluded: ExcludedDataplanes::default(),
             problems: ProblemSources::default(),
+            traffic_health: TrafficHealth::default(),
             requests,
             idle_checkpoint: None,
             progress,
@@ -133,6 +136,7 @@ impl Engine {
             progress: progress_rx,
             status: status_rx,
             resolved_statuses: resolved_statuses_rx,
+            traffic_health: engine.traffic_health.clone(),
         };
         (engine, handle)
     }
@@ -201,6 +205,7 @@ impl Engine {
         for key in keys.clone() {
             self.excluded.update(key, &self.store.view());
         }
+        self.traffic_health.record_changes(keys.clone());
         self.endpoint_health.record_changes(keys, clock::now());
         let changes = batch
             .changes

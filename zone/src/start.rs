@@ -335,6 +335,11 @@ impl Components {
         };
         let traffic = TrafficCounters::new(&config.name, config.max_traffic_series.into());
         tasks.spawn_loop("traffic counters", traffic.clone().run());
+        let health = handle.traffic_health.clone();
+        tasks.spawn_loop(
+            "traffic health",
+            health.run(handle.clone(), snapshots.clone()),
+        );
         let kds_client = KdsClient {
             config: Arc::clone(config),
             store: store.clone(),

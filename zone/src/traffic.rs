@@ -1,10 +1,14 @@
 //! Traffic counters: receives them from the agents of gateways, keeps their recent history, and
-//! publishes them to REST, Prometheus and the global control plane (decision 025).
+//! publishes them to status, REST, Prometheus and the global control plane (decision 025).
 
+mod failures;
+mod health;
 pub(crate) mod prometheus;
 mod report;
+mod reporters;
 mod service;
 mod table;
+mod window;
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -15,6 +19,7 @@ use torii_api_types::traffic::STEP;
 use torii_proto::torii::traffic::v1::ReceivedTraffic;
 use torii_runtime::clock;
 
+pub(crate) use health::TrafficHealth;
 pub(crate) use service::ProxyTrafficService;
 use table::TrafficTable;
 

@@ -5,6 +5,7 @@ mod prometheus;
 use std::cell::Cell;
 use std::time::Duration;
 
+use torii_api_types::status::ProblemCode;
 use torii_api_types::traffic::{OutcomeCounts, TrafficLevel, TrafficQuery, TrafficReport};
 use torii_client::RestClient;
 use torii_local::{HttpProbe, LocalDeployment, route_with_header, wait_until};
@@ -263,7 +264,7 @@ async fn hung_zone_is_stale_on_every_node_and_loses_no_requests() {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs Envoy"]
-async fn gateway_api_requests_and_tcp_connections_are_counted() {
+async fn gateway_api_requests_and_tcp_connections_are_counted_and_failures_reported() {
     const RESOURCES: &str = "
 apiVersion: gateway.networking.k8s.io/v1
 kind: Gateway
@@ -316,5 +317,33 @@ spec: {parentRefs: [{name: edge}], rules: [{backendRefs: [{name: demo-app, port:
         })
         .await;
     }
+
+    let app = deployment.zone("east").unwrap().app.as_ref().unwrap();
+    let wait_for_failing = async |expected: &[&str]| {
+        let check = || async {
+            for port in [8081, 8082] {
+                let url = format!("http://{address}:{port}/");
+                let _ = HttpProbe::new().get(&url, None).await;
+            }
+            let status = client.status().await.map_err(|error| error.to_string())?;
+            let mut failing: Vec<&str> = status
+                .problems
+                .iter()
+                .filter(|problem| problem.code == ProblemCode::RequestsFailing)
+                .filter_map(|problem| Some(problem.resource.as_ref()?.kind.as_str()))
+                .collect();
+            failing.sort_unstable();
+            (failing == expected)
+                .then_some(())
+                .ok_or_else(|| format!("{:?}", status.problems))
+        };
+        wait_until(&format!("{expected:?} fail"), DEADLINE, check)
+            .await
+            .unwrap();
+    };
+    app.kill9().await;
+    wait_for_failing(&["Gateway", "HTTPRoute", "TCPRoute"]).await;
+    app.start().await.unwrap();
+    wait_for_failing(&[]).await;
     deployment.stop().await;
 }

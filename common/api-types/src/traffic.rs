@@ -9,6 +9,8 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 
+use torii_resource::{ResourceKey, gateway_api};
+
 pub use counts::{DURATION_BOUNDS_US, OUTCOMES, add_counts, count_request, outcome_label};
 
 /// The time between two reports of a zone, and between two points of a history.
@@ -210,6 +212,16 @@ pub struct TrafficPoint {
     /// Absent if no HTTP request was completed within the step.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub latency: Option<LatencyPercentiles>,
+}
+
+/// Returns the key of the resource of a route. Its kind is empty if there is none.
+pub fn route_key(mesh: &str, route: &str) -> ResourceKey {
+    let RouteName { kind, name, .. } = RouteName::parse(route);
+    ResourceKey::new(
+        kind,
+        if gateway_api::is_kind(kind) { "" } else { mesh },
+        name,
+    )
 }
 
 /// The parts of a route's name in Envoy, `KIND/MESH/NAME/rule/N/match/N`. A Gateway API route has

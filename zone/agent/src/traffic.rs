@@ -9,7 +9,7 @@ mod pending;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use prost::Message as _;
 use tokio::io::{AsyncBufReadExt as _, BufReader};
@@ -32,6 +32,8 @@ use pending::PendingTraffic;
 
 /// Time between two reports.
 const REPORT_INTERVAL: Duration = Duration::from_secs(1);
+/// Time without a request after which an empty report shows the zone that counting still works.
+const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(3);
 /// Delay before a stream that ended is opened again.
 const RECONNECT_DELAY: Duration = Duration::from_secs(3);
 /// Time allowed for the last report after Envoy exits.
@@ -156,6 +158,7 @@ async fn report(
     acks.message().await?.ok_or_else(closed)?;
     let mut interval = tokio::time::interval(REPORT_INTERVAL);
     interval.set_missed_tick_behavior(MissedTickBehavior::Skip);
+    let mut reported_at = Instant::now();
     loop {
         let is_last = tokio::select! {
             biased;
@@ -164,7 +167,10 @@ async fn report(
             () = ended.cancelled() => true,
             _ = interval.tick() => false,
         };
-        if let Some(report) = pending.take() {
+        let heartbeat =
+            (reported_at.elapsed() >= HEARTBEAT_INTERVAL).then(ProxyTrafficReport::default);
+        if let Some(report) = pending.take().or(heartbeat) {
+            reported_at = Instant::now();
             reports.send(report).await.map_err(|_| closed())?;
             acks.message().await?.ok_or_else(closed)?;
         }

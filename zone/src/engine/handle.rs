@@ -9,6 +9,7 @@ use torii_index::{GatewayGroupView, HostAddresses, Index, ProxyId};
 
 use super::{EngineProgress, EngineStatus, IdleCheckpoint};
 use crate::gateway_api::ResolvedStatuses;
+use crate::traffic::TrafficHealth;
 
 /// A handle to the engine task. Cheap to clone.
 #[derive(Clone, Debug)]
@@ -17,6 +18,8 @@ pub(crate) struct EngineHandle {
     pub(super) progress: watch::Receiver<EngineProgress>,
     pub(super) status: watch::Receiver<Arc<EngineStatus>>,
     pub(super) resolved_statuses: watch::Receiver<Option<ResolvedStatuses>>,
+    /// Where the engine reads the problems that traffic reports show.
+    pub(crate) traffic_health: TrafficHealth,
 }
 
 /// A request to the engine.
@@ -30,7 +33,7 @@ pub(super) enum EngineRequest {
     Checkpoint(IdleCheckpoint),
     /// Resolved hostname addresses changed.
     Resolved(HostAddresses),
-    /// Endpoint health changed, or a proxy disconnected.
+    /// Endpoint or traffic health changed, or a proxy disconnected.
     RefreshProblems,
     /// Runs a read-only query on the index.
     Query(IndexQuery),
@@ -79,7 +82,7 @@ impl EngineHandle {
         let _ = self.requests.send(EngineRequest::Resolved(addresses));
     }
 
-    /// Requests a refresh of the problem list after endpoint health changed or a proxy
+    /// Requests a refresh of the problem list after endpoint or traffic health changed or a proxy
     /// disconnected.
     pub(crate) fn refresh_problems(&self) {
         let _ = self.requests.send(EngineRequest::RefreshProblems);

@@ -29,6 +29,8 @@ pub(crate) struct ProblemSources {
     pub(crate) port_conflicts: Vec<PortConflict>,
     /// Dataplanes that the constraints of their Mesh exclude.
     pub(crate) excluded: Vec<Problem>,
+    /// Routes and gateways whose requests mostly fail, and proxies without traffic counters.
+    pub(crate) traffic: Vec<Problem>,
     /// CA errors by mesh name.
     pub(crate) ca_errors: BTreeMap<String, String>,
     /// One proxy for each mesh that has proxies but no Mesh resource.
@@ -77,6 +79,7 @@ impl ProblemSources {
             .chain(self.degraded_services.iter().map(DegradedService::problem))
             .chain(self.failing_backends.iter().cloned())
             .chain(errors.problems())
+            .chain(self.traffic.iter().cloned())
             .collect();
         all.sort_by_key(|problem| std::cmp::Reverse(problem.severity));
         all

@@ -305,6 +305,13 @@ impl SnapshotCache {
         self.lock().entries.contains_key(id)
     }
 
+    /// Returns the ID of a proxy's oldest ADS stream, and whether its agent counts requests.
+    pub(crate) fn traffic_counting(&self, id: &ProxyId) -> Option<(u64, bool)> {
+        let state = self.lock();
+        let (stream_id, stream) = state.entries.get(id)?.streams.first_key_value()?;
+        Some((*stream_id, stream.features.telemetry.traffic_pipe.is_some()))
+    }
+
     /// Takes the inputs for rendering a proxy, or returns `None` if it is not connected.
     pub(crate) fn take_render_input(&self, id: &ProxyId) -> Option<RenderInput> {
         let mut state = self.lock();

@@ -84,6 +84,7 @@ impl Engine {
                 .index
                 .port_conflicts(|id| self.snapshots.is_connected(id)),
             excluded: self.excluded.problems().collect(),
+            traffic: self.traffic_health.problems(),
             ca_errors,
             missing_meshes: self.proxies_without_mesh(),
             failing_backends: self.failing_backends(&degraded),

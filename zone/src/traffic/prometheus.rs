@@ -112,6 +112,7 @@ mod tests {
                 route: "HTTPRoute/shop.web/rule/2/match/0".to_owned(),
                 cluster: "a\"b".to_owned(),
                 counts: Some(counts),
+                ..ProxySeries::default()
             }],
             ..ProxyTrafficReport::default()
         };

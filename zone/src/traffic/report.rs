@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use torii_api_types::traffic::OTHER_SERIES;
+use torii_api_types::traffic::{OTHER_SERIES, STEP};
 use torii_ir as ir;
 use torii_ir::name::service_of_cluster;
 use torii_proto::torii::traffic::v1::{ProxySeries, ProxyTrafficReport};
@@ -43,6 +43,11 @@ pub(super) fn check_counts(report: &ProxyTrafficReport) -> Result<(), String> {
     Ok(())
 }
 
+/// Returns whether a report describes the present, unlike one that was held up.
+pub(super) fn is_recent(report: &ProxyTrafficReport) -> bool {
+    u128::from(report.age_ms) <= STEP.as_millis()
+}
+
 /// What a proxy's gateway serves now, and what it served at the previous report.
 #[derive(Debug, Default)]
 pub(super) struct ServedNames {
@@ -51,8 +56,8 @@ pub(super) struct ServedNames {
 }
 
 impl ServedNames {
-    pub(super) const fn is_empty(&self) -> bool {
-        self.current.is_none()
+    pub(super) const fn current(&self) -> Option<&ir::Gateway> {
+        self.current.as_ref()
     }
 
     pub(super) fn update(&mut self, gateway: ir::Gateway) {

@@ -10,7 +10,7 @@ use torii_runtime::blocking_pool;
 use torii_translate::Translator;
 
 use super::TrafficCounters;
-use super::report::{ServedNames, check_counts};
+use super::report::{ServedNames, check_counts, is_recent};
 use super::table::CountedGateway;
 use crate::proxies::admin_stream::decode_node;
 use crate::proxies::admission::ProxyAdmission;
@@ -48,12 +48,19 @@ impl ProxyTrafficService {
         let mut gateway = self.gateway_of(&id).await;
         let mut served = ServedNames::default();
         self.refresh(&mut served, &id).await;
+        let health = &self.admission.engine.traffic_health;
         while acks.send(Ok(TrafficAck {})).await.is_ok() {
             // A proxy deregisters before it drains. Its requests still count for its last gateway.
-            let Some(mut report) = stream.next_even_if_deleted().await? else {
+            let Some(received) = stream.next_even_if_deleted().await.transpose() else {
                 break;
             };
-            check_counts(&report).map_err(Status::invalid_argument)?;
+            let mut report = received.inspect_err(|_| health.record_report(&id, false))?;
+            let checked = check_counts(&report);
+            health.record_report(&id, checked.is_ok());
+            checked.map_err(Status::invalid_argument)?;
+            if report.series.is_empty() {
+                continue;
+            }
             gateway = self.gateway_of(&id).await.or(gateway);
             let gateway = gateway
                 .as_ref()
@@ -62,6 +69,9 @@ impl ProxyTrafficService {
             // A series is checked only once. It keeps counting requests that outlast its route.
             let new = self.counters.lock().new_series(gateway, &mut report);
             served.replace_unserved(new);
+            if let Some(current) = served.current().filter(|_| is_recent(&report)) {
+                health.record_requests(&id, current, &report.series);
+            }
             self.counters.lock().record(gateway, report);
         }
         Ok(())
@@ -71,7 +81,7 @@ impl ProxyTrafficService {
         let gateway = match self.admission.engine.gateway(id.clone()).await {
             Some((_, Some(rendered))) => Some(rendered),
             // After a restart of the zone, an agent can report before its Envoy has reconnected.
-            Some((view, None)) if served.is_empty() => {
+            Some((view, None)) if served.current().is_none() => {
                 let translate = move || Translator::default().translate(&view).gateway;
                 let translated = blocking_pool::run(blocking_pool::MAX_INLINE_BYTES + 1, translate);
                 translated.await.ok()

@@ -2,11 +2,13 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use torii_api_types::traffic::{HISTORY_STEPS, OTHER_SERIES, STEP, WINDOW_STEPS, add_counts};
+use torii_api_types::traffic::{HISTORY_STEPS, OTHER_SERIES, WINDOW_STEPS, add_counts};
 use torii_ir::name::service_of_cluster;
 use torii_proto::torii::traffic::v1::{
     Counts, GatewayTraffic, ProxySeries, ProxyTrafficReport, Series, ZoneTrafficReport,
 };
+
+use super::report::is_recent;
 
 /// Number of steps without a request after which a series is removed: one hour.
 const RETENTION_STEPS: usize = 720;
@@ -125,7 +127,7 @@ impl TrafficTable {
     /// Adds a proxy's report. One that was held up adds only to the totals, because it would appear
     /// as a burst that never happened.
     pub(super) fn record(&mut self, gateway: &CountedGateway, report: ProxyTrafficReport) {
-        let is_recent = u128::from(report.age_ms) <= STEP.as_millis();
+        let is_recent = is_recent(&report);
         // Taken out of the table, so that the other gateways can be changed meanwhile.
         let mut counters = self.gateways.remove(gateway).unwrap_or_default();
         let share = (self.max_series / (self.gateways.len() + 1)).max(1);
@@ -253,6 +255,7 @@ mod tests {
                 outcomes: vec![1],
                 ..Counts::default()
             }),
+            ..ProxySeries::default()
         }];
         let report = ProxyTrafficReport {
             node: Vec::new(),

@@ -100,6 +100,8 @@ problem_codes! {
     Traffic {
         /// Envoy's connections or requests to endpoints fail.
         EndpointsFailing,
+        /// Most requests of a route or gateway fail.
+        RequestsFailing,
     }
     Proxy {
         /// Envoy rejected a part of its configuration.
@@ -114,6 +116,10 @@ problem_codes! {
         ProxyIdle,
         /// The version of an agent is not supported with that of its zone.
         AgentVersionSkew,
+        /// A gateway has proxies that do not count their requests.
+        TrafficNotCounted,
+        /// The reports about a proxy are invalid or have stopped, so its state is unknown.
+        ReportInvalid,
     }
     ControlPlane {
         /// A setting or an unfinished operation of a control plane needs attention.

@@ -7,10 +7,9 @@ use jiff::Timestamp;
 use torii_api_types::traffic::{
     HISTORY_STEPS, LatencyPercentiles, OutcomeCounts, RouteName, STEP, TrafficKey, TrafficLevel,
     TrafficPoint, TrafficQuery, TrafficReport, TrafficRow, TrafficZone, WINDOW_STEPS, add_counts,
+    route_key,
 };
 use torii_proto::torii::traffic::v1::{Counts, GatewayTraffic, ReceivedTraffic};
-
-use torii_resource::{ResourceKey, gateway_api};
 
 use super::TrafficByZone;
 use crate::authn::authz::reports::ReportFilter;
@@ -153,16 +152,6 @@ fn add_gateway<'a>(
             series.total.as_ref(),
         );
     }
-}
-
-/// Returns the key of the resource of a route. Its kind is empty if there is none.
-fn route_key(mesh: &str, route: &str) -> ResourceKey {
-    let RouteName { kind, name, .. } = RouteName::parse(route);
-    ResourceKey::new(
-        kind,
-        if gateway_api::is_kind(kind) { "" } else { mesh },
-        name,
-    )
 }
 
 impl<'a> RowSum<'a> {

@@ -3,7 +3,7 @@
 //! The zone defines the format in `zone/render/src/traffic_log.rs`. Its fields are separated by tabs:
 //! status, duration, details, port, cluster and route. Envoy writes `-` for a missing value.
 
-use torii_proto::torii::traffic::v1::Outcome;
+use torii_proto::torii::traffic::v1::{FailureCause, Outcome};
 
 /// Starts of the response code details with which Envoy reports that a backend failed. The status
 /// can be 200, for gRPC and if the response had begun.
@@ -22,6 +22,8 @@ pub(super) struct TrafficEntry<'a> {
     /// The last three fields, which are split only once per report.
     pub(super) series: &'a str,
     pub(super) outcome: Outcome,
+    /// Set for the outcomes `ServerError` and `Failed`.
+    pub(super) cause: Option<FailureCause>,
     /// `None` if no response was completed, and for TCP and WebSocket connections.
     pub(super) duration_us: Option<u64>,
 }
@@ -32,13 +34,17 @@ impl<'a> TrafficEntry<'a> {
         let mut fields = line.strip_suffix('\n')?.splitn(4, '\t');
         let (status, duration) = (fields.next()?, fields.next()?);
         let (details, series) = (fields.next()?, fields.next()?);
-        let outcome = match status {
-            "tcp" => tcp_outcome(details),
-            _ => http_outcome(status.parse().ok()?, details, series),
+        let (outcome, cause) = if status == "tcp" {
+            let cause = tcp_failure(details);
+            (cause.map_or(Outcome::Success, |_| Outcome::Failed), cause)
+        } else {
+            let outcome = http_outcome(status.parse().ok()?, details, series);
+            (outcome, http_failure(outcome, details))
         };
         Some(Self {
             series,
             outcome,
+            cause,
             duration_us: duration.parse().ok().filter(|_| status != "101"),
         })
     }
@@ -84,13 +90,35 @@ fn http_outcome(status: u16, details: &str, series: &str) -> Outcome {
     }
 }
 
-fn tcp_outcome(flags: &str) -> Outcome {
-    let mut flags = flags.split(',');
-    if flags.any(|flag| matches!(flag, "UH" | "UF" | "UO" | "URX" | "NC" | "NR")) {
-        Outcome::Failed
-    } else {
-        Outcome::Success
+fn http_failure(outcome: Outcome, details: &str) -> Option<FailureCause> {
+    match outcome {
+        Outcome::ServerError => return Some(FailureCause::BackendResponse),
+        Outcome::Failed => {}
+        _ => return None,
     }
+    // A reset has the form `upstream_reset_WHEN{REASON|DETAIL}`.
+    let mut parts = details.split(['{', '|', ',', '}']);
+    Some(match (parts.next()?, parts.next().unwrap_or("")) {
+        ("direct_response" | "fault_filter_abort", _) => FailureCause::Intended,
+        (name, _) if name.starts_with("http1.") => FailureCause::Intended,
+        ("no_healthy_upstream" | "cluster_not_found", _) => FailureCause::NoHealthyUpstream,
+        (_, "remote_connection_failure" | "local_connection_failure" | "connection_timeout") => {
+            FailureCause::ConnectionFailure
+        }
+        (_, "overflow") => FailureCause::Overflow,
+        (name, _) if name.starts_with("upstream_reset") => FailureCause::Reset,
+        (name, _) if name.ends_with("_timeout") => FailureCause::Timeout,
+        _ => FailureCause::Unspecified,
+    })
+}
+
+fn tcp_failure(flags: &str) -> Option<FailureCause> {
+    flags.split(',').find_map(|flag| match flag {
+        "UH" | "NC" | "NR" => Some(FailureCause::NoHealthyUpstream),
+        "UF" | "URX" => Some(FailureCause::ConnectionFailure),
+        "UO" => Some(FailureCause::Overflow),
+        _ => None,
+    })
 }
 
 #[cfg(test)]
@@ -131,6 +159,28 @@ mod tests {
                 outcome,
                 "{line}"
             );
+        }
+    }
+
+    #[test]
+    fn failure_has_cause() {
+        for (details, cause) in [
+            ("via_upstream", FailureCause::BackendResponse),
+            ("fault_filter_abort", FailureCause::Intended),
+            ("http1.invalid_transfer_encoding", FailureCause::Intended),
+            ("response_timeout", FailureCause::Timeout),
+            (
+                "upstream_reset_before_response_started{remote_connection_failure|TLS_error:}",
+                FailureCause::ConnectionFailure,
+            ),
+            (
+                "upstream_reset_before_response_started{connection_termination}",
+                FailureCause::Reset,
+            ),
+            ("lua_response", FailureCause::Unspecified),
+        ] {
+            let line = format!("503\t9\t{details}\t80\tweb\tr\n");
+            assert_eq!(TrafficEntry::parse(&line).unwrap().cause, Some(cause));
         }
     }
 

@@ -7,7 +7,7 @@ use std::time::Instant;
 use tokio::sync::Notify;
 
 use torii_api_types::traffic::{OTHER_SERIES, count_request};
-use torii_proto::torii::traffic::v1::{Counts, ProxySeries, ProxyTrafficReport};
+use torii_proto::torii::traffic::v1::{ProxySeries, ProxyTrafficReport};
 
 use super::entry::{TrafficEntry, split_series};
 
@@ -24,8 +24,8 @@ pub(super) struct PendingTraffic {
 #[derive(Debug)]
 struct TrafficBatch {
     since: Instant,
-    /// By [`TrafficEntry::series`].
-    series: HashMap<String, Counts>,
+    /// By [`TrafficEntry::series`]. The values get their names when they are taken.
+    series: HashMap<String, ProxySeries>,
 }
 
 impl PendingTraffic {
@@ -38,8 +38,18 @@ impl PendingTraffic {
                 series: HashMap::new(),
             }
         });
-        if let Some(counts) = series.get_mut(entry.series) {
-            return count_request(counts, entry.outcome, entry.duration_us);
+        let add_to = |series: &mut ProxySeries| {
+            count_request(
+                series.counts.get_or_insert_default(),
+                entry.outcome,
+                entry.duration_us,
+            );
+            if let Some(cause) = entry.cause {
+                *series.failures.entry(cause.into()).or_default() += 1;
+            }
+        };
+        if let Some(known) = series.get_mut(entry.series) {
+            return add_to(known);
         }
         let key = if series.len() < MAX_SERIES {
             entry.series.to_owned()
@@ -47,8 +57,7 @@ impl PendingTraffic {
             let (port, ..) = split_series(entry.series);
             format!("{port}\t{OTHER_SERIES}\t{OTHER_SERIES}")
         };
-        let counts = series.entry(key).or_default();
-        count_request(counts, entry.outcome, entry.duration_us);
+        add_to(series.entry(key).or_default());
     }
 
     /// Returns once the first request has been counted.
@@ -59,13 +68,13 @@ impl PendingTraffic {
     /// Removes and returns the counts, unless there are none.
     pub(super) fn take(&self) -> Option<ProxyTrafficReport> {
         let batch = self.lock().take()?;
-        let series = batch.series.into_iter().map(|(key, counts)| {
+        let series = batch.series.into_iter().map(|(key, counted)| {
             let (port, cluster, route) = split_series(&key);
             ProxySeries {
                 port,
                 route: route.to_owned(),
                 cluster: cluster.to_owned(),
-                counts: Some(counts),
+                ..counted
             }
         });
         Some(ProxyTrafficReport {

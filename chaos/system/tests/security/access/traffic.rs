@@ -27,6 +27,7 @@ pub(super) fn report(route: &str, cluster: &str, requests: u64) -> Vec<u8> {
             outcomes: vec![requests],
             ..Counts::default()
         }),
+        ..ProxySeries::default()
     };
     let report = ProxyTrafficReport {
         series: vec![series],

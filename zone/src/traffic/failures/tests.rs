@@ -1,0 +1,87 @@
+use torii_api_types::traffic::count_request;
+use torii_proto::torii::traffic::v1::{Counts, Outcome};
+use torii_resource::kinds::MeshGateway;
+
+use super::*;
+use crate::testing::id;
+
+fn series(succeeded: u64, failed: u64, cause: FailureCause) -> ProxySeries {
+    let mut counts = Counts {
+        outcomes: vec![succeeded],
+        ..Counts::default()
+    };
+    for _ in 0..failed {
+        count_request(&mut counts, Outcome::Failed, Some(15_000_000));
+    }
+    ProxySeries {
+        counts: Some(counts),
+        failures: [(cause.into(), failed)].into(),
+        ..ProxySeries::default()
+    }
+}
+
+fn resets(succeeded: u64, failed: u64) -> ProxySeries {
+    series(succeeded, failed, FailureCause::Reset)
+}
+
+/// Returns the seconds, of 600, in which the problems change.
+fn changes(edited_at: Option<u64>, traffic: impl Fn(u64) -> ProxySeries) -> Vec<u64> {
+    let resource = ir::ResourceRef::of::<MeshGateway>("default", "edge");
+    let gateway = ir::Gateway {
+        source: Some(resource.field("")),
+        ..ir::Gateway::default()
+    };
+    let (mut detector, mut before) = (FailureDetector::default(), Vec::new());
+    let mut changes = Vec::new();
+    for now in 0..600 {
+        if edited_at == Some(now) {
+            detector.record_change(now, &resource.key());
+        }
+        detector.record(now, &id("gw"), &gateway, &[traffic(now)]);
+        detector.finish_second(now);
+        let problems: Vec<Problem> = detector.problems().collect();
+        changes.extend((problems != before).then_some(now));
+        before = problems;
+    }
+    changes
+}
+
+#[test]
+fn outage_is_reported_after_many_successes_until_recovery() {
+    let traffic = |now: u64| match now {
+        0..100 => resets(10_000, 1),
+        100..200 => resets(0, 2),
+        _ => resets(2, 0),
+    };
+    assert_eq!(changes(None, traffic), [103, 204]);
+}
+
+#[test]
+fn problem_ends_when_traffic_stops() {
+    let traffic = |now: u64| resets(0, 2 * u64::from(now <= 100));
+    assert_eq!(changes(None, traffic), [3, 120]);
+}
+
+#[test]
+fn problem_is_stable_at_low_rate_and_with_mixed_results() {
+    let rare = |now: u64| resets(0, u64::from(now.is_multiple_of(30)));
+    assert_eq!(changes(None, rare), [210]);
+    let causes = [FailureCause::Reset, FailureCause::Timeout];
+    let mixed = |now: u64| series(now % 7, 6, causes[now as usize % 2]);
+    assert_eq!(changes(None, mixed), [3]);
+}
+
+#[test]
+fn few_brief_minority_and_intended_failures_raise_nothing() {
+    assert!(changes(None, |now| resets(0, u64::from(now < 7))).is_empty());
+    assert!(changes(None, |now| resets(1, 100 * u64::from(now < 2))).is_empty());
+    assert!(changes(None, |_| resets(6, 4)).is_empty());
+    assert!(changes(None, |_| series(0, 9, FailureCause::Intended)).is_empty());
+}
+
+#[test]
+fn change_drops_only_requests_that_began_before_it() {
+    let late = |now: u64| series(0, 5 * u64::from(now < 117), FailureCause::Timeout);
+    assert_eq!(changes(Some(100), late), [3, 100]);
+    assert_eq!(changes(Some(100), |_| resets(0, 5)), [3, 100, 106]);
+}

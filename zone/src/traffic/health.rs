@@ -1,0 +1,137 @@
+//! Gives the engine the problems that traffic counters show, and those of missing counters.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use tokio::time::MissedTickBehavior;
+
+use torii_api_types::status::ProblemCode;
+use torii_index::ProxyId;
+use torii_proto::torii::status::v1::{Problem, Severity};
+use torii_proto::torii::traffic::v1::ProxySeries;
+use torii_resource::ResourceKey;
+
+use super::failures::FailureDetector;
+use super::reporters::Reporters;
+use crate::engine::snapshot_cache::SnapshotCache;
+use crate::engine::{EngineHandle, EngineStatus};
+use crate::problem::problem;
+
+/// What the traffic reports say about routes, gateways and proxies. Clones share the same state.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct TrafficHealth(Arc<Mutex<State>>);
+
+#[derive(Debug, Default)]
+struct State {
+    /// Seconds for which the zone has been able to receive reports.
+    now: u64,
+    failures: FailureDetector,
+    reporters: Reporters,
+    missing_counters: Vec<Problem>,
+}
+
+impl TrafficHealth {
+    /// Returns the current problems.
+    pub(crate) fn problems(&self) -> Vec<Problem> {
+        let state = self.lock();
+        let mut problems = state.missing_counters.clone();
+        problems.extend(state.failures.problems());
+        problems
+    }
+
+    /// Drops the counts of resources that were changed or deleted.
+    pub(crate) fn record_changes<'a>(&self, keys: impl Iterator<Item = &'a ResourceKey>) {
+        let state = &mut *self.lock();
+        for key in keys {
+            state.failures.record_change(state.now, key);
+        }
+    }
+
+    pub(super) fn record_report(&self, proxy: &ProxyId, is_valid: bool) {
+        let state = &mut *self.lock();
+        state.reporters.record(state.now, proxy, is_valid);
+    }
+
+    pub(super) fn record_requests(
+        &self,
+        proxy: &ProxyId,
+        gateway: &torii_ir::Gateway,
+        series: &[ProxySeries],
+    ) {
+        let state = &mut *self.lock();
+        state.failures.record(state.now, proxy, gateway, series);
+    }
+
+    /// Evaluates the reports every second, and tells the engine of changes. Never returns.
+    pub(crate) async fn run(self, engine: EngineHandle, snapshots: SnapshotCache) {
+        let mut seconds = tokio::time::interval(Duration::from_secs(1));
+        seconds.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut published = Vec::new();
+        loop {
+            seconds.tick().await;
+            // Reports wait for a busy engine, so that time must not count against the proxies.
+            engine.query(|_| ()).await;
+            let status = engine.status().borrow().clone();
+            let uncounted = uncounted_gateways(&engine, &status, &snapshots).await;
+            self.finish_second(uncounted, |proxy| {
+                status.gateways.get(proxy)?.as_ref()?;
+                let (stream, is_counted) = snapshots.traffic_counting(proxy)?;
+                is_counted.then_some(stream)
+            });
+            let problems = self.problems();
+            if problems != published {
+                published = problems;
+                engine.refresh_problems();
+            }
+        }
+    }
+
+    fn finish_second(&self, uncounted: Vec<Problem>, stream_of: impl Fn(&ProxyId) -> Option<u64>) {
+        let state = &mut *self.lock();
+        state.failures.finish_second(state.now);
+        state.missing_counters = state.reporters.check(state.now, stream_of);
+        state.missing_counters.extend(uncounted);
+        state.now += 1;
+    }
+
+    fn lock(&self) -> MutexGuard<'_, State> {
+        // The state is consistent after every statement, so poisoning can be ignored.
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Returns a warning for each gateway that has a connected proxy without counters.
+async fn uncounted_gateways(
+    engine: &EngineHandle,
+    status: &EngineStatus,
+    snapshots: &SnapshotCache,
+) -> Vec<Problem> {
+    let mut gateways: BTreeMap<(&str, &str), (&ProxyId, u32)> = BTreeMap::new();
+    for (proxy, served) in &status.gateways {
+        if let (Some(served), Some((_, false))) = (served, snapshots.traffic_counting(proxy)) {
+            let entry = gateways.entry((proxy.mesh.as_str(), served.name.as_str()));
+            entry.or_insert((proxy, 0)).1 += 1;
+        }
+    }
+    let reason = "requests are not counted, so status does not show whether they succeed. Run the gateway with `torii dp run` instead of `kuma-dp`, and without `--traffic-counters=false`";
+    let mut problems = Vec::new();
+    for (proxy, count) in gateways.into_values() {
+        let group = engine.gateway(proxy.clone()).await;
+        if let Some(source) = group.and_then(|(_, gateway)| gateway?.source) {
+            let key = source.resource.key();
+            problems.push(Problem {
+                proxy: proxy.to_string(),
+                other_proxies: count - 1,
+                ..problem(
+                    ProblemCode::TrafficNotCounted,
+                    &key,
+                    Severity::Warning,
+                    "",
+                    reason,
+                )
+            });
+        }
+    }
+    problems
+}
