@@ -18,6 +18,7 @@ mod query_stream;
 mod recovery;
 mod registry;
 mod rejection;
+mod report_check;
 mod resync;
 mod scope_filter;
 mod secret_filter;

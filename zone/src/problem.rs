@@ -1,5 +1,9 @@
 //! Builds a problem for the status report.
 
+use std::collections::BTreeSet;
+
+use prost::Message as _;
+
 use torii_api::admin::problems;
 use torii_api_types::status::{ProblemCode, wire_name};
 use torii_proto::torii::status::v1::{Problem, Severity};
@@ -35,4 +39,59 @@ pub(crate) fn disk_problem(zone: &str, disk: DiskState) -> Option<Problem> {
     };
     let zone = ResourceKey::of::<Zone>("", zone);
     Some(problem(found.code, &zone, severity, "", found.reason))
+}
+
+/// Reduces the problems of `zone` to about `max_bytes`, and adds one that says so. The first error of
+/// each resource has priority, because it decides the resource's state.
+pub(crate) fn limit_size(zone: &str, problems: Vec<Problem>, max_bytes: usize) -> Vec<Problem> {
+    if problems.iter().map(Problem::encoded_len).sum::<usize>() <= max_bytes {
+        return problems;
+    }
+    let mut failing = BTreeSet::new();
+    let (mut kept, others): (Vec<_>, Vec<_>) = problems.into_iter().partition(|problem| {
+        let name = problem.resource.clone().unwrap_or_default();
+        problem.severity() == Severity::Error && failing.insert((name.kind, name.mesh, name.name))
+    });
+    // A few long messages must not displace many short ones.
+    kept.sort_by_cached_key(Problem::encoded_len);
+    kept.extend(others);
+    let mut bytes = 0;
+    kept.retain(|problem| {
+        bytes += problem.encoded_len();
+        bytes <= max_bytes
+    });
+    let (code, severity) = if kept.len() < failing.len() {
+        (ProblemCode::ZoneUnavailable, Severity::Error)
+    } else {
+        (ProblemCode::ControlPlaneWarning, Severity::Warning)
+    };
+    let reason = "has more problems than it can report. Run `torii status` against the zone to list all of them";
+    kept.push(problem(
+        code,
+        &ResourceKey::of::<Zone>("", zone),
+        severity,
+        "",
+        reason,
+    ));
+    kept
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn limited_list_keeps_one_error_per_resource_or_is_error() {
+        let error = |name: &str| {
+            let key = ResourceKey::new("HTTPRoute", "", name);
+            problem(ProblemCode::NoEndpoints, &key, Severity::Error, "", "why")
+        };
+        let size = error("a").encoded_len();
+        let limited =
+            |count: usize| limit_size("east", ["a", "a", "b"].map(error).into(), count * size);
+        assert_eq!(limited(3)[2], error("b"));
+        assert_eq!(limited(2)[..2], ["a", "b"].map(error));
+        assert_eq!(limited(2)[2].severity(), Severity::Warning);
+        assert_eq!(limited(1)[1].severity(), Severity::Error);
+    }
 }

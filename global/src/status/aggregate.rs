@@ -3,6 +3,7 @@
 //! A zone without a report is shown as unknown, never as healthy.
 
 mod gateway_api;
+mod report_errors;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,6 +20,7 @@ use torii_resource::ResourceKey;
 use super::zone_document::{unknown_zone, zone_document};
 
 pub(crate) use gateway_api::SentStatuses;
+pub(crate) use report_errors::ReportStream;
 
 /// Returns whether two instance IDs belong to the same zone deployment: the same process, or the
 /// same data directory at the same address.
@@ -74,6 +76,8 @@ struct LocalZone {
     objects: Option<ReportedObjects>,
     /// The zone's latest NACK message, by resource type.
     nacks: BTreeMap<String, String>,
+    /// The sequence number of the newest stream of each type, and its error.
+    report_errors: BTreeMap<ReportStream, (u64, Option<String>)>,
     /// Number of rejected connections from other zones with the same name.
     conflict_count: u64,
     /// Value of the change counter at the last change.
@@ -110,6 +114,8 @@ impl StatusAggregate {
             // A Kuma zone sends no reports, and any report from its time as a Torii zone is
             // obsolete.
             local.state.report = None;
+            local.state.report_error.clear();
+            local.report_errors.clear();
         } else {
             local.state.kuma_proxies.clear();
         }

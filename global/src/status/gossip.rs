@@ -22,14 +22,15 @@ use torii_resource::{Kind as _, ResourceKey};
 use torii_runtime::{Backoff, clock};
 use torii_store::{ClusterVersion, Member, Membership, Store, StoreEvent, View};
 
-use super::aggregate::{Connection, Disconnect, SentStatuses, StatusAggregate};
+use super::aggregate::{Connection, Disconnect, ReportStream, SentStatuses, StatusAggregate};
 use super::traffic::SharedTraffic;
 use crate::dial::Dialer;
 use crate::gateway_api::ZoneObjects;
 
 /// Maximum size of a status message between nodes, in bytes. One message can hold all zones of a
-/// node with all their proxies.
-const MAX_MESSAGE_BYTES: usize = 64 << 20;
+/// node with all their proxies. Each zone is limited when it reports, and a limit on the sum would
+/// let large zones hide the others.
+const MAX_MESSAGE_BYTES: usize = usize::MAX;
 
 /// How long a name conflict stays in the status after the last rejection. The rejected zone retries
 /// every ten seconds.
@@ -136,6 +137,17 @@ impl SharedStatus {
             aggregate.apply_report(zone, apply_report);
             true
         });
+    }
+
+    /// Records why the reports on stream `number` leave the zone's state unknown, or that they do not.
+    pub(crate) fn set_report_error(
+        &self,
+        zone: &str,
+        stream: ReportStream,
+        number: u64,
+        error: Option<String>,
+    ) {
+        self.update_local(|aggregate| aggregate.set_report_error(zone, stream, number, error));
     }
 
     /// Replaces the proxies that a Kuma zone reports as insights.

@@ -1,9 +1,13 @@
 //! Converts the state of a zone to its form in the REST API.
 
+use std::collections::BTreeSet;
+
 use jiff::Timestamp;
-use torii_api_types::status as document;
+use torii_api_types::status::{self as document, ProblemCode, ReportedProblem};
 use torii_auth::Validity;
 use torii_proto::torii::status::v1::{ProxyReport, ZoneState};
+use torii_resource::ResourceKey;
+use torii_resource::kinds::Zone;
 
 pub(super) fn unknown_zone(name: &str) -> document::ReportedZone {
     document::ReportedZone {
@@ -14,6 +18,21 @@ pub(super) fn unknown_zone(name: &str) -> document::ReportedZone {
 
 pub(super) fn zone_document(node: &str, state: ZoneState) -> document::ReportedZone {
     let report = state.report.unwrap_or_default();
+    let mut problems = Vec::from_iter(report.problems.into_iter().map(ReportedProblem::from));
+    let is_current = state.connected && state.report_error.is_empty();
+    if state.connected && !is_current {
+        let reason = format!(
+            "the state of its proxies is unknown: {}. Check the zone's version and log",
+            state.report_error
+        );
+        let problem = ReportedProblem::error(ProblemCode::ZoneUnavailable, reason);
+        problems.push(problem.about(&ResourceKey::of::<Zone>("", &state.zone)));
+    }
+    let invalid: BTreeSet<String> = problems
+        .iter()
+        .filter(|problem| problem.code == ProblemCode::ReportInvalid)
+        .map(|problem| problem.proxy.clone())
+        .collect();
     document::ReportedZone {
         name: state.zone,
         connected: Some(state.connected),
@@ -30,15 +49,11 @@ pub(super) fn zone_document(node: &str, state: ZoneState) -> document::ReportedZ
             .proxies
             .into_iter()
             .map(|proxy| document::at_revision(proxy, report.revision))
-            .map(|proxy| proxy_document(state.connected, proxy))
+            .map(|proxy| proxy_document(is_current && !invalid.contains(&proxy.id), proxy))
             .collect(),
         kuma_proxies: state.kuma_proxies.into_iter().map(Into::into).collect(),
         trust_bundle_digest: report.trust_bundle_digest,
-        problems: report
-            .problems
-            .into_iter()
-            .map(document::ReportedProblem::from)
-            .collect(),
+        problems,
         token: (state.token_until_unix_s != 0).then(|| Validity {
             from: timestamp(state.token_from_unix_s),
             until: timestamp(state.token_until_unix_s),
@@ -63,9 +78,9 @@ fn timestamp(seconds: i64) -> Timestamp {
     Timestamp::from_second(seconds).unwrap_or_default()
 }
 
-fn proxy_document(zone_connected: bool, report: ProxyReport) -> document::ReportedProxy {
+fn proxy_document(is_known: bool, report: ProxyReport) -> document::ReportedProxy {
     let proxy = document::ReportedProxy::from(report);
-    let state = if zone_connected {
+    let state = if is_known {
         proxy.state
     } else {
         document::ProxyState::Unknown

@@ -1,5 +1,6 @@
 //! Receives a zone's traffic reports.
 
+use std::error::Error as _;
 use std::pin::Pin;
 
 use futures::{Stream, stream};
@@ -13,6 +14,7 @@ use torii_proto::torii::traffic::v1::{TrafficAck, ZoneTrafficReport};
 use super::registry::Direction;
 use super::session::run_until_closed;
 use super::state::KdsServerState;
+use crate::status::aggregate::ReportStream;
 
 #[tonic::async_trait]
 impl ZoneTraffic for KdsServerState {
@@ -28,14 +30,33 @@ impl ZoneTraffic for KdsServerState {
         let (status_tx, status_rx) = oneshot::channel();
         tokio::spawn(async move {
             let (traffic, mut last) = (&zones.shared.traffic, None);
+            let set_error = |error| {
+                zones.shared.set_report_error(
+                    &client.zone,
+                    ReportStream::Traffic,
+                    registration.number(),
+                    error,
+                );
+            };
             let receive = async {
                 loop {
                     match reports.message().await {
-                        Ok(Some(report)) => last = Some(traffic.receive(&client.zone, report)),
+                        Ok(Some(report)) => {
+                            last = Some(traffic.receive(&client.zone, report));
+                            set_error(None);
+                        }
                         Ok(None) => {
                             return Status::unavailable("the zone closed the traffic stream");
                         }
-                        Err(status) => return status,
+                        // Only an error of the connection has a source.
+                        Err(status) if status.source().is_some() => return status,
+                        Err(status) => {
+                            set_error(Some(format!(
+                                "invalid traffic report: {}",
+                                status.message()
+                            )));
+                            return status;
+                        }
                     }
                 }
             };

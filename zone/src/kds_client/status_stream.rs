@@ -17,14 +17,14 @@ use torii_proto::torii::status::v1::{Problem, ZoneReport};
 use super::liveness::Liveness;
 use super::{KdsClient, KdsClientStatus, connect};
 use crate::engine::EngineProgress;
-use crate::problem::disk_problem;
+use crate::problem::{disk_problem, limit_size};
 use crate::proxies::inventory::InventoryDelta;
 
 /// Maximum time to batch changes while proxies apply an update. Otherwise every ACK would be its
 /// own report, although clients wait only for the final state.
 const MAX_BATCH_DELAY: Duration = Duration::from_millis(25);
 
-/// Approximate limit of the Gateway API statuses in one report, in bytes.
+/// Approximate limit of the Gateway API statuses in one report, and of its problems, in bytes.
 const MAX_STATUS_BYTES: usize = MAX_MESSAGE_BYTES / 4;
 
 /// Runs the stream and returns why it ended. If the global does not implement it (Kuma), stays idle
@@ -153,7 +153,7 @@ fn base_report(
         fence_reason: status.fence_reason.clone(),
         error: status.error.clone(),
         version: kds.server_info.version.clone(),
-        problems,
+        problems: limit_size(&kds.config.name, problems, MAX_STATUS_BYTES),
         ..ZoneReport::default()
     }
 }

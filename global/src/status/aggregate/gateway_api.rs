@@ -38,7 +38,7 @@ impl StatusAggregate {
             }
             (None, _) => ZoneLink::Silent,
             (_, None) => ZoneLink::Unsupported("runs a version of Torii without Gateway API"),
-            _ if state.connected => ZoneLink::Connected,
+            _ if state.connected && state.report_error.is_empty() => ZoneLink::Connected,
             _ => ZoneLink::Disconnected,
         };
         ZoneObjects {

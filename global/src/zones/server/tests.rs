@@ -6,6 +6,7 @@ mod fixture;
 mod fleet;
 mod hold;
 mod queries;
+mod reports;
 
 use std::collections::BTreeSet;
 use std::time::Duration;

@@ -1,0 +1,174 @@
+//! Checks the status reports of one stream before they are stored and sent to other nodes. Pure.
+
+use std::collections::BTreeMap;
+
+use prost::Message as _;
+
+use torii_api_types::status::{ProblemCode, ReportedProxy, is_in_sync, wire_name};
+use torii_proto::torii::status::v1::{Problem, ProxyReport, Severity, ZoneReport};
+
+/// Maximum size of a zone's proxies, and of its Gateway API statuses, over all reports, in MiB.
+const MAX_TOTAL_MIB: usize = 32;
+/// How far a zone's clock may be ahead, in milliseconds. A proxy keeps its connection time after a
+/// clock is corrected, so an error such as a wrong time zone must be within this limit.
+const MAX_CLOCK_SKEW_MS: u64 = 24 * 60 * 60 * 1000;
+
+/// The sizes of entries that partial reports add up, in bytes.
+#[derive(Debug, Default)]
+struct EntrySizes {
+    by_name: BTreeMap<Vec<String>, usize>,
+    total: usize,
+}
+
+impl EntrySizes {
+    /// Sets the size of an entry, or removes it.
+    fn set(&mut self, name: &[&String], size: Option<usize>) {
+        let name: Vec<String> = name.iter().copied().cloned().collect();
+        let before = match size {
+            Some(size) => self.by_name.insert(name, size),
+            None => self.by_name.remove(&name),
+        };
+        self.total = self.total + size.unwrap_or(0) - before.unwrap_or(0);
+    }
+}
+
+/// What the earlier reports of a stream have added.
+#[derive(Debug, Default)]
+pub(super) struct ReportChecker {
+    proxies: Option<EntrySizes>,
+    objects: Option<EntrySizes>,
+    invalid_proxies: BTreeMap<String, Problem>,
+}
+
+impl ReportChecker {
+    /// Checks a report against the `position` (epoch and revision) and the time of the global control
+    /// plane, and removes what cannot be true. Returns why the zone's state is unknown, if it is.
+    ///
+    /// # Errors
+    /// Returns the reason if the report must not be stored. The stream must then end.
+    pub(super) fn check(
+        &mut self,
+        report: &mut ZoneReport,
+        position: (u64, u64),
+        now_unix_ms: u64,
+    ) -> Result<Option<String>, String> {
+        self.check_size(report)?;
+        if report.full {
+            self.invalid_proxies.clear();
+        }
+        for id in &report.removed {
+            self.invalid_proxies.remove(id);
+        }
+        let is_ahead = (report.epoch, report.revision) > position;
+        // The revisions of another epoch cannot be compared.
+        let latest = (report.epoch == position.0 && !is_ahead).then_some(position.1);
+        for proxy in &mut report.proxies {
+            match check_proxy(proxy, latest, now_unix_ms) {
+                Some(problem) => self.invalid_proxies.insert(proxy.id.clone(), problem),
+                None => self.invalid_proxies.remove(&proxy.id),
+            };
+        }
+        report
+            .problems
+            .extend(self.invalid_proxies.values().cloned());
+        if !is_ahead {
+            return Ok(None);
+        }
+        let reason = format!(
+            "it reports revision {} of epoch {}, which this control plane does not have",
+            report.revision, report.epoch
+        );
+        // A fenced zone can be ahead of a restored control plane, and the operator needs to see that.
+        if report.fence_reason.is_empty() {
+            (report.epoch, report.revision) = (0, 0);
+        }
+        Ok(Some(reason))
+    }
+
+    fn check_size(&mut self, report: &mut ZoneReport) -> Result<(), String> {
+        let proxies = continue_or_restart(&mut self.proxies, &mut report.full);
+        for id in &report.removed {
+            proxies.set(&[id], None);
+        }
+        for proxy in &report.proxies {
+            proxies.set(&[&proxy.id], Some(proxy.encoded_len()));
+        }
+        let mut largest = proxies.total;
+        if let Some(changes) = &mut report.gateway_api {
+            let objects = continue_or_restart(&mut self.objects, &mut changes.full);
+            for object in &changes.objects {
+                let size = (!object.status.is_empty()).then(|| object.encoded_len());
+                objects.set(&[&object.kind, &object.namespace, &object.name], size);
+            }
+            largest = largest.max(objects.total);
+        }
+        if largest > MAX_TOTAL_MIB << 20 {
+            return Err(format!(
+                "the reports add up to more than {MAX_TOTAL_MIB} MiB"
+            ));
+        }
+        Ok(())
+    }
+}
+
+/// Returns the sizes that a report adds to. The first report of a stream is made `full`, so that
+/// entries cannot add up across streams.
+fn continue_or_restart<'a>(
+    sizes: &'a mut Option<EntrySizes>,
+    full: &mut bool,
+) -> &'a mut EntrySizes {
+    *full |= sizes.is_none();
+    if *full {
+        *sizes = None;
+    }
+    sizes.get_or_insert_default()
+}
+
+/// Returns the problem of an impossible entry, and removes its revisions and times.
+fn check_proxy(proxy: &mut ProxyReport, latest: Option<u64>, now_unix_ms: u64) -> Option<Problem> {
+    let time = proxy
+        .connected_since_unix_ms
+        .max(proxy.disconnected_since_unix_ms);
+    // A proxy that is in sync has the revision of its zone.
+    let has_own_revision = proxy.connected && !is_in_sync(proxy);
+    let cause = if time > now_unix_ms + MAX_CLOCK_SKEW_MS {
+        "a time in the future. Correct the clocks, and restart the zone control plane"
+    } else if has_own_revision && latest.is_some_and(|latest| proxy.acknowledged > latest) {
+        "a revision that does not exist. Restart the zone control plane"
+    } else {
+        return None;
+    };
+    (proxy.sent, proxy.acknowledged, proxy.pending) = (0, 0, true);
+    (
+        proxy.connected_since_unix_ms,
+        proxy.disconnected_since_unix_ms,
+    ) = (0, 0);
+    Some(Problem {
+        code: ProblemCode::ReportInvalid.into(),
+        resource: Some(wire_name(&ReportedProxy::from(proxy.clone()).key())),
+        proxy: proxy.id.clone(),
+        reason: format!("its state is unknown, because its zone reports {cause}"),
+        severity: Severity::Error.into(),
+        ..Problem::default()
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn partial_reports_cannot_add_up_beyond_limit() {
+        let mut checker = ReportChecker::default();
+        let accepted = ["a", "b", "c", "c", "d"].map(|id| {
+            let mut report = ZoneReport::default();
+            report.proxies.push(ProxyReport {
+                id: id.to_owned(),
+                reason: "x".repeat(9 << 20),
+                ..ProxyReport::default()
+            });
+            checker.check(&mut report, (1, 1), 0).is_ok()
+        });
+        assert_eq!(accepted, [true, true, true, true, false]);
+    }
+}
