@@ -9,8 +9,8 @@ use torii_local::{LocalDeployment, LocalError, LocalZone, Server};
 
 use crate::output::error::print_stderr;
 
-/// How long a killed process stays down.
-pub(super) const RESTART_DELAY: Duration = Duration::from_secs(15);
+/// How long a killed process stays down. Status takes up to 15 s to report failing requests.
+pub(super) const RESTART_DELAY: Duration = Duration::from_secs(25);
 /// One in this many requests has a host that no route matches.
 const UNROUTED_EVERY: u32 = 25;
 
