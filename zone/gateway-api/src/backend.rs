@@ -97,7 +97,7 @@ impl RouteBackends<'_, '_> {
             usage,
         };
         let service = &used.service;
-        let port_name = match objects.services.find(service, false) {
+        let (port_name, app_protocol) = match objects.services.find(service, false) {
             Some(found) if found.spec.is_external_name => {
                 let message = format!(
                     "Service {service} has the type ExternalName, which is not supported: use an ExternalService"
@@ -105,7 +105,7 @@ impl RouteBackends<'_, '_> {
                 return Err(ApiFailure::new("InvalidKind", message));
             }
             Some(found) => match find_port(&found.spec, &used) {
-                Some((_, port)) => port.name.as_str(),
+                Some((_, port)) => (port.name.as_str(), port.app_protocol.as_deref()),
                 None if found.spec.ports.iter().any(|other| other.port == port) => {
                     let message = format!(
                         "port {port} of Service {service} has another protocol than the route"
@@ -116,7 +116,7 @@ impl RouteBackends<'_, '_> {
             },
             None => match self.fallback(&used) {
                 Some(target) => return target,
-                None if objects.has_placeholders => "",
+                None if objects.has_placeholders => ("", None),
                 None if self.route.is_global && usage != BackendUse::Udp => {
                     return Err(not_found(format!(
                         "Service {service} not found in this zone, and no zone has the mesh service {}",
@@ -133,6 +133,16 @@ impl RouteBackends<'_, '_> {
             .policies
             .of_port(service, port_name)
             .filter(|_| takes_policy(usage));
+        // On other routes, the client can do the handshake.
+        if policy.is_none()
+            && matches!(usage, BackendUse::Http | BackendUse::Grpc)
+            && let Some(protocol) = app_protocol.filter(|protocol| needs_tls(protocol))
+        {
+            let message = format!(
+                "port {port} of Service {service} has the appProtocol {protocol}, which needs TLS: add a BackendTLSPolicy for the Service"
+            );
+            return Err(ApiFailure::new("UnsupportedProtocol", message));
+        }
         let target = BackendTarget::Service(used);
         self.used.insert(target.clone());
         Ok(if policy.is_some_and(|policy| policy.tls.is_err()) {
@@ -247,6 +257,13 @@ fn unsupported_kind(kind: &str) -> ApiFailure {
         "unsupported kind {kind:?}: use Service, or MeshService, MeshMultiZoneService, MeshExternalService or ExternalService with the group kuma.io"
     );
     ApiFailure::new("InvalidKind", message)
+}
+
+fn needs_tls(app_protocol: &str) -> bool {
+    matches!(
+        app_protocol.to_ascii_lowercase().as_str(),
+        "kubernetes.io/wss" | "wss" | "https" | "grpcs" | "tls"
+    )
 }
 
 fn takes_policy(usage: BackendUse) -> bool {

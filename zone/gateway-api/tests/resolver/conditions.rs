@@ -363,3 +363,19 @@ fn only_global_route_falls_back_to_mesh_and_never_joins_local_gateway() {
         BackendTarget::Invalid
     );
 }
+
+#[test]
+fn port_that_needs_tls_is_unsupported_until_it_has_policy() {
+    let policy = "targetRefs: [{group: '', kind: Service, name: shop}]\nvalidation: {hostname: shop.example.com, wellKnownCACertificates: System}";
+    for protocol in ["kubernetes.io/wss", "HTTPS"] {
+        let mut zone = zone();
+        let service = format!("ports: [{{name: web, port: 80, appProtocol: {protocol}}}]");
+        zone.put("BackendService sales/shop", &service)
+            .put(ROUTE, &route_to("{name: shop, port: 80}"));
+        let condition = zone.condition(ROUTE, RESOLVED_REFS);
+        assert_eq!(condition.reason, "UnsupportedProtocol");
+        assert!(condition.message.contains("BackendTLSPolicy"));
+        zone.put("BackendTLSPolicy sales/tls", policy);
+        assert!(zone.condition(ROUTE, RESOLVED_REFS).holds());
+    }
+}
