@@ -220,6 +220,9 @@ impl Engine {
         if let Some(checkpoint) = replica::checkpoint_in(batch) {
             progress.checkpoint = Some(checkpoint);
         }
+        if replica::recovers_registrations(batch) {
+            self.expect_registered(&self.store.view());
+        }
         self.process_affected(affected, progress).await;
     }
 

@@ -137,9 +137,11 @@ impl Engine {
     }
 
     /// Marks self-registered sidecars as expected, so that they are reported as disconnected after
-    /// a restart until they reconnect.
+    /// a restart or disk loss until they reconnect.
     pub(super) fn expect_registered(&self, view: &View) {
-        let registered = replica::registered(view).filter(|id| self.index.has_sidecar(id));
+        let registered = replica::registered(view)
+            .chain(replica::overwriting(view))
+            .filter(|id| self.index.has_sidecar(id));
         let registered: BTreeSet<_> = registered.collect();
         self.status.send_if_modified(|status| {
             let changed = !registered.is_subset(&status.sidecars);

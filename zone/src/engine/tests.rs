@@ -238,3 +238,33 @@ async fn queued_render_requests_are_batched() {
     assert!(streams.iter().all(|item| item.desired.borrow().is_some()));
     zone.shutdown().await;
 }
+
+#[tokio::test]
+async fn recovered_sidecar_is_expected_before_it_connects() {
+    let zone = TestZone::synced().await;
+    let yaml = "type: Dataplane\nmesh: default\nname: orders\nnetworking: {address: 10.0.0.1, inbound: [{port: 80, tags: {kuma.io/service: orders}}]}";
+    write(&zone, yaml).await;
+    zone.wait_for_engine().await;
+    let status = zone.admission.engine.status();
+    assert!(status.borrow().sidecars.is_empty());
+    let fence = replica::fence_state(&zone.store.view()).unwrap().to_bytes();
+    let metadata = [
+        (
+            replica::FENCE_STATE_KEY.to_owned(),
+            Some(bytes::Bytes::from(fence)),
+        ),
+        (
+            replica::registration_key(&id("orders")),
+            Some(bytes::Bytes::from_static(b"1")),
+        ),
+    ];
+    let proposal = torii_store::Proposal {
+        changes: vec![copy(resource(&gateway("gw", "edge")), None).unwrap()],
+        metadata: metadata.into(),
+        ..torii_store::Proposal::default()
+    };
+    zone.store.propose(proposal).await.unwrap();
+    zone.wait_for_engine().await;
+    assert!(status.borrow().sidecars.contains(&id("orders")));
+    zone.shutdown().await;
+}

@@ -83,8 +83,23 @@ pub(crate) fn changed_registrations(batch: &Batch) -> impl Iterator<Item = Proxy
         .filter_map(|name| parse_registration_key(name))
 }
 
+/// Returns whether a batch restores registrations from the global control plane after disk loss.
+pub(crate) fn recovers_registrations(batch: &Batch) -> bool {
+    batch.metadata.contains_key(FENCE_STATE_KEY) && changed_registrations(batch).next().is_some()
+}
+
+/// Returns the proxies that replaced an operator-created Dataplane.
+pub(crate) fn overwriting(view: &View) -> impl Iterator<Item = ProxyId> {
+    let entries = view.metadata_from(OVERWRITTEN_PREFIX);
+    entries.map_while(|(name, _)| parse_proxy_key(OVERWRITTEN_PREFIX, name))
+}
+
 fn parse_registration_key(key: &str) -> Option<ProxyId> {
-    let (mesh, name) = key.strip_prefix(REGISTERED_PREFIX)?.split_once('/')?;
+    parse_proxy_key(REGISTERED_PREFIX, key)
+}
+
+fn parse_proxy_key(prefix: &str, key: &str) -> Option<ProxyId> {
+    let (mesh, name) = key.strip_prefix(prefix)?.split_once('/')?;
     Some(ProxyId {
         mesh: mesh.to_owned(),
         name: name.to_owned(),
