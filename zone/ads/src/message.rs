@@ -94,6 +94,8 @@ pub enum Timer {
     Warming(u64),
     /// Deadline for the ACK or NACK of all responses up to this nonce.
     Ack(u64),
+    /// Delay until the next check of whether a pending proxy makes progress.
+    Stall,
     /// Delay before resending versions that Envoy rejected.
     Retry {
         /// Sequence number that distinguishes this timer from earlier ones.
@@ -105,6 +107,8 @@ pub enum Timer {
 
 /// Time after which a proxy that has not ACKed or NACKed a response is reported as unresponsive.
 const ACK_TIMEOUT: Duration = Duration::from_secs(5);
+/// Duration of [`Timer::Stall`].
+pub(crate) const STALL_CHECK_INTERVAL: Duration = Duration::from_secs(2);
 /// Initial and maximum delay before resending a rejected resource. The delay doubles after each
 /// retry.
 const RETRY_BACKOFF: (Duration, Duration) = (Duration::from_secs(5), Duration::from_secs(300));
@@ -116,6 +120,7 @@ impl Timer {
         match self {
             Self::Warming(_) => warming_timeout,
             Self::Ack(_) => ACK_TIMEOUT,
+            Self::Stall => STALL_CHECK_INTERVAL,
             Self::Retry { attempts, .. } => {
                 let factor = 2_u32.saturating_pow(attempts);
                 RETRY_BACKOFF.0.saturating_mul(factor).min(RETRY_BACKOFF.1)
@@ -169,6 +174,8 @@ pub struct ProxyProgress {
     pub warming_cluster: Option<String>,
     /// Whether an ACK is several seconds overdue, because Envoy hangs or is unreachable.
     pub unresponsive: bool,
+    /// What Envoy waits for, if it has been pending for too long without progress.
+    pub stall_reason: Option<String>,
 }
 
 /// A configuration to each of whose resources Envoy has responded.

@@ -9,6 +9,7 @@
 //! - [`removal`] decides when resources can be removed.
 //! - [`ack`] handles ACKs and NACKs.
 //! - [`progress`] tracks which revision the proxy has.
+//! - [`stall`] limits how long a proxy can be pending.
 //! - [`timers`] handles ACK timeouts and retries.
 //!
 //! Time only enters through [`SessionEvent::Expired`].
@@ -20,6 +21,7 @@ mod pending;
 mod plan;
 mod progress;
 mod removal;
+mod stall;
 mod timers;
 mod type_state;
 mod warming;
@@ -38,6 +40,7 @@ use crate::message::{
 use new_listeners::DnsTableBarrier;
 use progress::ProgressTracker;
 use removal::PendingRemovals;
+use stall::StallState;
 use timers::SessionTimers;
 use type_state::TypeState;
 use warming::WarmingState;
@@ -66,6 +69,7 @@ pub struct Session {
     pending_removals: PendingRemovals,
     tracker: ProgressTracker,
     timers: SessionTimers,
+    stall: StallState,
     last_nonce: u64,
     progress: ProxyProgress,
     subscription_limit_exceeded: bool,
@@ -89,6 +93,7 @@ impl Session {
             pending_removals: PendingRemovals::default(),
             tracker: ProgressTracker::default(),
             timers: SessionTimers::default(),
+            stall: StallState::default(),
             last_nonce: 0,
             progress: ProxyProgress::default(),
             subscription_limit_exceeded: false,
@@ -113,6 +118,7 @@ impl Session {
                 self.dns_barrier.expire(id);
             }
             SessionEvent::Expired(Timer::Ack(nonce)) => self.on_ack_timeout(nonce),
+            SessionEvent::Expired(Timer::Stall) => self.stall.on_timer(),
             SessionEvent::Expired(Timer::Retry { number, .. }) => self.on_retry(number),
         }
         self.flush(&mut out);

@@ -40,6 +40,8 @@ pub struct ProxyStatus {
     pub agent_version: String,
     /// Whether an ACK is several seconds overdue.
     pub unresponsive: bool,
+    /// What Envoy waits for, if it has been pending for too long without progress.
+    pub stall_reason: Option<String>,
     /// Why the proxy has no stream. `None` while it is connected.
     pub disconnect_reason: Option<DisconnectReason>,
     /// Responses on the stream, as of the last change of the other fields.
@@ -310,6 +312,7 @@ impl ProxyReporter {
             status.rejections = progress.rejections;
             status.warming_cluster = progress.warming_cluster;
             status.unresponsive = progress.unresponsive;
+            status.stall_reason = progress.stall_reason;
         });
     }
 

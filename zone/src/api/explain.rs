@@ -125,7 +125,10 @@ impl ProxyQueryHandler {
 /// Returns why a proxy may not be serving its configuration.
 fn proxy_failure(id: &ProxyId, status: &ProxyStatus) -> Option<String> {
     let state = match &status.disconnect_reason {
-        _ if status.connected => status.unresponsive.then(|| "is unresponsive".to_owned())?,
+        _ if status.connected && status.unresponsive => "is unresponsive".to_owned(),
+        _ if status.connected => {
+            return Some(format!("proxy {id}: {}", status.stall_reason.as_ref()?));
+        }
         Some(reason) => format!("is not connected ({reason})"),
         None => "is not connected".to_owned(),
     };

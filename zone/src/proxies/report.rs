@@ -117,6 +117,9 @@ fn not_serving_reason(expected: &ExpectedProxy, proxy_type: ProxyType) -> String
     if status.unresponsive {
         return "Envoy has not responded for several seconds".to_owned();
     }
+    if let Some(reason) = &status.stall_reason {
+        return reason.clone();
+    }
     if proxy_type == ProxyType::BuiltinGateway && expected.gateway.is_none() {
         let tags = expected
             .networking

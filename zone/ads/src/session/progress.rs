@@ -84,13 +84,16 @@ impl Session {
             .map(|response| response.nonce)
             .min();
         self.tracker.advance_acknowledged(oldest);
+        let pending = !complete || oldest.is_some();
+        let stall_reason = self.check_stall(pending, oldest, out);
         let progress = ProxyProgress {
             sent: self.tracker.sent,
             acknowledged: self.tracker.acknowledged,
-            pending: !complete || oldest.is_some(),
+            pending,
             rejections,
             warming_cluster: self.warming.warming_cluster().map(|name| name.to_string()),
             unresponsive: self.timers.is_unresponsive(),
+            stall_reason,
         };
         if progress != self.progress {
             self.progress = progress.clone();

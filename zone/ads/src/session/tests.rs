@@ -212,6 +212,7 @@ pub(super) struct ScriptedEnvoy {
     responses: Vec<SessionResponse>,
     /// IDs of the warming timers that the session has set.
     pub(super) warming_timers: Vec<u64>,
+    has_stall_timer: bool,
     /// All other timers that the session has set.
     pub(super) other_timers: Vec<Timer>,
 }
@@ -222,6 +223,7 @@ impl ScriptedEnvoy {
             session: Session::new(variant),
             responses: Vec::new(),
             warming_timers: Vec::new(),
+            has_stall_timer: false,
             other_timers: Vec::new(),
         }
     }
@@ -231,6 +233,7 @@ impl ScriptedEnvoy {
             match action {
                 SessionAction::Send(response) => self.responses.push(response),
                 SessionAction::SetTimer(Timer::Warming(id)) => self.warming_timers.push(id),
+                SessionAction::SetTimer(Timer::Stall) => self.has_stall_timer = true,
                 SessionAction::SetTimer(timer) => self.other_timers.push(timer),
                 SessionAction::Report(ProxyEvent::Progress(_) | ProxyEvent::Responded { .. }) => {}
             }

@@ -92,7 +92,13 @@ fn revisions_are_acknowledged_during_continuous_updates() {
 fn progress_is_reported_only_on_change() {
     let mut session = Session::new(XdsVariant::Delta);
     let first = session.handle(SessionEvent::Desired(gateway(1, "", "blue", &["blue"])));
-    assert_eq!(first.len(), 1);
+    assert!(matches!(
+        first[..],
+        [
+            SessionAction::SetTimer(Timer::Stall),
+            SessionAction::Report(_)
+        ]
+    ));
     assert!(
         session
             .handle(SessionEvent::Expired(Timer::Warming(77)))

@@ -174,3 +174,48 @@ fn slow_cluster_does_not_mark_proxy_unresponsive() {
     assert!(!envoy.other_timers.iter().any(is_ack_timer));
     assert!(!envoy.progress().unresponsive);
 }
+
+/// Advances the stall timer, and returns the reason of a stall.
+fn stall_after(envoy: &mut ScriptedEnvoy, seconds: u64) -> Option<String> {
+    for _ in 0..seconds / Timer::Stall.duration(Duration::ZERO).as_secs() {
+        if std::mem::take(&mut envoy.has_stall_timer) {
+            envoy.event(SessionEvent::Expired(Timer::Stall));
+        }
+    }
+    envoy.progress().stall_reason.clone()
+}
+
+#[test]
+fn proxy_without_listeners_is_late_until_it_requests_them() {
+    let mut envoy = ScriptedEnvoy::new(XdsVariant::Delta);
+    envoy.desired(&config(
+        1,
+        &[listener("l", "", &[]), slow_cluster("slow", "")],
+    ));
+    envoy.subscribe(TypeUrl::Cluster, &[]);
+    let clusters = envoy.expect_one("C+slow");
+    assert_eq!(stall_after(&mut envoy, 6), None);
+    envoy.ack(&clusters);
+    let reason = stall_after(&mut envoy, 2).unwrap();
+    assert!(
+        reason.contains("no active listener") && reason.contains("DNS lookup of slow"),
+        "{reason}"
+    );
+    envoy.subscribe(TypeUrl::Listener, &[]);
+    assert_eq!(envoy.progress().stall_reason, None);
+}
+
+#[test]
+fn proxy_under_constant_changes_is_late_only_without_progress() {
+    let mut envoy = ScriptedEnvoy::started(&gateway(1, "", "blue", &["blue"]));
+    for revision in 2..10 {
+        let previous = envoy.sent();
+        envoy.desired(&gateway(revision, &revision.to_string(), "blue", &["blue"]));
+        for response in &previous {
+            envoy.ack(response);
+        }
+        assert!(envoy.progress().pending);
+        assert_eq!(stall_after(&mut envoy, 20), None);
+    }
+    assert!(stall_after(&mut envoy, 10).is_some());
+}

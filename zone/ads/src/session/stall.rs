@@ -1,0 +1,127 @@
+//! Limits how long a proxy can be pending without progress.
+//!
+//! The ACK timeout does not cover this: Envoy delays CDS ACKs while clusters warm, and requests no
+//! listeners until its first clusters are warm.
+
+use std::time::Duration;
+
+use prost::Message as _;
+
+use torii_proto::envoy::config::cluster::v3::Cluster;
+use torii_proto::envoy::config::cluster::v3::cluster::{ClusterDiscoveryType, DiscoveryType};
+use torii_render::{TypeUrl, XdsResource};
+
+use super::Session;
+use crate::message::{STALL_CHECK_INTERVAL, SessionAction, Timer};
+
+/// The limit until the first sync, before which Envoy may have no active listener.
+const STARTUP_TIMEOUT: Duration = Duration::from_secs(8);
+/// The limit for an update, during which Envoy serves its previous configuration.
+const UPDATE_TIMEOUT: Duration = Duration::from_secs(30);
+/// Maximum number of clusters that a reason names.
+const MAX_NAMED_CLUSTERS: usize = 3;
+
+/// How long a session has made no progress.
+#[derive(Debug, Default)]
+pub(super) struct StallState {
+    /// A nonce that changes when Envoy makes progress. `None` if nothing is pending.
+    position: Option<u64>,
+    waited: Duration,
+    is_timer_running: bool,
+    has_synced: bool,
+}
+
+impl StallState {
+    /// Handles the expiry of [`Timer::Stall`].
+    pub(super) fn on_timer(&mut self) {
+        self.is_timer_running = false;
+        self.waited += STALL_CHECK_INTERVAL;
+    }
+}
+
+impl Session {
+    /// Returns what Envoy waits for, if it is late. `oldest` is the oldest nonce in flight.
+    pub(super) fn check_stall(
+        &mut self,
+        pending: bool,
+        oldest: Option<u64>,
+        out: &mut Vec<SessionAction>,
+    ) -> Option<String> {
+        // Updates that Envoy accepts before it requests listeners do not open a port.
+        let position = if self.stall.has_synced || self.has_requested_listeners() {
+            oldest.unwrap_or(self.last_nonce)
+        } else {
+            0
+        };
+        let (stall, position) = (&mut self.stall, pending.then_some(position));
+        if stall.position != position {
+            stall.position = position;
+            stall.waited = Duration::ZERO;
+        }
+        if !pending {
+            stall.has_synced = true;
+            return None;
+        }
+        let limit = if stall.has_synced {
+            UPDATE_TIMEOUT
+        } else {
+            STARTUP_TIMEOUT
+        };
+        if stall.waited >= limit {
+            let reported = self.progress.stall_reason.clone();
+            return reported.or_else(|| Some(self.describe_stall()));
+        }
+        if !std::mem::replace(&mut stall.is_timer_running, true) {
+            out.push(SessionAction::SetTimer(Timer::Stall));
+        }
+        None
+    }
+
+    fn has_requested_listeners(&self) -> bool {
+        self.types[TypeUrl::Listener as usize]
+            .subscription
+            .has_requested()
+    }
+
+    fn describe_stall(&self) -> String {
+        let Some(desired) = &self.desired else {
+            return "Envoy waits for its configuration: check that its Mesh exists in the zone"
+                .to_owned();
+        };
+        if !self.has_requested_listeners() {
+            let cause = describe_warming(
+                desired
+                    .snapshot
+                    .of_type(TypeUrl::Cluster)
+                    .map(|cluster| &**cluster),
+            );
+            return format!("Envoy has no active listener, because it waits for {cause}");
+        }
+        let cause = match self.types[TypeUrl::Cluster as usize].in_flight.front() {
+            Some(response) => describe_warming(response.upserts.iter().map(|cluster| &**cluster)),
+            None => "the routes, filters or secrets of a listener: check its log".to_owned(),
+        };
+        format!("Envoy has not applied its configuration, because it waits for {cause}")
+    }
+}
+
+/// Lists what can keep these clusters from warming. xDS does not reveal which one does.
+fn describe_warming<'a>(clusters: impl Iterator<Item = &'a XdsResource>) -> String {
+    let dns = Some(ClusterDiscoveryType::Type(DiscoveryType::StrictDns.into()));
+    let causes = clusters.filter_map(|resource| {
+        let cluster = Cluster::decode(resource.body.clone()).ok()?;
+        let cause = if cluster.cluster_discovery_type == dns {
+            "DNS lookup"
+        } else if cluster.health_checks.is_empty() {
+            return None;
+        } else {
+            "first health check"
+        };
+        Some(format!("the {cause} of {}", resource.name))
+    });
+    let causes: Vec<_> = causes.take(MAX_NAMED_CLUSTERS).collect();
+    if causes.is_empty() {
+        return "the endpoints or certificates of its clusters: check its log".to_owned();
+    }
+    format!("clusters to warm: check {}", causes.join(", "))
+}
