@@ -22,7 +22,8 @@ const FAILED_HEALTH_CHECK_METRIC: &str = "failed_active_health_check";
 pub struct ExtraEndpointStats {
     /// Number of failed connection attempts since the last report.
     pub connect_failures: u64,
-    /// Whether Envoy has stopped routing to the endpoint because its active health checks fail.
+    /// Whether Envoy has stopped routing to the endpoint because it fails active health checks or
+    /// is ejected.
     pub failed_health_check: bool,
 }
 

@@ -21,8 +21,9 @@ use super::EnvoyAdmin;
 
 /// Admin query for the clusters with failures. Envoy scans all statistics for it, which takes about
 /// 20 µs per cluster.
-const FAILURE_COUNTERS_PATH: &str =
-    "/stats?type=Counters&usedonly&filter=(upstream_cx_connect_fail|health_check.failure)$";
+const FAILURE_COUNTERS_PATH: &str = "/stats?type=Counters&usedonly&filter=(upstream_cx_connect_fail|upstream_cx_none_healthy|health_check.failure)$";
+/// Counts the requests and connections that Envoy refused because no endpoint was usable.
+const NONE_HEALTHY_SUFFIX: &str = ".upstream_cx_none_healthy";
 /// Envoy serves admin requests on the thread that applies configuration, so wait this many times
 /// the duration of a poll before the next one.
 const POLL_DELAY_FACTOR: u32 = 20;
@@ -63,7 +64,9 @@ impl EndpointFailures {
     }
 
     async fn poll(&mut self, report: &[u8]) -> io::Result<()> {
-        let counters = parse_counters(&self.admin.get(FAILURE_COUNTERS_PATH).await?);
+        let statistics = self.admin.get(FAILURE_COUNTERS_PATH).await?;
+        let counters = parse_counters(&statistics);
+        self.counts.record_refusals(&statistics);
         if let Some(filter) = self.counts.changed_filter(&counters) {
             let page = format!("/clusters?format=json{filter}");
             let page = self.admin.get(&page).await?;
@@ -94,7 +97,9 @@ fn parse_counters(statistics: &str) -> BTreeMap<String, u64> {
         };
         let cluster = name.strip_prefix("cluster.").and_then(|name| {
             let connections = name.strip_suffix(".upstream_cx_connect_fail");
-            connections.or_else(|| name.strip_suffix(".health_check.failure"))
+            connections
+                .or_else(|| name.strip_suffix(".health_check.failure"))
+                .or_else(|| name.strip_suffix(NONE_HEALTHY_SUFFIX))
         });
         if let (Some(cluster), Ok(count)) = (cluster, count.trim().parse::<u64>()) {
             *totals.entry(name_pattern(cluster)).or_default() += count;
@@ -121,6 +126,10 @@ fn name_pattern(name: &str) -> String {
 struct FailureCounts {
     /// Failure count per cluster name pattern.
     counters: BTreeMap<String, u64>,
+    /// The part of `counters` that counts refused requests.
+    refusals: BTreeMap<String, u64>,
+    /// The patterns whose `refusals` changed in the last poll.
+    refusing: BTreeSet<String>,
     /// Failed connections per cluster and endpoint since Envoy started.
     failed: BTreeMap<String, BTreeMap<SocketAddr, u64>>,
     /// Failures to include in the next report.
@@ -153,12 +162,29 @@ impl FailureCounts {
         Some(use_filter.then(filter).unwrap_or_default())
     }
 
+    fn record_refusals(&mut self, statistics: &str) {
+        let lines = statistics.split_inclusive('\n');
+        let lines: String = lines
+            .filter(|line| line.contains(NONE_HEALTHY_SUFFIX))
+            .collect();
+        let refusals = parse_counters(&lines);
+        let changed = refusals
+            .iter()
+            .filter(|(name, count)| self.refusals.get(*name) != Some(*count));
+        self.refusing = changed.map(|(name, _)| name.clone()).collect();
+        self.refusals = refusals;
+    }
+
     fn record_clusters(&mut self, page: &ClustersPage, reported: &BTreeSet<String>) {
         self.unreported.retain(|_, stats| {
             stats.failed_health_check = false;
             stats.connect_failures > 0
         });
         for cluster in &page.cluster_statuses {
+            // By default, Envoy uses ejected endpoints if it has no others.
+            let is_refusing = [cluster.name.as_str(), service_of_cluster(&cluster.name)]
+                .into_iter()
+                .any(|name| self.refusing.contains(&name_pattern(name)));
             let mut failed = BTreeMap::new();
             let previous = self.failed.remove(&cluster.name).unwrap_or_default();
             for host in &cluster.host_statuses {
@@ -180,7 +206,8 @@ impl FailureCounts {
                     } else {
                         new_failures
                     },
-                    failed_health_check: host.health_status.is_failing(),
+                    failed_health_check: host.health_status.is_failing()
+                        || is_refusing && host.health_status.failed_outlier_check,
                 };
                 if count > 0 {
                     failed.insert(address, count);
@@ -268,6 +295,7 @@ struct HostCounter {
 #[serde(default)]
 struct HostHealth {
     failed_active_health_check: bool,
+    failed_outlier_check: bool,
     /// Set until the first health check completes.
     pending_active_hc: bool,
 }

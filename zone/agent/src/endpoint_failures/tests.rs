@@ -137,3 +137,19 @@ fn new_cluster_failures_are_skipped_when_successes_are_unreported() {
     counts.record_clusters(&page(8), &report_of(DB));
     assert_eq!(take_report(&mut counts), [(1, 2, false), (2, 2, false)]);
 }
+
+#[test]
+fn ejected_endpoint_is_reported_while_envoy_refuses_requests() {
+    let mut page = page(DB, &[(1, 0, false)]);
+    page.cluster_statuses[0].host_statuses[0]
+        .health_status
+        .failed_outlier_check = true;
+    let mut counts = FailureCounts::default();
+    for (refused, reported) in [(2, 1), (5, 1), (5, 0)] {
+        counts.record_refusals(&format!(
+            "cluster.db_5432.upstream_cx_none_healthy: {refused}\n"
+        ));
+        counts.record_clusters(&page, &[DB.to_owned()].into());
+        assert_eq!(take_report(&mut counts).len(), reported);
+    }
+}

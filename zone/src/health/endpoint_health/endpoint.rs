@@ -152,7 +152,11 @@ impl EndpointHealth {
         let serving = counts.sent > 0 || counts.succeeded > 0;
         self.failing_checks = counts.extra.failed_health_check.then(|| FailingChecks {
             since: self.failing_checks.map_or(now, |previous| previous.since),
-            serving: serving || self.failing_checks.is_some_and(|previous| previous.serving),
+            // The requests in the first report may predate the failed check.
+            serving: serving
+                || self
+                    .failing_checks
+                    .is_some_and(|previous| previous.serving && previous.since < start),
         });
         if serving {
             self.connect_failures = 0;
@@ -457,7 +461,12 @@ mod tests {
             endpoint
         };
         type Row = (&'static [(u64, u64, u64, bool)], Option<i64>, &'static str);
-        let rows: [Row; 7] = [
+        let rows: [Row; 8] = [
+            (
+                &[(4, 0, 0, true), (0, 0, 0, true)],
+                Some(1),
+                "failing health checks",
+            ),
             (&[(0, 0, 3, false)], Some(1), "3 connection failures"),
             (&[(0, 0, 1, false), (0, 0, 0, false)], None, "1 requests"),
             (
