@@ -248,3 +248,17 @@ fn explain_lists_only_endpoints_of_destination() {
     // Only Envoy knows what a hostname resolves to.
     assert_eq!(listed("shop.example.com:80").len(), 3);
 }
+
+#[test]
+fn failure_clears_when_hostname_moves_to_working_address() {
+    let external = crate::testing::resource(
+        "type: ExternalService\nmesh: default\nname: pay\ntags: {kuma.io/service: pay}\nnetworking: {address: 'pay.example.com:80'}",
+    );
+    let (tracker, mut index) = (EndpointHealthTracker::default(), default_index());
+    index.apply([(external.key.clone(), Some(external.into()))]);
+    let gateway = tracker.open(&id("gw-1"));
+    gateway.report(&[cluster("pay", &[("10.1.0.1", 80, 0, 5)])], at(1));
+    assert_eq!(problems(&tracker, &index).len(), 1);
+    assert!(gateway.report(&[cluster("pay", &[("10.1.0.2", 80, 5, 0)])], at(2)));
+    assert_eq!(problems(&tracker, &index), []);
+}

@@ -44,6 +44,8 @@ pub(crate) struct UnhealthyEndpoint {
     pub(crate) proxy: ProxyId,
     pub(crate) key: EndpointKey,
     pub(crate) reason: UnhealthyReason,
+    /// A healthy address with the same service and port that has had traffic more recently.
+    pub(crate) successor: Option<SocketAddr>,
 }
 
 /// Endpoint health as reported by all proxies. Clones share the same state.
@@ -64,7 +66,7 @@ struct State {
 struct ProxyEndpoints {
     stream_id: u64,
     endpoints: BTreeMap<EndpointKey, EndpointHealth>,
-    unhealthy: BTreeMap<EndpointKey, UnhealthyReason>,
+    unhealthy: BTreeMap<EndpointKey, (UnhealthyReason, Option<SocketAddr>)>,
     /// When the previous report arrived.
     reported_at: Timestamp,
     changes: LastChanges,
@@ -73,8 +75,23 @@ struct ProxyEndpoints {
 impl ProxyEndpoints {
     /// Recomputes `unhealthy`, and returns whether it changed.
     fn update_unhealthy(&mut self, now: Timestamp) -> bool {
+        let mut latest = BTreeMap::new();
+        for (key, endpoint) in &self.endpoints {
+            if endpoint.is_reachable() == Some(true) && endpoint.unhealthy_reason().is_none() {
+                let used = (endpoint.last_activity(), key.address);
+                let entry = latest
+                    .entry((key.service.as_str(), key.address.port()))
+                    .or_insert(used);
+                *entry = used.max(*entry);
+            }
+        }
         let unhealthy = self.endpoints.iter().filter_map(|(key, endpoint)| {
-            Some((key.clone(), endpoint.current_reason(self.changes, now)?))
+            let reason = endpoint.current_reason(self.changes, now)?;
+            let successor = latest
+                .get(&(key.service.as_str(), key.address.port()))
+                .filter(|(at, _)| *at > endpoint.last_activity())
+                .map(|(_, address)| *address);
+            Some((key.clone(), (reason, successor)))
         });
         let unhealthy: BTreeMap<_, _> = unhealthy.collect();
         let changed = unhealthy != self.unhealthy;
@@ -175,10 +192,11 @@ impl EndpointHealthTracker {
             reported
                 .unhealthy
                 .iter()
-                .map(|(key, reason)| UnhealthyEndpoint {
+                .map(|(key, (reason, successor))| UnhealthyEndpoint {
                     proxy: proxy.clone(),
                     key: key.clone(),
                     reason: *reason,
+                    successor: *successor,
                 })
         });
         all.collect()
