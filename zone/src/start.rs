@@ -48,7 +48,7 @@ use crate::engine::snapshot_cache::SnapshotCache;
 use crate::failover::replication::ReplicationTracker;
 use crate::failover::standby;
 use crate::gateway_api::GatewayApiStatus;
-use crate::health::endpoint_health::{EndpointHealthTracker, LrsService};
+use crate::health::endpoint_health::{DnsChecker, EndpointHealthTracker, LrsService};
 use crate::health::hds::HdsService;
 use crate::kds_client::{KdsClient, KdsClientStatus};
 use crate::metrics;
@@ -329,6 +329,14 @@ impl Components {
             admin_streams: AdminStreams::default(),
             access: Arc::new(ZoneAccess::new(config, &identity.ca_pem)),
         };
+        let dns = DnsChecker {
+            tracker: endpoint_health.dns(),
+            admin_streams: queries.admin_streams.clone(),
+            status_table: status_table.clone(),
+            snapshots: snapshots.clone(),
+            engine: handle.clone(),
+        };
+        tasks.spawn_loop("DNS checks", dns.run());
         let kds_status = KdsClientStatus {
             standby_since: replica::inherited_since(&store.view()),
             ..KdsClientStatus::default()

@@ -267,3 +267,40 @@ async fn late_starting_endpoint_is_healthy_after_successful_connection() {
     .unwrap();
     deployment.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Envoy"]
+async fn unresolvable_backend_is_error_without_traffic_until_it_is_corrected() {
+    let deployment = LocalDeployment::start(with_envoy().nodes(1).zones(&["east"]))
+        .await
+        .unwrap();
+    let route =
+        route_with_header("x-change", "external").replace("demo-app_kuma-demo_svc_5000", "partner");
+    let resources = |host: &str| {
+        format!(
+            "type: ExternalService\nmesh: default\nname: partner\ntags: {{kuma.io/service: partner, kuma.io/protocol: http}}\n\
+             networking: {{address: '{host}:3000'}}\n---\n{route}"
+        )
+    };
+    let waited = deployment
+        .torii(
+            &["apply", "-f", "-", "--wait=12s"],
+            &resources("app.invalid"),
+        )
+        .await;
+    let stderr = expect_exit_code(3, waited);
+    assert!(
+        stderr.contains("app.invalid does not resolve on default/gateway-east"),
+        "{stderr}"
+    );
+    let explain = ["explain", "http://foo.example.com:8080/"];
+    expect_exit_code(3, deployment.torii_in("east", &explain, "").await);
+    expect_exit_code(3, deployment.torii(&["status", "--check"], "").await);
+
+    deployment
+        .apply_and_wait(&resources("localhost"))
+        .await
+        .unwrap();
+    deployment.torii(&["status", "--check"], "").await.unwrap();
+    deployment.stop().await;
+}

@@ -48,6 +48,13 @@ pub struct ProxyStatus {
     pub responses: ResponseTotals,
 }
 
+impl ProxyStatus {
+    /// Returns whether `torii dp run` runs the proxy.
+    pub fn has_torii_agent(&self) -> bool {
+        !self.agent_version.is_empty() && !self.agent_version.starts_with("kuma-dp ")
+    }
+}
+
 /// Numbers of xDS responses on one stream.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ResponseTotals {

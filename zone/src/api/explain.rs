@@ -55,6 +55,7 @@ impl ProxyQueryHandler {
         run_explain(move || {
             let id = &view.proxy.id;
             let (status, rendered) = (statuses.get(id).unwrap_or_default(), render_gateway(&view));
+            let dns = endpoint_health.dns().findings();
             let observed = Observations {
                 now: Some(clock::now().as_second()),
                 proxy_failure: proxy_failure(id, &status),
@@ -66,6 +67,7 @@ impl ProxyQueryHandler {
                     .collect(),
                 endpoint_failure: Some(&|service, endpoint| {
                     sidecar_failure(&statuses, endpoint)
+                        .or_else(|| dns.failure(id, service, endpoint))
                         .or_else(|| traffic_failure(&degraded, id, service, endpoint))
                 }),
             };
@@ -93,10 +95,12 @@ impl ProxyQueryHandler {
         let (statuses, degraded) = (self.status_table.clone(), self.degraded_services().await?);
         run_explain(move || {
             let id = &context.view.proxy.id;
+            let dns = endpoint_health.dns().findings();
             let observed = Observations {
                 proxy_failure: proxy_failure(id, &statuses.get(id).unwrap_or_default()),
                 endpoint_failure: Some(&|service, endpoint| {
                     sidecar_failure(&statuses, endpoint)
+                        .or_else(|| dns.failure(id, service, endpoint))
                         .or_else(|| traffic_failure(&degraded, id, service, endpoint))
                 }),
                 ..Observations::default()

@@ -48,6 +48,19 @@ impl Engine {
         errors_changed
     }
 
+    /// Marks the new hostnames of gateways and egresses as unverified. Sidecars are too many to
+    /// check, because each can have a cluster for every external service.
+    pub(super) fn track_hostnames(&self, results: &[RenderedProxy], revision: Revision) {
+        let dns = self.endpoint_health.dns();
+        for RenderedProxy { id, rendered, .. } in results {
+            if id.is_egress() || self.status.borrow().gateways.contains_key(id) {
+                let previous = self.snapshots.desired(id);
+                let previous = previous.as_ref().map(|desired| &*desired.snapshot);
+                dns.track(id, previous, &rendered.resources, revision);
+            }
+        }
+    }
+
     /// Publishes the resolver's statuses if they changed. The snapshots of the local `revision` must
     /// already be published.
     pub(super) fn publish_resolved_statuses(&self, revision: Revision) {
@@ -111,18 +124,23 @@ impl Engine {
         });
     }
 
-    /// Returns a problem for each route backend whose endpoints all fail.
+    /// Returns a problem for each route backend whose endpoints all fail or have no address.
     fn failing_backends(&self, degraded: &[DegradedService]) -> Vec<Problem> {
-        if degraded.is_empty() {
-            return Vec::new();
-        }
         let status = self.status.borrow();
         let gateways = status
             .gateways
             .keys()
             .filter(|id| self.snapshots.is_connected(id))
             .filter_map(|id| Some((id, self.groups.gateway(&self.index.view(id)?.group)?)));
-        failing_backends(degraded, gateways)
+        let mut problems = self
+            .endpoint_health
+            .dns()
+            .findings()
+            .problems(gateways.clone());
+        if !degraded.is_empty() {
+            problems.extend(failing_backends(degraded, gateways));
+        }
+        problems
     }
 
     /// Returns the first connected proxy of each missing Mesh.

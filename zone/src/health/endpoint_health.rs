@@ -2,6 +2,7 @@
 //! `torii explain`.
 
 mod backend;
+mod dns;
 mod endpoint;
 mod explain;
 mod lrs;
@@ -9,6 +10,7 @@ mod service;
 mod tracker;
 
 pub(crate) use backend::failing_backends;
+pub(crate) use dns::DnsChecker;
 pub(crate) use explain::{add_backend_health, add_health, add_outbound_health, traffic_failure};
 pub(crate) use lrs::LrsService;
 pub(crate) use service::{DegradedService, degraded_services};

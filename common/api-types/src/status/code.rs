@@ -96,6 +96,12 @@ problem_codes! {
     Endpoints {
         /// A backend does not exist or has no ready endpoint.
         NoEndpoints,
+        /// The hostnames of a backend do not resolve on a proxy.
+        BackendUnresolved,
+        /// A proxy has yet to show whether the hostnames of a backend resolve.
+        BackendUnverified,
+        /// A proxy cannot show whether hostnames resolve, as under `kuma-dp`.
+        DnsStatusUnavailable,
     }
     Traffic {
         /// Envoy's connections or requests to endpoints fail.

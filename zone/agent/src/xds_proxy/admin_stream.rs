@@ -81,6 +81,10 @@ fn path(request: &AdminRequest) -> String {
             }
             path
         }
+        AdminPage::Clusters if !request.filter.is_empty() => {
+            let filter = utf8_percent_encode(&request.filter, NON_ALPHANUMERIC);
+            format!("/clusters?format={format}&filter={filter}")
+        }
         AdminPage::Clusters => format!("/clusters?format={format}"),
         AdminPage::ConfigDump if request.include_eds => "/config_dump?include_eds".to_owned(),
         AdminPage::ConfigDump => "/config_dump".to_owned(),

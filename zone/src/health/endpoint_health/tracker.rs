@@ -17,6 +17,7 @@ use torii_proto::envoy::config::endpoint::v3::{ClusterStats, UpstreamEndpointSta
 use torii_resource::kinds::{ExternalService, Mesh, Secret};
 use torii_resource::{Kind as _, ResourceKey, registry};
 
+use super::dns::DnsTracker;
 use super::endpoint::{Counts, EndpointHealth, LastChanges, UnhealthyReason};
 
 /// Maximum number of endpoints tracked per proxy.
@@ -59,6 +60,7 @@ struct State {
     /// ID of the most recently opened stream.
     last_stream_id: u64,
     proxies: BTreeMap<ProxyId, ProxyEndpoints>,
+    dns: DnsTracker,
 }
 
 /// State reported on a proxy's newest stream.
@@ -115,6 +117,11 @@ impl EndpointHealthTracker {
             base_interval,
             ..State::default()
         })))
+    }
+
+    /// Returns the state of the hostnames that proxies resolve.
+    pub(crate) fn dns(&self) -> DnsTracker {
+        self.lock().dns.clone()
     }
 
     /// Marks failures as outdated if one of the `changed` resources may have repaired them. They
