@@ -144,7 +144,8 @@ pub fn explain(
     now: jiff::Timestamp,
 ) -> Result<Explanation, OfflineError> {
     let index = build_index(documents, zone)?;
-    let view = torii_explain::select_gateway(&index, &query.selector, |_| true)?;
+    let found = torii_explain::matching_gateways(&index, &query.selector, |_| true);
+    let view = torii_explain::select_gateway(found, &query.selector, &query.request)?;
     let rendered = render_builtin_gateway(&view);
     let observed = Observations {
         now: Some(now.as_second()),

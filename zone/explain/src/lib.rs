@@ -41,4 +41,6 @@ mod view;
 pub use observations::{EndpointFailure, Observations};
 pub use outbound::{OutboundContext, OutboundQueryError, explain_outbound};
 pub use route_list::list_routes;
-pub use view::{GatewaySelectorError, explain, explain_observed, select_gateway};
+pub use view::{
+    GatewaySelectorError, explain, explain_observed, matching_gateways, select_gateway,
+};

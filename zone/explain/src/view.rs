@@ -3,7 +3,9 @@
 
 use std::collections::BTreeMap;
 
-use torii_api_types::explain::{Explanation, GatewayRequest, GatewaySelector, RequestOutcome};
+use torii_api_types::explain::{
+    Explanation, GatewayRequest, GatewaySelector, RequestOutcome, default_port,
+};
 use torii_index::{GatewayView, Index, ProxyId};
 use torii_ir::{self as ir, Diagnostics, Traffic};
 use torii_translate::policy::telemetry::ProxyHost;
@@ -11,6 +13,7 @@ use torii_translate::{Translation, Translator};
 
 use crate::gateway::evaluate;
 use crate::observations::Observations;
+use crate::select;
 use crate::telemetry::{describe_log, describe_tracing};
 
 /// Error returned when a selector does not identify exactly one gateway.
@@ -24,18 +27,18 @@ pub enum GatewaySelectorError {
     /// Several MeshGateways match.
     #[error("multiple gateways match; select one of {} with --gateway and --mesh", .0.join(", "))]
     Ambiguous(Vec<String>),
+    /// Several gateways match the selector, and none of them accepts the connection.
+    #[error("no gateway has a listener for the scheme, port and hostname of the URL; to see why, select one of {} with --gateway and --mesh", .0.join(", "))]
+    NoListener(Vec<String>),
 }
 
-/// Returns the view of the selected proxy. If several proxies of one MeshGateway match, returns
+/// Returns one proxy of each gateway that `selector` matches, by `MESH/NAME` of the gateway. It is
 /// the first by name that `is_working`, or else the first.
-///
-/// # Errors
-/// Returns an error if no proxy matches, or if proxies of several MeshGateways match.
-pub fn select_gateway(
+pub fn matching_gateways(
     index: &Index,
     selector: &GatewaySelector,
     is_working: impl Fn(&ProxyId) -> bool,
-) -> Result<GatewayView, GatewaySelectorError> {
+) -> BTreeMap<String, GatewayView> {
     let mut found: BTreeMap<String, GatewayView> = BTreeMap::new();
     for id in index.proxies().filter(|id| matches_id(selector, id)) {
         let Some(view) = index.view(id) else { continue };
@@ -53,11 +56,74 @@ pub fn select_gateway(
             found.insert(name, view);
         }
     }
+    found
+}
+
+/// Returns the one of the [`matching_gateways`] that best fits the scheme, port and hostname of
+/// `request`. If there are several, all of them are translated, which can be slow.
+///
+/// # Errors
+/// Returns an error if there is no gateway, or if the request does not single one out.
+pub fn select_gateway(
+    mut found: BTreeMap<String, GatewayView>,
+    selector: &GatewaySelector,
+    request: &GatewayRequest,
+) -> Result<GatewayView, GatewaySelectorError> {
+    if found.len() > 1 {
+        let ranks = found
+            .iter()
+            .filter_map(|(name, view)| Some((name.clone(), rank(view, request)?)));
+        let ranks: BTreeMap<_, _> = ranks.collect();
+        let Some(best) = ranks.values().max() else {
+            return Err(GatewaySelectorError::NoListener(
+                found.into_keys().collect(),
+            ));
+        };
+        found.retain(|name, _| ranks.get(name) == Some(best));
+    }
     if found.len() > 1 {
         return Err(GatewaySelectorError::Ambiguous(found.into_keys().collect()));
     }
     let view = found.into_values().next();
     view.ok_or_else(|| GatewaySelectorError::NotFound(selector.clone()))
+}
+
+/// How well a gateway fits a request. Earlier fields decide first.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Rank {
+    has_routes: bool,
+    has_port: bool,
+    has_exact_hostname: bool,
+    hostname_length: usize,
+}
+
+/// Returns `None` if the gateway does not accept the connection.
+fn rank(view: &GatewayView, request: &GatewayRequest) -> Option<Rank> {
+    let translation = Translator::default().translate(&view.group);
+    let gateway = &translation.gateway;
+    let listener = select::listener(request, &gateway.listeners).value?;
+    if select::tls_mismatch(request, listener).is_some() {
+        return None;
+    }
+    let chain = select::chain(request, &listener.chains).value?;
+    let (has_routes, hostname) = match &chain.traffic {
+        Traffic::Http { route_table } => {
+            let host = select::host(&request.authority, gateway.route_tables.get(route_table)?);
+            host.value.map_or((false, ""), |host| {
+                (!host.routes.is_empty(), host.domain.as_str())
+            })
+        }
+        traffic => (
+            matches!(traffic, Traffic::Tcp(_)),
+            chain.server_name.as_str(),
+        ),
+    };
+    Some(Rank {
+        has_routes,
+        has_port: request.port.is_some() || listener.port == u32::from(default_port(request.tls)),
+        has_exact_hostname: !hostname.is_empty() && !hostname.starts_with('*'),
+        hostname_length: hostname.len(),
+    })
 }
 
 fn matches_id(selector: &GatewaySelector, id: &ProxyId) -> bool {
@@ -150,7 +216,7 @@ fn telemetry_notes(
 mod tests {
     use torii_index::Index;
 
-    use super::{GatewaySelector, GatewaySelectorError};
+    use super::{GatewayRequest, GatewaySelector, GatewaySelectorError};
     use crate::tests::resource;
 
     fn index() -> Index {
@@ -166,10 +232,10 @@ mod tests {
                  {{kuma.io/service: {service}}}}}}}}}"
             ))
         });
-        let gateways = ["one", "two"].map(|name| {
+        let gateways = [("one", 81), ("two", 82)].map(|(name, port)| {
             resource(&format!(
                 "{{type: MeshGateway, name: {name}, selectors: [{{match: {{kuma.io/service: {name}}}}}], conf: \
-                 {{listeners: [{{port: 80, protocol: HTTP}}]}}}}"
+                 {{listeners: [{{port: 80, protocol: HTTP, hostname: {name}.com}}, {{port: {port}, protocol: HTTP}}]}}}}"
             ))
         });
         let mut index = Index::new("");
@@ -188,7 +254,36 @@ mod tests {
             gateway: gateway.map(str::to_owned),
             proxy: proxy.map(str::to_owned),
         };
-        super::select_gateway(&index(), &selector, |_| false).map(|view| view.proxy.id.name.clone())
+        select_for(&selector, false, "example.com", 80)
+    }
+
+    fn select_for(
+        selector: &GatewaySelector,
+        tls: bool,
+        host: &str,
+        port: u16,
+    ) -> Result<String, GatewaySelectorError> {
+        let request = GatewayRequest {
+            tls,
+            port: Some(port),
+            server_name: None,
+            authority: host.to_owned(),
+            method: "GET".to_owned(),
+            target: "/".to_owned(),
+            headers: Vec::new(),
+        };
+        let found = super::matching_gateways(&index(), selector, |_| false);
+        super::select_gateway(found, selector, &request).map(|view| view.proxy.id.name.clone())
+    }
+
+    #[test]
+    fn url_selects_gateway() {
+        let select = |tls, host, port| select_for(&GatewaySelector::default(), tls, host, port);
+        assert_eq!(select(false, "two.com", 81).as_deref(), Ok("proxy-a"));
+        assert_eq!(select(false, "two.com", 80).as_deref(), Ok("other"));
+        for result in [select(true, "two.com", 80), select(false, "two.com", 83)] {
+            assert!(matches!(result, Err(GatewaySelectorError::NoListener(_))));
+        }
     }
 
     #[test]
@@ -204,8 +299,8 @@ mod tests {
             gateway: Some("one".to_owned()),
             ..GatewaySelector::default()
         };
-        let view = super::select_gateway(&index(), &selector, |id| id.name == "proxy-b");
-        assert_eq!(view.unwrap().proxy.id.name, "proxy-b");
+        let found = super::matching_gateways(&index(), &selector, |id| id.name == "proxy-b");
+        assert_eq!(found["default/one"].proxy.id.name, "proxy-b");
     }
 
     #[test]

@@ -15,7 +15,7 @@ use torii_api::Problem;
 use torii_api_types::explain::{ExplainRequest, OutboundQuery};
 use torii_explain::{
     GatewaySelectorError, Observations, OutboundContext, explain_observed, explain_outbound,
-    select_gateway,
+    matching_gateways, select_gateway,
 };
 use torii_index::ProxyId;
 use torii_ir::Endpoint;
@@ -41,13 +41,18 @@ impl ProxyQueryHandler {
             let status = statuses.get(id);
             status.is_some_and(|status| proxy_failure(id, &status).is_none())
         };
-        let view = self
+        let found = self
             .engine
-            .query(move |index| select_gateway(index, &selector, is_working))
+            .query(move |index| (matching_gateways(index, &selector, is_working), selector))
             .await;
-        let view = view.ok_or_else(|| Problem::internal(TITLE))?;
+        let (found, selector) = found.ok_or_else(|| Problem::internal(TITLE))?;
+        let select = move || (select_gateway(found, &selector, &request), request);
+        let (view, request) =
+            blocking_pool::run(blocking_pool::MAX_INLINE_BYTES + 1, select).await?;
         let view = view.map_err(|error| match error {
-            GatewaySelectorError::NotFound(_) => self.not_found(&error),
+            GatewaySelectorError::NotFound(_) | GatewaySelectorError::NoListener(_) => {
+                self.not_found(&error)
+            }
             GatewaySelectorError::Ambiguous(_) => Problem::bad_request(error.to_string()),
         })?;
         let endpoint_health = self.endpoint_health.clone();
