@@ -276,6 +276,7 @@ impl FieldChecker<'_> {
     }
 
     /// Adds Kuma's warning for a top-level reference of a deprecated kind (targetref §2.10).
+    /// Kuma also deprecates MeshHTTPRoute, whose replacement works for neither gateways nor service tags.
     pub(crate) fn deprecated_target(&mut self, target: Option<&TargetRef>) {
         let Some(TargetRef { kind, labels, .. }) = target else {
             return;
@@ -284,15 +285,15 @@ impl FieldChecker<'_> {
             let reason = "selects no proxy with kind MeshService: use kind Dataplane";
             self.reject("targetRef.labels", reason);
         }
-        let replacement = match kind {
-            TargetKind::MeshSubset | TargetKind::MeshService | TargetKind::MeshServiceSubset => {
-                "Dataplane with labels instead"
-            }
-            TargetKind::MeshHTTPRoute => "MeshHTTPRoute in spec.to[].targetRef",
-            _ => return,
-        };
-        let reason = format!("{kind} value for 'targetRef.kind' is deprecated, use {replacement}");
-        self.reject("targetRef.kind", reason);
+        if matches!(
+            kind,
+            TargetKind::MeshSubset | TargetKind::MeshService | TargetKind::MeshServiceSubset
+        ) {
+            let reason = format!(
+                "{kind} value for 'targetRef.kind' is deprecated, use Dataplane with labels instead. That applies only to sidecars: Dataplane selects no builtin gateway or ExternalService"
+            );
+            self.reject("targetRef.kind", reason);
+        }
     }
 }
 

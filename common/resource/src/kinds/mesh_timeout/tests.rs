@@ -60,6 +60,8 @@ fn invalid_policy_is_rejected_with_field_path() {
 fn deprecated_and_ineffective_fields_cause_warnings() {
     let from = "{from: [{targetRef: {kind: Mesh}, default: {idleTimeout: 1s}}]}";
     assert_eq!(warned_fields(&document(from)), ["spec.from"]);
+    let route = "{targetRef: {kind: MeshHTTPRoute, name: r}, to: [{targetRef: {kind: Mesh}, default: {http: {requestTimeout: 1s}}}]}";
+    assert!(warned_fields(&document(route)).is_empty());
     let sni =
         "{rules: [{matches: [{sni: {type: Exact, value: a.b}}], default: {idleTimeout: 1s}}]}";
     assert_eq!(
