@@ -122,7 +122,7 @@ impl ServiceCatalog {
     }
 
     /// Returns the ports of the resources with this display name.
-    fn named(&self, name: &str) -> impl Iterator<Item = &Arc<CatalogPort>> + use<'_> {
+    pub(crate) fn named(&self, name: &str) -> impl Iterator<Item = &Arc<CatalogPort>> + use<'_> {
         let keys = self.by_name.get(name).into_iter().flatten();
         keys.flat_map(|key| self.ports_of(key))
     }

@@ -9,6 +9,7 @@ mod apply;
 mod available_services;
 mod contents;
 mod context;
+mod counts;
 mod dataplane;
 mod decoded;
 mod disconnected;

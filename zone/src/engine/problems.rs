@@ -130,6 +130,7 @@ fn unmatched_reference(unmatched: &UnmatchedReference) -> Problem {
         policy,
         field,
         reason,
+        ..
     } = unmatched;
     problem(
         ProblemCode::TargetNotFound,

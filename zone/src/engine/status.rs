@@ -92,7 +92,7 @@ impl Engine {
         let sources = ProblemSources {
             unused: self.index.problems().collect(),
             shadowed: self.index.shadowed_gateways().cloned().collect(),
-            unmatched: self.index.unmatched_references(),
+            unmatched: self.index.unmatched_references(&self.problems.unmatched),
             port_conflicts: self
                 .index
                 .port_conflicts(|id| self.snapshots.is_connected(id)),

@@ -19,7 +19,7 @@ use crate::format::node::DocumentNode;
 use crate::violation::Violations;
 
 pub(crate) use encode::declared_fields;
-pub(crate) use suggest::nearest;
+pub use suggest::nearest;
 
 /// How to handle unknown fields.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -4,6 +4,8 @@ use std::any::Any;
 use std::fmt;
 use std::sync::Arc;
 
+use torii_proto::kuma::mesh::v1alpha1::Selector;
+
 use crate::meta::{Resource, ResourceKey};
 use crate::policy::{AttachmentPoint, Policy, PolicyKind};
 use crate::tags::{TagRank, Tags};
@@ -22,6 +24,9 @@ pub trait AnyPolicy: Any + fmt::Debug + Send + Sync {
     /// Returns whether the policy changes the configuration of a sidecar that has an inbound with
     /// these tags.
     fn configures_sidecar(&self, tags: &Tags) -> bool;
+
+    /// Returns each list of selectors with the name of its field. The destinations are last.
+    fn selector_fields(&self) -> Vec<(&'static str, &[Selector])>;
 
     /// Returns whether `other` has the same kind, creation stamp and spec.
     fn is_equivalent(&self, other: &dyn AnyPolicy) -> bool;
@@ -48,6 +53,10 @@ impl<K: PolicyKind> AnyPolicy for Policy<K> {
                 false
             }
         })
+    }
+
+    fn selector_fields(&self) -> Vec<(&'static str, &[Selector])> {
+        K::selector_fields(&self.spec)
     }
 
     fn is_equivalent(&self, other: &dyn AnyPolicy) -> bool {

@@ -31,6 +31,9 @@ pub trait PolicyKind: Kind {
     /// Returns the rank with which a policy selects these tags, or `None` if it does not.
     fn selects(spec: &Self::Spec, tags: &Tags) -> Option<TagRank>;
 
+    /// Returns each list of selectors with the name of its field.
+    fn selector_fields(spec: &Self::Spec) -> Vec<(&'static str, &[Selector])>;
+
     /// Returns whether a policy configures an inbound with these tags.
     fn selects_inbound(spec: &Self::Spec, tags: &Tags) -> bool {
         Self::selects(spec, tags).is_some()
@@ -80,6 +83,12 @@ macro_rules! connection_policy {
                 $crate::policy::first_match(&spec.sources, tags)
             }
 
+            fn selector_fields(
+                spec: &Self::Spec,
+            ) -> Vec<(&'static str, &[torii_proto::kuma::mesh::v1alpha1::Selector])> {
+                vec![("sources", &spec.sources[..]), ("destinations", &spec.destinations[..])]
+            }
+
             fn selects_inbound(spec: &Self::Spec, tags: &$crate::tags::Tags) -> bool {
                 $crate::policy::first_match(&spec.destinations, tags).is_some()
             }
@@ -111,6 +120,12 @@ macro_rules! proxy_policy {
                 tags: &$crate::tags::Tags,
             ) -> Option<$crate::tags::TagRank> {
                 $crate::policy::best_selector(&spec.selectors, &[tags])
+            }
+
+            fn selector_fields(
+                spec: &Self::Spec,
+            ) -> Vec<(&'static str, &[torii_proto::kuma::mesh::v1alpha1::Selector])> {
+                vec![("selectors", &spec.selectors[..])]
             }
         }
 

@@ -54,12 +54,6 @@ impl TargetRef {
 }
 
 impl TargetRefPolicy {
-    /// Returns the top-level reference and those of `to`, each with the path of its parent.
-    pub fn references(&self) -> impl Iterator<Item = (&str, &TargetRef)> {
-        let items = self.to.iter().map(|item| (&*item.field, &item.target_ref));
-        [("spec", &self.target)].into_iter().chain(items)
-    }
-
     /// Returns the name of the Gateway's listener to which the policy is limited, if any.
     pub fn listener_name(&self) -> Option<&str> {
         let target = &self.target;

@@ -93,22 +93,29 @@ impl PolicyTable {
         })
     }
 
+    /// Returns the MeshHTTPRoutes with this display name, except shadow routes.
+    pub fn http_routes_named<'a>(
+        &'a self,
+        name: &'a str,
+    ) -> impl Iterator<Item = &'a Arc<TargetRefPolicy>> {
+        let routes = self.http_routes.range((name.to_owned(), String::new())..);
+        routes.map_while(move |((own, _), route)| (own == name).then_some(route))
+    }
+
     /// Returns whether `policy` selects `attachment`. A policy that targets a MeshHTTPRoute selects
     /// what the route does.
     pub fn selects(&self, policy: &TargetRefPolicy, attachment: &Attachment<'_>) -> bool {
         if policy.target.kind != TargetKind::MeshHTTPRoute {
             return policy.selects(attachment);
         }
-        let name = &policy.target.name;
-        let routes = self.http_routes.range((name.clone(), String::new())..);
-        let mut routes = routes.take_while(|((route, _), _)| route == name);
+        let mut routes = self.http_routes_named(&policy.target.name);
         // A gateway serves no producer's route, so one with the same name attracts no policy to it.
         let is_gateway = matches!(
             attachment.proxy.role,
             ProxyRole::BuiltinGateway(_) | ProxyRole::ApiGateway(_)
         );
         policy.reaches(&attachment.proxy)
-            && routes.any(|(_, route)| {
+            && routes.any(|route| {
                 route.selects(attachment) && !(is_gateway && route.role == PolicyRole::Producer)
             })
     }

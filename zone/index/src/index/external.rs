@@ -4,9 +4,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use torii_resource::kinds::TrafficPermission;
-use torii_resource::tags::Tags;
+use torii_resource::tags::{Tags, match_rank};
 use torii_resource::{CompactMap, policy};
 
+use crate::index::unmatched::named_service;
 use crate::model::{ExternalServiceView, IndexedExternalService, PolicySet};
 
 /// ExternalServices of one mesh by name, and by service.
@@ -112,6 +113,15 @@ impl ExternalServices {
     /// Returns all ExternalServices, sorted by name.
     pub(super) fn iter(&self) -> impl Iterator<Item = &Arc<IndexedExternalService>> {
         self.by_name.values()
+    }
+
+    /// Returns whether the tags of any ExternalService match `selector`.
+    pub(super) fn has_match(&self, selector: &Tags) -> bool {
+        let matches = |one: &Arc<IndexedExternalService>| match_rank(selector, &one.tags).is_some();
+        match named_service(selector) {
+            Some(service) => self.for_service(service).any(matches),
+            None => self.iter().any(matches),
+        }
     }
 
     pub(super) fn names(&self) -> impl Iterator<Item = &Arc<str>> {

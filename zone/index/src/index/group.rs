@@ -166,7 +166,7 @@ impl GatewayGroup {
     }
 
     /// Returns the listeners with these merged tags as targetRef policies select them.
-    fn attachment<'a>(&'a self, tags: &'a Tags, tables: &'a Tables) -> Attachment<'a> {
+    pub(super) fn attachment<'a>(&'a self, tags: &'a Tags, tables: &'a Tables) -> Attachment<'a> {
         let name = self.gateway.as_ref().map(|gateway| &*gateway.display_name);
         Attachment {
             proxy: ProxyAttributes {

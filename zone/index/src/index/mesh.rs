@@ -99,6 +99,15 @@ impl MeshIndex {
         self.groups.get(name)
     }
 
+    pub(super) fn groups(&self) -> impl Iterator<Item = &GatewayGroup> {
+        self.groups.values()
+    }
+
+    /// Returns whether the top-level reference of a targetRef policy selects any sidecar.
+    pub(super) fn selects_sidecar(&self, policy: &ResourceKey) -> bool {
+        self.target_refs.sidecar_counts.contains_key(policy)
+    }
+
     pub(super) fn take_address_changes(&mut self) -> Vec<GatewayAddressChange> {
         std::mem::take(&mut self.address_changes)
     }

@@ -75,6 +75,16 @@ pub(super) struct ServiceChanges {
 }
 
 impl Services {
+    /// Returns whether an inbound, ready or not, matches `selector`. If given, only those of
+    /// `service` are compared.
+    pub(super) fn has_inbound(&self, service: Option<&str>, selector: &Tags) -> bool {
+        let matches = |one: &IndexedInbound| match_rank(selector, &one.endpoint.tags).is_some();
+        match service {
+            Some(service) => self.inbounds.for_service(&Arc::from(service)).any(matches),
+            None => self.inbounds.0.values().any(matches),
+        }
+    }
+
     /// Replaces the inbounds of a Dataplane.
     pub(super) fn put(
         &mut self,

@@ -1,17 +1,19 @@
-//! Finds the references of targetRef policies that name a gateway, route or Service that this zone
-//! does not have. Such a policy is acknowledged by all proxies, and has no effect.
+//! Finds the references and selectors of policies that match nothing in this zone. All proxies
+//! acknowledge such a policy, although that part of it has no effect.
 
-use std::sync::Arc;
+mod lookup;
+mod suggest;
 
-use imbl::OrdMap;
+use std::cell::OnceCell;
+use std::collections::BTreeMap;
 
-use torii_gateway_api::{BackendUse, ResolvedGateway, ResolvedRoute, RouteKind, ServicePortUse};
-use torii_ir::ResourceRef;
 use torii_resource::ResourceKey;
-use torii_resource::gateway_api::{NamespacedName, copy_name};
-use torii_resource::targetref::{TargetKind, TargetRef};
+use torii_resource::policy::PASS_THROUGH;
+use torii_resource::tags::{ANY, SERVICE, Tags};
+use torii_resource::targetref::{PolicyRole, TargetKind, TargetRef, TargetRefPolicy};
 
 use crate::index::Index;
+use crate::index::mesh::MeshIndex;
 use crate::index::tables::Tables;
 
 /// A reference of a policy that matches nothing.
@@ -19,156 +21,193 @@ use crate::index::tables::Tables;
 pub struct UnmatchedReference {
     /// The policy.
     pub policy: ResourceKey,
-    /// The path of the reference, which ends with `targetRef`.
+    /// The path of the reference, such as `spec.to[0].targetRef` or `sources[1].match`.
     pub field: String,
     /// The cause and the fix.
     pub reason: String,
+    mismatch: Mismatch,
+}
+
+/// Why a reference matches nothing, and what to suggest instead.
+#[derive(Clone, Debug, PartialEq, Eq)]
+enum Mismatch {
+    /// The cause, if nothing has the name or the labels.
+    Name(String),
+    /// The cause, and the valid values of `sectionName` that the author may see.
+    Section(String, Vec<String>),
+    /// Nothing has these tags.
+    Tags(Tags),
+    /// The cause together with its fix.
+    Explained(String),
+}
+
+/// What the references of one mesh are compared with.
+struct Targets<'a> {
+    index: &'a Index,
+    mesh: &'a MeshIndex,
+    tables: &'a Tables,
+    /// Computed lazily, because it takes a pass over all Dataplanes.
+    delegated_gateways: OnceCell<Vec<Tags>>,
 }
 
 impl Index {
-    /// Returns the references that match nothing, sorted by mesh and policy. The policies of other
+    /// Returns the references that match nothing, sorted by policy and field. The policies of other
     /// zones are left to those.
-    pub fn unmatched_references(&self) -> Vec<UnmatchedReference> {
-        let mut found = Vec::new();
-        for tables in self.meshes.values().map(|mesh| mesh.tables()) {
+    ///
+    /// A reference that is in the `previous` result for the same cause keeps its text, because the
+    /// search for the nearest name is slow.
+    pub fn unmatched_references(&self, previous: &[UnmatchedReference]) -> Vec<UnmatchedReference> {
+        let mut found = BTreeMap::new();
+        for mesh in self.meshes.values() {
+            let tables = mesh.tables();
+            let targets = Targets {
+                index: self,
+                mesh,
+                tables,
+                delegated_gateways: OnceCell::new(),
+            };
+            let mut report = |policy: &ResourceKey,
+                              field: String,
+                              mismatch: Mismatch,
+                              target: &TargetRef,
+                              viewer: Viewer<'_>| {
+                let known = find(previous, policy, &field).filter(|old| old.mismatch == mismatch);
+                let reference = known.cloned().unwrap_or_else(|| UnmatchedReference {
+                    policy: policy.clone(),
+                    field: field.clone(),
+                    reason: format!(
+                        "matches nothing: {}",
+                        targets.describe(&mismatch, target, viewer)
+                    ),
+                    mismatch,
+                });
+                found.insert((policy.clone(), field), reference);
+            };
             let policies = tables.target_refs.iter().filter(|policy| {
-                let zone = policy.identity.zone();
-                !policy.is_shadow() && zone.is_none_or(|zone| *zone == *tables.zone)
+                // The status reports the routes that no gateway serves.
+                let is_skipped = is_gateway_route(policy) || policy.is_shadow();
+                !is_skipped
+                    && policy
+                        .identity
+                        .zone()
+                        .is_none_or(|zone| *zone == *tables.zone)
             });
             for policy in policies {
-                found.extend(policy.references().filter_map(|(parent, target)| {
-                    let cause = match target.kind {
-                        // The status reports the routes that no gateway serves.
-                        TargetKind::MeshGateway if policy.is_route() => None,
-                        TargetKind::MeshGateway => self.missing_mesh_gateway(tables, target),
-                        TargetKind::Gateway => self.missing_gateway(tables, target),
-                        TargetKind::HTTPRoute => missing_route(tables, RouteKind::Http, target),
-                        TargetKind::GRPCRoute => missing_route(tables, RouteKind::Grpc, target),
-                        TargetKind::Service => self.missing_service(tables, target),
-                        _ => None,
-                    }?;
-                    Some(UnmatchedReference {
-                        policy: policy.key.clone(),
-                        field: format!("{parent}.targetRef"),
-                        reason: format!("matches nothing: {cause}"),
-                    })
-                }));
+                let mut check = |parent: &str, target: &TargetRef, mismatch: Option<Mismatch>| {
+                    if let Some(mismatch) = mismatch {
+                        report(
+                            &policy.key,
+                            format!("{parent}.targetRef"),
+                            mismatch,
+                            target,
+                            Viewer::of(policy),
+                        );
+                    }
+                };
+                check("spec", &policy.target, targets.top_level(policy));
+                for item in &policy.to {
+                    check(
+                        &item.field,
+                        &item.target_ref,
+                        targets.destination(policy, &item.target_ref),
+                    );
+                }
+                for item in &policy.from {
+                    check(
+                        &item.field,
+                        &item.target_ref,
+                        targets.client(policy, &item.target_ref),
+                    );
+                }
+            }
+            for policy in tables.policies.iter() {
+                for (field, selectors) in policy.selector_fields() {
+                    for (i, selector) in selectors.iter().enumerate() {
+                        let tags = &selector.r#match;
+                        if named_service(tags).is_some_and(|name| name != PASS_THROUGH)
+                            && !targets.has_tags(tags)
+                        {
+                            let mismatch = Mismatch::Tags(tags.clone());
+                            report(
+                                policy.key(),
+                                format!("{field}[{i}].match"),
+                                mismatch,
+                                &TargetRef::default(),
+                                Viewer::System,
+                            );
+                        }
+                    }
+                }
             }
         }
-        found
-    }
-
-    fn missing_mesh_gateway(&self, tables: &Tables, target: &TargetRef) -> Option<String> {
-        let name = &target.name;
-        let is_api_gateway = name.rsplit_once('.').is_some_and(|(name, namespace)| {
-            let name = NamespacedName::new(namespace, name);
-            tables.api_gateways.contains_key(&name)
-        });
-        let mut gateways = tables.gateways.iter();
-        if is_api_gateway || gateways.any(|gateway| gateway.display_name == *name) {
-            return None;
-        }
-        let fix = self.gateway_suggestion(name);
-        Some(format!("MeshGateway {name} not found. {fix}"))
-    }
-
-    fn missing_gateway(&self, tables: &Tables, target: &TargetRef) -> Option<String> {
-        let (name, section) = (target.object_name(), &*target.section_name);
-        let Some(gateway) = self.api_gateway(&name) else {
-            let fix = self.gateway_suggestion(&target.name);
-            return Some(format!("Gateway {name} not found, or not accepted. {fix}"));
-        };
-        if gateway.mesh != tables.mesh {
-            let mesh = &gateway.mesh;
-            return Some(format!(
-                "Gateway {name} is in mesh {mesh}. Write the policy in that mesh"
-            ));
-        }
-        let own = gateway.listeners.iter().filter(|one| one.is_of_gateway());
-        let names: Vec<_> = own.map(|listener| &*listener.name).collect();
-        (!section.is_empty() && !names.contains(&section)).then(|| {
-            let names = names.join(", ");
-            format!(
-                "Gateway {name} serves no listener {section}. Set sectionName to one of: {names}"
-            )
-        })
-    }
-
-    /// Returns the fix for a reference that may have been meant for a Gateway with this name.
-    fn gateway_suggestion(&self, written: &str) -> String {
-        let mut names = self.api_gateways().keys();
-        match names.find(|name| *name.name == *written || name.resource_name() == written) {
-            Some(NamespacedName { namespace, name }) => {
-                format!("Did you mean {{kind: Gateway, name: {name}, namespace: {namespace}}}?")
-            }
-            None => "Create it, or correct the reference".to_owned(),
-        }
-    }
-
-    fn missing_service(&self, tables: &Tables, target: &TargetRef) -> Option<String> {
-        let name = target.object_name();
-        let prefix = format!("{}_{}_svc", name.name, name.namespace);
-        let remotes = self.context.ingress_routes.remotes.get(&*tables.mesh);
-        let mut gateways = tables.api_gateways.values();
-        let exists = has_tag(tables.services.snapshot(), &prefix, target)
-            || remotes.is_some_and(|remotes| has_tag(remotes, &prefix, target))
-            || gateways.any(|gateway| has_backend(gateway, &name, target))
-            || tables.catalog.has_service(target, &tables.zone);
-        (!exists).then(|| {
-            let port = match &*target.section_name {
-                "" => String::new(),
-                port => format!(" port {port}"),
-            };
-            format!(
-                "no route of a Gateway and no sidecar in this mesh serves Service {name}{port}. Add a route to it, or correct the reference"
-            )
-        })
+        found.into_values().collect()
     }
 }
 
-/// Returns whether `target` selects a key of `services`. All such keys start with `prefix`.
-fn has_tag<V>(services: &OrdMap<Arc<str>, V>, prefix: &str, target: &TargetRef) -> bool {
-    let following = services
-        .range(Arc::<str>::from(prefix)..)
-        .map(|(tag, _)| tag);
-    let mut tags = following.take_while(|tag| tag.starts_with(prefix));
-    tags.any(|tag| target.selects_service_tag(tag))
+/// Looks up a reference in a result of [`Index::unmatched_references`].
+pub(super) fn find<'a>(
+    all: &'a [UnmatchedReference],
+    policy: &ResourceKey,
+    field: &str,
+) -> Option<&'a UnmatchedReference> {
+    let position =
+        all.binary_search_by(|one| (&one.policy, one.field.as_str()).cmp(&(policy, field)));
+    all.get(position.ok()?)
 }
 
-/// Returns whether a route of `gateway` uses a port of the Service `name` that `target` selects.
-fn has_backend(gateway: &ResolvedGateway, name: &NamespacedName, target: &TargetRef) -> bool {
-    let first = ServicePortUse {
-        service: name.clone(),
-        port: 0,
-        usage: BackendUse::Http,
-    };
-    let following = gateway.services.range(first..).map(|(port, _)| port);
-    let mut ports = following.take_while(|port| port.service == *name);
-    ports.any(|port| target.selects_service_tag(&port.mesh_name()))
+/// Returns the service that a selector names, unless it is for all services.
+pub(super) fn named_service(selector: &Tags) -> Option<&str> {
+    selector
+        .get(SERVICE)
+        .map(String::as_str)
+        .filter(|name| *name != ANY)
 }
 
-fn missing_route(tables: &Tables, kind: RouteKind, target: &TargetRef) -> Option<String> {
-    let (kind, name, section) = (kind.name(), target.object_name(), &*target.section_name);
-    let stored = name.resource_name();
-    let keys = [copy_name(&stored), stored].map(|name| ResourceRef {
-        kind,
-        mesh: Arc::default(),
-        name: name.into(),
-    });
-    let gateways = tables.api_gateways.values();
-    let listeners = gateways.flat_map(|gateway| &gateway.listeners);
-    let mut routes = listeners.flat_map(|one| keys.iter().filter_map(|key| one.routes.get(key)));
-    let has_rule = |route: &Arc<ResolvedRoute>| {
-        let mut names = route.rules.iter().map(|rule| rule.name.as_deref());
-        section.is_empty() || names.any(|name| name == Some(section))
-    };
-    match routes.next() {
-        None => Some(format!(
-            "{kind} {name} not found, or not accepted by a Gateway of this mesh. Check the status of the route, or correct the reference"
-        )),
-        Some(first) if has_rule(first) || routes.any(has_rule) => None,
-        Some(_) => Some(format!(
-            "{kind} {name} has no valid rule named {section}. Set the rule's name, or correct sectionName"
-        )),
+/// Returns the tags that a reference requires, or `None` if its kind does not select by tags.
+pub(super) fn required_tags(target: &TargetRef) -> Option<Tags> {
+    let mut tags = target.tags.clone();
+    match target.kind {
+        TargetKind::MeshSubset => {}
+        TargetKind::MeshService | TargetKind::MeshServiceSubset => {
+            tags.insert(SERVICE.to_owned(), target.name.clone());
+        }
+        _ => return None,
+    }
+    Some(tags)
+}
+
+fn is_gateway_route(policy: &TargetRefPolicy) -> bool {
+    policy.target.kind == TargetKind::MeshGateway && policy.is_route()
+}
+
+/// Formats tags or labels as in YAML.
+fn format_pairs(pairs: &Tags) -> String {
+    let pairs: Vec<_> = pairs
+        .iter()
+        .map(|(key, value)| format!("{key}: {value}"))
+        .collect();
+    format!("{{{}}}", pairs.join(", "))
+}
+
+/// Who reads the problems of a policy, which limits the names that they may contain.
+#[derive(Clone, Copy)]
+enum Viewer<'a> {
+    System,
+    Namespace(&'a str),
+}
+
+impl<'a> Viewer<'a> {
+    fn of(policy: &'a TargetRefPolicy) -> Self {
+        match policy.role {
+            PolicyRole::System => Self::System,
+            _ => Self::Namespace(policy.identity.namespace().unwrap_or_default()),
+        }
+    }
+
+    fn sees(self, namespace: Option<&str>) -> bool {
+        match self {
+            Self::System => true,
+            Self::Namespace(own) => namespace == Some(own),
+        }
     }
 }

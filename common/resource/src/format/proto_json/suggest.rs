@@ -5,10 +5,7 @@ use strsim::osa_distance;
 /// Returns the candidate closest to `name`, if the edit distance is at most 1 or at most a third of
 /// the candidate's length. Ignores ASCII case, underscores and hyphens, and compares only the first
 /// 64 remaining characters.
-pub(crate) fn nearest<'a>(
-    name: &str,
-    candidates: impl IntoIterator<Item = &'a str>,
-) -> Option<&'a str> {
+pub fn nearest<'a>(name: &str, candidates: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
     let normalized = normalize(name);
     candidates
         .into_iter()

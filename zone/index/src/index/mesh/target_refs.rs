@@ -9,6 +9,7 @@ use torii_resource::targetref::{MatchedPolicies, TargetKind, TargetRefPolicy};
 use torii_resource::{KindEntry, Resource, ResourceKey};
 
 use crate::index::AffectedProxies;
+use crate::index::counts::{self, Counts};
 use crate::index::mesh::MeshIndex;
 use crate::index::mesh::members::invalidate_group;
 use crate::index::service_users::set_service_user;
@@ -18,6 +19,8 @@ use crate::index::service_users::set_service_user;
 pub(super) struct TargetRefState {
     /// Omits the sidecars that no policy selects.
     by_sidecar: BTreeMap<Arc<str>, MatchedPolicies>,
+    /// The number of sidecars that each policy selects, if it is not for the whole mesh.
+    pub(super) sidecar_counts: Counts<ResourceKey>,
     /// The services that the routes of sidecars refer to.
     pub(super) routed_services: BTreeSet<Arc<str>>,
     /// The old and new versions of the changed policies.
@@ -29,6 +32,21 @@ pub(super) struct TargetRefState {
 }
 
 impl TargetRefState {
+    fn set(&mut self, sidecar: Arc<str>, matched: MatchedPolicies) {
+        let before = self.by_sidecar.remove(&sidecar).unwrap_or_default();
+        for (policies, change) in [(&matched, 1), (&before, -1)] {
+            for policy in policies
+                .iter()
+                .filter(|one| one.target.kind != TargetKind::Mesh)
+            {
+                counts::add(&mut self.sidecar_counts, &policy.key, change);
+            }
+        }
+        if !matched.is_empty() {
+            self.by_sidecar.insert(sidecar, matched);
+        }
+    }
+
     /// Returns the policies that select any part of a sidecar.
     pub(super) fn of_sidecar(&self, name: &str) -> MatchedPolicies {
         self.by_sidecar.get(name).cloned().unwrap_or_default()
@@ -125,7 +143,7 @@ impl MeshIndex {
         let mut distinct = BTreeSet::new();
         for name in names {
             let Some(proxy) = self.dataplane(&name) else {
-                self.target_refs.by_sidecar.remove(&name);
+                self.target_refs.set(name, MatchedPolicies::default());
                 continue;
             };
             let matched = table.matching(&proxy.attachments(zone));
@@ -134,10 +152,8 @@ impl MeshIndex {
             }
             affected.sidecars.insert(proxy.id);
             distinct.insert(matched.clone());
-            match distinct.get(&matched).filter(|shared| !shared.is_empty()) {
-                Some(shared) => self.target_refs.by_sidecar.insert(name, shared.clone()),
-                None => self.target_refs.by_sidecar.remove(&name),
-            };
+            let shared = distinct.get(&matched).cloned().unwrap_or(matched);
+            self.target_refs.set(name, shared);
         }
     }
 }

@@ -109,3 +109,54 @@ fn undecodable_policy_is_reported_with_its_field() {
     let problems: Vec<_> = index.problems().map(|problem| problem.reason).collect();
     assert!(problems[0].contains("spec.targetRef.kind"), "{problems:?}");
 }
+
+#[test]
+fn unmatched_references_are_reported_with_nearest_name() {
+    let item = |part: &str, target: &str| {
+        format!(
+            "{{type: MeshTimeout, name: t, spec: {{{part}: [{{targetRef: {{{target}}}, default: {{idleTimeout: 1s}}}}]}}}}"
+        )
+    };
+    let older = |source: &str, destination: &str| {
+        format!(
+            "{{type: Timeout, name: t, sources: [{{match: {{kuma.io/service: '{source}'}}}}], destinations: [{{match: {{kuma.io/service: '{destination}'}}}}]}}"
+        )
+    };
+    #[rustfmt::skip]
+    let cases = [
+        (timeout("kind: Dataplane, labels: {app: shop}"), ""),
+        (timeout("kind: Dataplane, labels: {app: shpo}"), "mean app: shop?"),
+        (timeout("kind: Dataplane, name: order"), "name: orders}?"),
+        (timeout("kind: Dataplane, name: orders, sectionName: '81'"), "sectionName 81 not found"),
+        (timeout("kind: MeshService, name: edge"), ""),
+        (timeout("kind: MeshGateway, name: egde"), "name: edge}?"),
+        (timeout("kind: MeshGateway, name: edge, tags: {port: x}"), "{port: x}"),
+        (timeout("kind: MeshHTTPRoute, name: al"), "name: all}?"),
+        (item("to", "kind: MeshService, name: orders"), ""),
+        (item("to", "kind: MeshService, name: order"), "name: orders}?"),
+        (item("to", "kind: MeshHTTPRoute, name: all"), "Name it in spec.targetRef"),
+        (item("from", "kind: MeshService, name: egde"), "service: edge?"),
+        (older("*", "*"), ""),
+        (older("edge", "order"), "service: orders?"),
+    ];
+    let route =
+        "{type: MeshHTTPRoute, name: all, spec: {targetRef: {kind: MeshGateway, name: edge}}}";
+    for (policy, expected) in cases {
+        let mut index = index();
+        index.apply([
+            resource(&sidecar("orders", "shop")),
+            resource(route),
+            resource(&policy),
+        ]);
+        let found = index.unmatched_references(&[]);
+        assert_eq!(
+            found.len(),
+            usize::from(!expected.is_empty()),
+            "{policy}: {found:?}"
+        );
+        assert!(
+            found.iter().all(|one| one.reason.contains(expected)),
+            "{found:?}"
+        );
+    }
+}

@@ -147,7 +147,11 @@ fn reference_that_matches_nothing_is_reported() {
         ("ns", "MeshGateway, name: edge.ns", "Mesh", ""),
         ("shop", "HTTPRoute, name: app, sectionName: main", "Mesh", ""),
         ("ns", "MeshGateway, name: edge", "Mesh", suggestion),
-        ("shop", "Gateway, name: edge", "Mesh", suggestion),
+        ("ns", "Gateway, name: egde", "Mesh", suggestion),
+        ("shop", "Gateway, name: edge", "Mesh", "not accepted. Create it"),
+        ("shop", "HTTPRoute, name: ap", "Mesh", "{kind: HTTPRoute, name: app, namespace: shop}?"),
+        ("other", "HTTPRoute, name: app", "Mesh", "Create it"),
+        ("other", "Mesh", "Service, name: ap, namespace: bank", "Create it"),
         ("ns", "Gateway, name: edge, sectionName: https", "Mesh", "one of: shop, bank"),
         ("shop", "GRPCRoute, name: app", "Mesh", "GRPCRoute shop/app not found"),
         ("shop", "HTTPRoute, name: app, sectionName: other", "Mesh", "no valid rule named other"),
@@ -158,7 +162,7 @@ fn reference_that_matches_nothing_is_reported() {
     for (namespace, target, to, expected) in cases {
         let document = timeout(namespace, target, to, 1);
         zone.write(&document, true);
-        let found = zone.index.unmatched_references();
+        let found = zone.index.unmatched_references(&[]);
         assert_eq!(
             found.len(),
             usize::from(!expected.is_empty()),
