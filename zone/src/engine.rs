@@ -8,6 +8,7 @@ mod disconnected;
 mod handle;
 pub(crate) mod last_known_good;
 pub(crate) mod membership;
+mod policy_effects;
 pub(crate) mod problems;
 mod render;
 pub(crate) mod resolver;
@@ -23,7 +24,7 @@ use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 
 use torii_ads::DesiredConfig;
-use torii_index::{AffectedProxies, Index, ProxyId};
+use torii_index::{AffectedProxies, Index, PolicyUsage, ProxyId};
 use torii_kds::Checkpoint;
 use torii_pipeline::{PerProxyInput, XdsInterner};
 use torii_resource::kinds::{Dataplane, MeshGateway};
@@ -89,6 +90,7 @@ pub(crate) struct Engine {
     excluded: ExcludedDataplanes,
     problems: ProblemSources,
     traffic_health: TrafficHealth,
+    policy_usage: PolicyUsage,
     requests: mpsc::UnboundedReceiver<EngineRequest>,
     /// The latest idle checkpoint. It takes effect once the engine has reached its local revision.
     idle_checkpoint: Option<IdleCheckpoint>,
@@ -125,6 +127,7 @@ impl Engine {
             excluded: ExcludedDataplanes::default(),
             problems: ProblemSources::default(),
             traffic_health: TrafficHealth::default(),
+            policy_usage: PolicyUsage::default(),
             requests,
             idle_checkpoint: None,
             progress,
@@ -364,6 +367,7 @@ impl Engine {
         for id in &removed {
             errors_cleared |= self.config_errors.remove(id);
             self.certificates.forget(id);
+            self.policy_usage.remove(id);
         }
         self.drop_egress_certificates(&removed);
         if errors_cleared {
@@ -390,7 +394,9 @@ impl Engine {
     }
 
     async fn render(&mut self, proxies: BTreeSet<ProxyId>, progress: EngineProgress) {
-        self.render_and_publish(proxies, &progress).await;
+        self.render_and_publish(proxies.clone(), &progress).await;
+        self.publish_policy_effects(&proxies, progress.local_revision)
+            .await;
         self.publish_resolved_statuses(progress.local_revision);
         self.progress.send_if_modified(|previous| {
             let changed = *previous != progress;

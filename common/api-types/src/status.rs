@@ -3,6 +3,7 @@
 
 mod code;
 mod evaluate;
+mod policy_effect;
 mod problem;
 mod raft;
 mod scope;
@@ -23,6 +24,7 @@ use crate::{is_default, known_or_default};
 
 pub use code::ProblemCode;
 pub use evaluate::proxy_problems;
+pub use policy_effect::{PolicyEffect, policy_effects};
 pub use problem::{ProblemCategory, ReportedProblem, Severity, original_key, wire_name};
 pub use raft::{NodeDisk, RaftTiming};
 pub use scope::ResourceScope;
@@ -231,6 +233,9 @@ pub struct ReportedZone {
     /// about revisions, so only `kumactl inspect` shows them.
     #[serde(skip)]
     pub kuma_proxies: Vec<ReportedProxy>,
+    /// What each policy changes, by its key in the zone. A policy that changes nothing has no entry.
+    #[serde(skip)]
+    pub policy_effects: BTreeMap<ResourceKey, PolicyEffect>,
 }
 
 /// Sync state of a proxy, relative to one revision or to everything that its zone has stored.

@@ -439,6 +439,7 @@ fn merge_reports(existing: Option<ZoneReport>, mut new: ZoneReport) -> ZoneRepor
     let Some(existing) = existing.filter(|_| !new.full) else {
         return new;
     };
+    new.policy_effects = new.policy_effects.or(existing.policy_effects);
     // Update the sorted list in place, because most reports list only a few of many proxies.
     let mut proxies = existing.proxies;
     let find = |proxies: &[ProxyReport], id: &str| {

@@ -22,8 +22,8 @@ pub use catalog::{CatalogPort, ServiceCatalog};
 pub use diff::ViewChanges;
 pub use host_addresses::HostAddresses;
 pub use index::{
-    AffectedProxies, Index, Instance, PortConflict, ShadowedGateway, UnmatchedReference,
-    UnresolvedReason, UnusedResource,
+    AffectedProxies, Index, Instance, PolicyUsage, PortConflict, ShadowedGateway,
+    UnmatchedReference, UnresolvedReason, UnusedResource,
 };
 pub use model::{
     AcceptorIngress, AddressTarget, Egress, Endpoint, ExportedMesh, ExportedService,

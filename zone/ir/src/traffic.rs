@@ -29,6 +29,9 @@ pub struct TrafficPolicy {
     /// `None` if no fault is injected.
     #[serde(skip_serializing_if = "is_default")]
     pub fault: Option<FaultInjection>,
+    /// The policies that leave the route without retries or a rate limit, which no other field names.
+    #[serde(skip)]
+    pub disabled_by: Vec<Source>,
 }
 
 /// Timeouts of upstream connections. Zero disables a timeout.

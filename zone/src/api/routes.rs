@@ -263,6 +263,7 @@ impl ZoneRouteState {
         let progress = engine.progress().borrow().clone();
         let proxies = self.inventory.since(0).reports;
         let mut problems = engine.status().borrow().problems.clone();
+        let effects = engine.status().borrow().policy_effects.clone();
         let kds_status = self.kds_status.borrow().clone();
         problems.extend(kds_status.problems(&self.queries.zone));
         problems.extend(self.name_conflicts.problems());
@@ -300,6 +301,7 @@ impl ZoneRouteState {
                 .into_iter()
                 .map(document::ReportedProblem::from)
                 .collect(),
+            policy_effects: document::policy_effects(&effects),
             token: kds_status.token,
             connected_at_unix_ms: kds_status.connected_at_unix_ms,
             ..document::ReportedZone::default()

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use torii_index::ProxyId;
-use torii_proto::torii::status::v1::{Problem, ServedGateway};
+use torii_proto::torii::status::v1::{PolicyEffects, Problem, ServedGateway};
 use torii_resource::Revision;
 use torii_store::View;
 
@@ -25,6 +25,8 @@ pub(crate) struct EngineStatus {
     pub(crate) sidecars: BTreeSet<ProxyId>,
     /// Resources that are not served as written.
     pub(crate) problems: Vec<Problem>,
+    /// What each policy changes. It remains the same `Arc` until a count changes.
+    pub(crate) policy_effects: Arc<PolicyEffects>,
 }
 
 impl Engine {
@@ -92,7 +94,7 @@ impl Engine {
         let sources = ProblemSources {
             unused: self.index.problems().collect(),
             shadowed: self.index.shadowed_gateways().cloned().collect(),
-            unmatched: self.index.unmatched_references(&self.problems.unmatched),
+            unmatched: self.policy_usage.unmatched().to_vec(),
             port_conflicts: self
                 .index
                 .port_conflicts(|id| self.snapshots.is_connected(id)),

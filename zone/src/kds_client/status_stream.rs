@@ -1,6 +1,7 @@
 //! The status stream, which reports proxy status to the global control plane. Reports are sent on
 //! change, never on a timer.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::mpsc;
@@ -71,6 +72,7 @@ async fn send_reports(kds: &KdsClient, queue: mpsc::Sender<ZoneReport>) {
     let mut counter = 0;
     let mut statuses = kds.gateway_api.published().0;
     let mut sent_statuses = None;
+    let mut sent_effects = None;
     let mut was_continued = false;
     loop {
         // Reserve capacity first, so that changes during backpressure are coalesced into one
@@ -89,6 +91,15 @@ async fn send_reports(kds: &KdsClient, queue: mpsc::Sender<ZoneReport>) {
         name_conflicts.mark_unchanged();
         disk.mark_unchanged();
         let mut base = base_report(kds, current_progress, problems, &current_status);
+        let effects = engine_status.borrow().policy_effects.clone();
+        if delta.full
+            || sent_effects
+                .as_ref()
+                .is_none_or(|sent| !Arc::ptr_eq(sent, &effects))
+        {
+            base.policy_effects = Some((*effects).clone());
+            sent_effects = Some(effects);
+        }
         statuses.mark_unchanged();
         // Without statuses the engine has not loaded the store, and the report has no revision.
         let current = kds.gateway_api.current().unwrap_or_default();
@@ -170,8 +181,13 @@ impl ReportBuilder {
     /// proxies. The first report is complete.
     fn next(&mut self, mut current: ZoneReport, delta: InventoryDelta) -> Option<ZoneReport> {
         let gateway_api = current.gateway_api.take();
+        let policy_effects = current.policy_effects.take();
         let no_proxy_changes = !delta.full && delta.reports.is_empty() && delta.removed.is_empty();
-        if no_proxy_changes && gateway_api.is_none() && self.last_sent.as_ref() == Some(&current) {
+        if no_proxy_changes
+            && gateway_api.is_none()
+            && policy_effects.is_none()
+            && self.last_sent.as_ref() == Some(&current)
+        {
             return None;
         }
         self.sequence += 1;
@@ -185,6 +201,7 @@ impl ReportBuilder {
                 .collect(),
             removed: delta.removed.iter().map(ToString::to_string).collect(),
             gateway_api,
+            policy_effects,
             ..current
         })
     }

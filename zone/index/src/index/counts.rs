@@ -15,3 +15,17 @@ pub(super) fn add<K: Clone + Ord>(counts: &mut Counts<K>, key: &K, change: i64) 
         None => counts.extend((change != 0).then(|| (key.clone(), change))),
     }
 }
+
+/// Adds `change` to the count of `inner` under `outer`, and leaves no empty value.
+pub(super) fn add_nested<A: Clone + Ord, B: Clone + Ord>(
+    all: &mut BTreeMap<A, Counts<B>>,
+    outer: &A,
+    inner: &B,
+    change: i64,
+) {
+    let counts = all.entry(outer.clone()).or_default();
+    add(counts, inner, change);
+    if counts.is_empty() {
+        all.remove(outer);
+    }
+}

@@ -15,6 +15,8 @@ use crate::model::{ExternalServiceView, IndexedExternalService, PolicySet};
 pub(super) struct ExternalServices {
     by_name: BTreeMap<Arc<str>, Arc<IndexedExternalService>>,
     by_service: BTreeMap<Arc<str>, BTreeMap<Arc<str>, Arc<IndexedExternalService>>>,
+    /// Incremented on every change.
+    pub(super) version: u64,
 }
 
 impl ExternalServices {
@@ -24,6 +26,7 @@ impl ExternalServices {
         name: &str,
         external: Option<Arc<IndexedExternalService>>,
     ) -> Option<Arc<IndexedExternalService>> {
+        self.version += 1;
         let before = self.by_name.remove(name);
         if let Some(before) = &before
             && let Some(siblings) = self.by_service.get_mut(&before.service)

@@ -4,6 +4,7 @@
 //! membership.
 
 mod access;
+mod applied;
 mod backends;
 mod change;
 mod dependents;
@@ -32,6 +33,7 @@ use crate::protocol::Protocol;
 use crate::view::{GatewayView, SidecarView};
 
 pub(super) use crate::index::service_users::set_service_user;
+pub(super) use applied::SidecarInputs;
 use backends::BackendChanges;
 use dependents::ServiceDependents;
 use members::invalidate_groups;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use torii_resource::format::universal;
 use torii_resource::{Resource, ResourceKey, Stamp};
 
-use crate::index::Index;
+use crate::index::{Index, PolicyUsage};
 use crate::model::ProxyId;
 
 fn resource(text: &str) -> (ResourceKey, Option<Arc<Resource>>) {
@@ -158,5 +158,25 @@ fn unmatched_references_are_reported_with_nearest_name() {
             found.iter().all(|one| one.reason.contains(expected)),
             "{found:?}"
         );
+    }
+}
+
+#[test]
+fn sidecar_counts_once_destination_of_policy_exists() {
+    let client = "{type: Dataplane, name: client, networking: {address: 10.0.0.3, inbound: [{port: 80, tags: {kuma.io/service: client}}], outbound: [{port: 81, tags: {kuma.io/service: orders}}]}}";
+    for policy in [
+        "{type: MeshTimeout, name: t, spec: {to: [{targetRef: {kind: MeshService, name: orders}, default: {idleTimeout: 1s}}]}}",
+        "{type: Timeout, name: t, sources: [{match: {kuma.io/service: '*'}}], destinations: [{match: {kuma.io/service: orders}}]}",
+    ] {
+        let (mut index, mut usage) = (index(), PolicyUsage::default());
+        index.apply([client, policy].map(resource));
+        assert!(usage.update_unmatched(&index));
+        for name in ["a", "client"] {
+            usage.set_sidecar(&index, &super::id(name));
+        }
+        assert_eq!(usage.take_counts(), Some(Vec::new()));
+        index.apply([resource(&sidecar("orders", "shop"))]);
+        assert!(usage.update_unmatched(&index));
+        assert_eq!(usage.take_counts(), Some(vec![(resource(policy).0, 0, 1)]));
     }
 }

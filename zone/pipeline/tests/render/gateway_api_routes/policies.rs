@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 
+use torii_index::PolicyUsage;
 use torii_ir::Action;
 use torii_render::TypeUrl;
 
@@ -174,4 +175,53 @@ fn reference_that_matches_nothing_is_reported() {
         );
         zone.write(&document, false);
     }
+}
+
+#[test]
+fn counts_follow_policies_of_routes_and_clusters() {
+    let (gateway, route) = ("Gateway, name: edge", "HTTPRoute, name: app");
+    let (all, own) = (
+        timeout("ns", gateway, "Mesh", 1),
+        timeout("shop", route, "Mesh", 2),
+    );
+    let limits = "connectionLimits: {maxConnections: 1}";
+    let breaker = policy(
+        "MeshCircuitBreaker",
+        "c",
+        "bank",
+        "Mesh",
+        "Service, name: app",
+        limits,
+    );
+    let retry = policy(
+        "MeshRetry",
+        "r",
+        "shop",
+        route,
+        "Mesh",
+        "http: {numRetries: 0}",
+    );
+    let (mut zone, mut usage) = (shared_gateway(), PolicyUsage::default());
+    let id = zone.index.proxies().next().unwrap().clone();
+    for (document, exists, expected) in [
+        (&all, true, "t1.ns 2 1"),
+        (&own, true, "t1.ns 1 1, t2.shop 1 1"),
+        (&all, false, "t2.shop 1 1"),
+        (&own, false, ""),
+        (&breaker, true, "c.bank 1 1"),
+        (&breaker, false, ""),
+        (&retry, true, "r.shop 1 1"),
+    ] {
+        zone.write(document, exists);
+        zone.render();
+        let view = zone.index.view(&id).unwrap();
+        usage.set_gateway(&zone.index, &id, &view.group, zone.group.gateway().unwrap());
+        let counts = usage.take_counts().unwrap().into_iter();
+        let lines: Vec<_> = counts
+            .map(|(key, routes, proxies)| format!("{} {routes} {proxies}", key.name))
+            .collect();
+        assert_eq!(lines.join(", "), expected, "{document}");
+    }
+    usage.remove(&id);
+    assert_eq!(usage.take_counts(), Some(Vec::new()));
 }
