@@ -40,7 +40,7 @@ pub use policy::{
     BackendTLSPolicy, BackendValidation, GrantFrom, GrantTo, PolicyTarget, ReferenceGrant,
     SubjectAltName,
 };
-pub use reference::{BackendRef, ObjectRef, ParentRef};
+pub use reference::{BackendRef, MeshBackend, ObjectRef, ParentRef};
 pub use stream_route::{StreamRule, TCPRoute, TLSRoute, UDPRoute};
 pub use supporting::{
     BackendEndpoint, BackendPort, BackendService, CABundle, KubernetesNamespace, TLSSecret,

@@ -3,10 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use torii_resource::gateway_api::{self as api, BackendPort, NamespacedName, SourceMeta};
+use torii_resource::gateway_api::{
+    self as api, BackendPort, MeshBackend, NamespacedName, SourceMeta,
+};
 use torii_resource::namespace::{NAMESPACES_LABEL, NamespaceList};
-use torii_resource::tags::service_namespace;
-use torii_resource::targetref::TargetKind;
 
 use crate::backend_tls::TlsPolicyTable;
 use crate::dependencies::ResolverInput;
@@ -14,22 +14,6 @@ use crate::gateway::RouteParent;
 use crate::model::{BackendTarget, BackendUse, ResolvedService, ServicePortUse};
 use crate::objects::ApiObjects;
 use crate::reference::{ApiFailure, ObjectReader, placeholder};
-
-/// A reference to a service in a mesh.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum MeshBackend {
-    /// The instances or ExternalServices with this `kuma.io/service` tag.
-    Tag(String),
-    /// A port of a MeshService, MeshMultiZoneService or MeshExternalService.
-    Resource {
-        /// One of those kinds.
-        kind: TargetKind,
-        /// Only a MeshService has a namespace.
-        name: NamespacedName,
-        /// `None` for a MeshExternalService.
-        port: Option<u32>,
-    },
-}
 
 /// The service that a [`MeshBackend`] refers to.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -167,31 +151,8 @@ impl RouteBackends<'_, '_> {
         name: NamespacedName,
         port: Option<u32>,
     ) -> Result<BackendTarget, ApiFailure> {
-        let unqualified = |kind| MeshBackend::Resource {
-            kind,
-            name: NamespacedName::new("", &name.name),
-            port,
-        };
-        let (backend, namespace) = match kind {
-            "MeshService" if port.is_some() && !name.name.contains('_') => {
-                let (kind, namespace) = (TargetKind::MeshService, name.namespace.clone());
-                (
-                    MeshBackend::Resource {
-                        kind,
-                        name: name.clone(),
-                        port,
-                    },
-                    Some(namespace),
-                )
-            }
-            "MeshService" | "ExternalService" => (
-                MeshBackend::Tag(name.name.to_string()),
-                service_namespace(&name.name).map(Arc::from),
-            ),
-            "MeshMultiZoneService" => (unqualified(TargetKind::MeshMultiZoneService), None),
-            "MeshExternalService" => (unqualified(TargetKind::MeshExternalService), None),
-            kind => return Err(unsupported_kind(kind)),
-        };
+        let (backend, namespace) =
+            MeshBackend::parse(kind, &name, port).ok_or_else(|| unsupported_kind(kind))?;
         // A service without a namespace is reached with the Gateway's identity, so the Gateway's
         // namespace decides who may use it.
         let of_gateways = self

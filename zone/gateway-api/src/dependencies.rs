@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use torii_resource::gateway_api::NamespacedName;
 
-use crate::backend::MeshBackend;
+use crate::MeshBackend;
 use crate::multimap::MultiMap;
 
 /// An input of the resolver, whether or not it exists.

@@ -16,7 +16,7 @@ mod resolver;
 mod route;
 mod rule;
 
-pub use backend::{FoundService, MeshBackend, MeshServiceLookup};
+pub use backend::{FoundService, MeshServiceLookup};
 pub use model::{
     BackendTarget, BackendUse, ClientValidation, ListenerProtocol, ResolvedBackend,
     ResolvedBackendTls, ResolvedCertificate, ResolvedGateway, ResolvedListener, ResolvedMatch,
@@ -25,6 +25,7 @@ pub use model::{
 };
 pub use objects::needs_previous_version;
 pub use resolver::{GatewayChange, GatewayResolver};
+pub use torii_resource::gateway_api::MeshBackend;
 
 /// The status of every Gateway API object that has one, by the key of its resource.
 pub type ObjectStatuses = imbl::OrdMap<

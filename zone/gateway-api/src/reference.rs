@@ -115,14 +115,7 @@ impl<'a> ObjectReader<'a> {
             .in_namespace(&to.namespace)
             .any(|grant| {
                 (from.is_global || !grant.meta.is_global)
-                    && grant.spec.from.iter().any(|source| {
-                        (&*source.group, &*source.kind, &*source.namespace)
-                            == (api::GROUP, from_kind, from_namespace)
-                    })
-                    && grant.spec.to.iter().any(|target| {
-                        (&*target.group, &*target.kind) == (group, kind)
-                            && target.name.as_ref().is_none_or(|name| **name == *to.name)
-                    })
+                    && grant.spec.allows(from, group, kind, &to.name)
             });
         is_granted.then_some(()).ok_or_else(|| {
             let message = format!(

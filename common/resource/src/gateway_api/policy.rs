@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{ObjectRef, descriptor};
+use super::{GROUP, ObjectRef, SourceMeta, descriptor};
 use crate::json_kind::JsonKind;
 use crate::kind::Descriptor;
 
@@ -17,6 +17,19 @@ pub struct ReferenceGrant {
     pub from: Vec<GrantFrom>,
     /// The objects that they may refer to.
     pub to: Vec<GrantTo>,
+}
+
+impl ReferenceGrant {
+    /// Returns whether `from` may refer to this object in the grant's namespace.
+    pub fn allows(&self, from: &SourceMeta, group: &str, kind: &str, name: &str) -> bool {
+        let from = (GROUP, from.key.kind.as_str(), &*from.name.namespace);
+        let mut sources = self.from.iter();
+        sources.any(|source| (&*source.group, &*source.kind, &*source.namespace) == from)
+            && self.to.iter().any(|target| {
+                (&*target.group, &*target.kind) == (group, kind)
+                    && target.name.as_deref().is_none_or(|own| own == name)
+            })
+    }
 }
 
 impl JsonKind for ReferenceGrant {

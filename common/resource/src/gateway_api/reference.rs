@@ -1,10 +1,14 @@
 //! References from one object to another.
 
+use std::sync::Arc;
+
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use super::{GROUP, NamespacedName};
+use crate::tags::service_namespace;
+use crate::targetref::TargetKind;
 
 /// A reference to a Secret, a ConfigMap or an object with parameters.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -76,4 +80,56 @@ pub struct BackendRef {
     /// Relative to the other backends of the rule. Defaults to 1. A mirror has none.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub weight: Option<u32>,
+}
+
+/// A reference to a service in a mesh.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum MeshBackend {
+    /// The instances or ExternalServices with this `kuma.io/service` tag.
+    Tag(String),
+    /// A port of a MeshService, MeshMultiZoneService or MeshExternalService.
+    Resource {
+        /// One of those kinds.
+        kind: TargetKind,
+        /// Only a MeshService has a namespace.
+        name: NamespacedName,
+        /// `None` for a MeshExternalService.
+        port: Option<u32>,
+    },
+}
+
+impl MeshBackend {
+    /// Returns what a backend in the group `kuma.io` refers to, and the namespace of that service if it
+    /// has one. Returns `None` for an unsupported kind.
+    pub fn parse(
+        kind: &str,
+        name: &NamespacedName,
+        port: Option<u32>,
+    ) -> Option<(Self, Option<Arc<str>>)> {
+        let unqualified = |kind| Self::Resource {
+            kind,
+            name: NamespacedName::new("", &name.name),
+            port,
+        };
+        Some(match kind {
+            "MeshService" if port.is_some() && !name.name.contains('_') => {
+                let (kind, namespace) = (TargetKind::MeshService, name.namespace.clone());
+                (
+                    Self::Resource {
+                        kind,
+                        name: name.clone(),
+                        port,
+                    },
+                    Some(namespace),
+                )
+            }
+            "MeshService" | "ExternalService" => (
+                Self::Tag(name.name.to_string()),
+                service_namespace(&name.name).map(Arc::from),
+            ),
+            "MeshMultiZoneService" => (unqualified(TargetKind::MeshMultiZoneService), None),
+            "MeshExternalService" => (unqualified(TargetKind::MeshExternalService), None),
+            _ => return None,
+        })
+    }
 }
