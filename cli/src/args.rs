@@ -140,7 +140,7 @@ mod tests {
     #[test]
     fn wait_accepts_duration_with_or_without_equals_sign() {
         let wait = |line: &str| match parse(line).unwrap().command {
-            Command::Apply(apply) => apply.wait.map(|span| span.to_string()),
+            Command::Apply(apply) => apply.wait.timeout.map(|span| span.to_string()),
             other => panic!("{other:?}"),
         };
         assert_eq!(wait("torii apply -f a.yaml"), None);

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use torii_api::admin::{expiry, last_backup, problems};
+use torii_api::status;
 use torii_auth::tls::CertificateInfo;
 use torii_telemetry::metrics::{Description, Type};
 
@@ -17,6 +18,7 @@ const UNAUTHENTICATED_ZONES: &str = "torii_global_unauthenticated_zones";
 const DESCRIPTIONS: &[Description] = &[
     Description::new(expiry::METRIC, Type::Gauge, expiry::METRIC_HELP),
     Description::new(last_backup::METRIC, Type::Gauge, last_backup::METRIC_HELP),
+    Description::new(status::METRIC, Type::Gauge, status::METRIC_HELP),
     Description::new(problems::METRIC, Type::Gauge, problems::METRIC_HELP),
     Description::new(
         SYNC_DURATION,

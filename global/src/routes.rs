@@ -1,30 +1,22 @@
-//! REST routes specific to the global control plane, including status and the propagation stream
-//! behind `--wait`.
+//! REST routes specific to the global control plane, and the reports behind its status.
 
 use std::sync::Arc;
-use std::time::{Duration, Instant};
 
 use axum::Extension;
-use axum::body::Body;
 use axum::http::StatusCode;
-use axum::http::header::CONTENT_TYPE;
 use axum::response::{IntoResponse, Response};
-use bytes::Bytes;
-use futures::{Stream, StreamExt as _};
-
+use futures::stream::BoxStream;
 use tokio::sync::watch;
-use tokio::time::timeout;
 
 use torii_api::admin::blocked::blocked_problem;
 use torii_api::admin::expiry::{self, CredentialKind, ExpiringCredential};
-use torii_api::admin::{last_backup, problems};
+use torii_api::admin::problems;
 use torii_api::inspect::{self, InsightSnapshot};
 use torii_api::rest_certificate;
+use torii_api::status::{Observation, StatusEvaluator, StatusSource, changes_of};
 use torii_api::{AuthenticatedRequest, Problem, Routes, UrlPath, inspect::proxy_query};
 use torii_api_types::status as document;
-use torii_api_types::status::{
-    ControlPlaneRole, ProblemCode, PropagationStatus, SecretPlacement, Status, ZoneKind,
-};
+use torii_api_types::status::{ControlPlaneRole, ProblemCode, SecretPlacement, Status, ZoneKind};
 use torii_auth::rbac::{AccessVerb, Action, Target};
 use torii_auth::tls::CertificateFiles;
 use torii_reconcile::ReconcileStatus;
@@ -43,14 +35,8 @@ use crate::members;
 use crate::restore;
 use crate::status::gossip::SharedStatus;
 use crate::status::out_of_scope;
-use crate::status::propagation::propagation_status;
 use crate::status::raft::{disk_problems, failure_tolerance, node_disk, raft_timing, read_problem};
-use crate::status::unserved::UnservedCache;
 use crate::zones;
-
-/// Default and maximum duration of a propagation stream.
-const DEFAULT_WAIT: Duration = Duration::from_secs(30);
-const MAX_WAIT: Duration = Duration::from_secs(3600);
 
 /// State shared by the route handlers.
 #[derive(Debug)]
@@ -69,7 +55,6 @@ pub(crate) struct GlobalRouteState {
     pub(crate) api_certificate: Option<Arc<CertificateFiles>>,
     /// Blocked work of the reconcilers.
     pub(crate) reconcile_status: ReconcileStatus,
-    pub(crate) unserved: UnservedCache,
 }
 
 /// Returns the OpenAPI document of a global node.
@@ -85,7 +70,7 @@ pub(crate) fn global_routes() -> Routes {
         .merge(restore::routes())
         .merge(members::routes())
         .merge(inspect::routes())
-        .merge(torii_api::gateway_api_status::routes())
+        .merge(torii_api::status::routes())
         .merge(proxy_query::routes())
         .merge(crate::zone_query::routes())
         .merge(ca_rotation::routes())
@@ -94,7 +79,6 @@ pub(crate) fn global_routes() -> Routes {
 fn routes() -> Routes {
     Routes::new()
         .route(Action::ReadScopedStatus, || routes!(status))
-        .route(Action::ReadScopedStatus, || routes!(watch_propagation))
         .route(Action::ReadResource(Access::Admin), || {
             routes!(list_secret_placements)
         })
@@ -169,105 +153,17 @@ async fn accept_kuma_zone(
     responses((status = 200, description = "The status.", body = Status)),
 )]
 async fn status(
+    Extension(evaluator): Extension<StatusEvaluator>,
     Extension(state): Extension<Arc<GlobalRouteState>>,
     request: AuthenticatedRequest,
 ) -> Result<Response, Problem> {
     request.require(Action::ReadScopedStatus)?;
-    let caller_token = expiry::caller_token(&request.principal);
-    let mut status = state.status(caller_token).await;
+    let mut status = state.status(&evaluator).await;
+    expiry::add_caller_token(&mut status, &request.principal);
     if let Some(filter) = request.api.report_filter(&request.identity) {
         filter.status(&mut status);
     }
     Ok(axum::Json(status).into_response())
-}
-
-/// Streams the propagation status of a revision, until it settles or the timeout elapses.
-#[utoipa::path(
-    get, path = "/torii/propagation/{revision}", operation_id = "watchPropagation", tag = "Status",
-    params(
-        ("revision" = u64, Path, description = "The revision to follow."),
-        ("timeout" = Option<String>, Query, description = "A duration up to `1h`. Default: `30s`."),
-    ),
-    responses(
-        (
-            status = 200, description = "One line per change of the status.",
-            body = [PropagationStatus], content_type = "application/x-ndjson"
-        ),
-    ),
-)]
-async fn watch_propagation(
-    Extension(state): Extension<Arc<GlobalRouteState>>,
-    UrlPath(revision): UrlPath<u64>,
-    request: AuthenticatedRequest,
-) -> Result<Response, Problem> {
-    request.require(Action::ReadScopedStatus)?;
-    let limit = match request.parameter("timeout") {
-        Some(text) => torii_auth::duration::parse(text)
-            .map_err(|error| Problem::bad_request(format!("invalid timeout: {error}")))?
-            .min(MAX_WAIT),
-        None => DEFAULT_WAIT,
-    };
-    let (api, caller) = (request.api.clone(), request.identity.clone());
-    let lines = propagation_updates(state, revision).map(move |mut status| {
-        if let Some(filter) = api.report_filter(&caller) {
-            filter.zones(&mut status.zones);
-        }
-        json_line(&status)
-    });
-    let lines = request.while_authorized(lines.take_until(tokio::time::sleep(limit)));
-    let response = (
-        [(CONTENT_TYPE, "application/x-ndjson")],
-        Body::from_stream(lines),
-    );
-    Ok(response.into_response())
-}
-
-/// Evaluations of the propagation status that take less than this are repeated without a pause.
-const UNPACED_EVALUATION: Duration = Duration::from_micros(500);
-
-fn propagation_updates(
-    global: Arc<GlobalRouteState>,
-    revision: u64,
-) -> impl Stream<Item = PropagationStatus> {
-    let changes = global.shared.subscribe();
-    let initial = Some((global, changes, None::<PropagationStatus>, Duration::ZERO));
-    futures::stream::unfold(initial, move |state| async move {
-        let (global, mut changes, last_sent, mut cost) = state?;
-        loop {
-            // Every zone's report triggers an evaluation of all zones. Pausing in proportion to its
-            // cost keeps a large fleet from spending its time here instead of on the change.
-            if cost > UNPACED_EVALUATION {
-                tokio::time::sleep(cost * 3).await;
-            }
-            let started = Instant::now();
-            changes.mark_unchanged();
-            let epoch = global.store.view().epoch();
-            let current = propagation_status(revision, epoch, global.zones());
-            let time = clock::now().as_millisecond().try_into().unwrap_or_default();
-            let settled = current.settled_at();
-            let remaining =
-                settled.map(|settled| Duration::from_millis(settled.saturating_sub(time)));
-            let settled = remaining.is_some_and(|remaining| remaining.is_zero());
-            if settled || last_sent.as_ref() != Some(&current) {
-                let next =
-                    (!settled).then(|| (global, changes, Some(current.clone()), started.elapsed()));
-                return Some((current, next));
-            }
-            cost = started.elapsed();
-            // No update is sent when the wait for a disconnected proxy expires, so wake up at that
-            // time.
-            let wait = remaining.unwrap_or(MAX_WAIT);
-            if let Ok(changed) = timeout(wait, changes.changed()).await {
-                changed.ok()?;
-            }
-        }
-    })
-}
-
-fn json_line(status: &PropagationStatus) -> Result<Bytes, serde_json::Error> {
-    let mut line = serde_json::to_vec(status)?;
-    line.push(b'\n');
-    Ok(line.into())
 }
 
 impl InsightSnapshot for GlobalRouteState {
@@ -277,12 +173,8 @@ impl InsightSnapshot for GlobalRouteState {
 }
 
 impl GlobalRouteState {
-    /// Collects the expiring credentials of the caller, the cluster, the zones and the meshes.
-    fn expiring_credentials(
-        &self,
-        caller_token: Option<ExpiringCredential>,
-        zones: &[document::ReportedZone],
-    ) -> Vec<ExpiringCredential> {
+    /// Collects the expiring credentials of the cluster, the zones and the meshes.
+    fn expiring_credentials(&self, zones: &[document::ReportedZone]) -> Vec<ExpiringCredential> {
         let zone_tokens = zones.iter().filter_map(|zone| {
             let remedy = format!(
                 "run `torii generate zone-token --zone {}` and write the output to the zone's token file",
@@ -296,8 +188,7 @@ impl GlobalRouteState {
                 remedy,
             })
         });
-        let mut credentials: Vec<ExpiringCredential> =
-            caller_token.into_iter().chain(zone_tokens).collect();
+        let mut credentials: Vec<ExpiringCredential> = zone_tokens.collect();
         credentials.extend(self.ca_expiry());
         credentials.extend(
             self.api_certificate
@@ -320,7 +211,7 @@ impl GlobalRouteState {
         })
     }
 
-    async fn status(&self, caller_token: Option<ExpiringCredential>) -> Status {
+    async fn status(&self, evaluator: &StatusEvaluator) -> Status {
         let (inconsistent, unreachable, reads) = tokio::join!(
             self.store.inconsistent_nodes(),
             self.store.unreachable_voters(),
@@ -331,26 +222,23 @@ impl GlobalRouteState {
         let unreachable = unreachable.as_deref().ok();
         let mut problems = to_node_problems(inconsistent, unreachable.unwrap_or_default());
         problems.extend(reads);
-        let mut status = self.evaluate(caller_token, problems);
+        let mut status = evaluator.status();
+        status.add_problems(problems);
         if let Some(raft) = &mut status.raft {
             let tolerance = unreachable.map(|voters| failure_tolerance(&status.nodes, voters));
             raft.failure_tolerance = Some(tolerance.unwrap_or(0));
         }
         status
     }
+}
 
-    /// Updates the problem gauges. They omit what only the leader knows, so that a scrape never
-    /// waits for another node.
-    pub(crate) fn record_metrics(&self) {
-        problems::record_metrics(&self.evaluate(None, Vec::new()));
-        last_backup::record_metric(&self.store.view());
+impl StatusSource for GlobalRouteState {
+    fn changes(&self) -> Vec<BoxStream<'static, ()>> {
+        vec![changes_of(self.shared.subscribe())]
     }
 
-    fn evaluate(
-        &self,
-        caller_token: Option<ExpiringCredential>,
-        node_problems: Vec<document::ReportedProblem>,
-    ) -> Status {
+    /// Omits what only the leader knows, so that a scrape never waits for another node.
+    fn observe(&self) -> Observation {
         let view = self.store.view();
         let mut warnings = self.warnings.clone();
         warnings.extend(self.audit_log.warning());
@@ -380,12 +268,8 @@ impl GlobalRouteState {
             name_remote_ingress(problem, &view);
         }
         crate::status::unmatched::remove_matched_elsewhere(&mut zones, &view);
-        let stored_everywhere = zones.iter().map(|zone| (zone.epoch, zone.revision)).min();
-        let (expirations, mut problems) = expiry::report(
-            &self.expiring_credentials(caller_token, &zones),
-            clock::now(),
-        );
-        problems.extend(node_problems);
+        let (expirations, mut problems) =
+            expiry::report(&self.expiring_credentials(&zones), clock::now());
         problems.extend(disk_problems(&members, &disks));
         problems.extend(problems::template_warnings(&view));
         problems.extend(out_of_scope::problems(&view));
@@ -396,10 +280,10 @@ impl GlobalRouteState {
                 .into_iter()
                 .map(blocked_problem),
         );
-        let (gateways, object_problems) = self.gateway_api.report();
-        problems.extend(object_problems);
-        Status {
-            gateways,
+        let summed = self.gateway_api.report();
+        problems.extend(summed.problems);
+        let status = Status {
+            gateways: summed.gateways,
             role: ControlPlaneRole::Global,
             name: self.node.clone(),
             version: env!("CARGO_PKG_VERSION").to_owned(),
@@ -414,8 +298,14 @@ impl GlobalRouteState {
             warnings,
             problems,
             expirations,
+        };
+        Observation {
+            view,
+            status: status.collect_problems(),
+            objects: summed.objects,
+            local_zone: None,
+            is_starting: summed.is_starting,
         }
-        .evaluate_with(|gateways| self.unserved.problems(&view, stored_everywhere, gateways))
     }
 }
 

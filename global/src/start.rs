@@ -7,9 +7,11 @@ use std::time::Duration;
 use tokio::sync::{Notify, watch};
 
 use torii_api::admin::expiry;
+use torii_api::admin::last_backup;
 use torii_api::inspect::InsightSource;
 use torii_api::inspect::proxy_query::ProxyQueries;
 use torii_api::rest_certificate::{self, RestCertificateError};
+use torii_api::status::StatusEvaluator;
 use torii_api::{
     Api, OidcConfigError, OidcProviders, ServerInfo, TokenKeys, admin::admin_socket, router_with,
 };
@@ -254,8 +256,8 @@ pub async fn run(
     let replication_gate = readiness.register("replication");
     let redirect = zones::redirect_zones(store.clone(), zones.registry.clone(), replication_gate);
     tasks.spawn_loop("zone redirection", redirect);
+    shared.record_start(&store.view());
     let gateway_api = crate::gateway_api::SummedStatus::new(store.clone(), shared.clone());
-    tasks.spawn_loop("Gateway API status", gateway_api.clone().run());
     let route_state = Arc::new(GlobalRouteState {
         gateway_api,
         node,
@@ -267,7 +269,6 @@ pub async fn run(
         certificates,
         api_certificate: api_certificate.clone(),
         reconcile_status,
-        unserved: crate::status::unserved::UnservedCache::default(),
     });
     let hooks = GlobalAdmissionHooks::new(shared.clone(), store.members());
     let api = Api::new(store.clone(), Mode::Global, keys, server_info)
@@ -277,11 +278,12 @@ pub async fn run(
         .with_traffic(shared.traffic.all.clone())
         .with_audit_log(audit_log.clone())
         .with_stop(shutdown.token());
+    let evaluator = StatusEvaluator::new(Arc::<GlobalRouteState>::clone(&route_state));
     let global_routes = || {
         let insights = InsightSource(Arc::<GlobalRouteState>::clone(&route_state));
         let routes = routes::global_routes()
             .with_extension(Arc::clone(&route_state))
-            .with_extension(route_state.gateway_api.published())
+            .with_extension(evaluator.clone())
             .with_extension(insights);
         let routes = routes
             .with_extension(members.clone())
@@ -305,8 +307,11 @@ pub async fn run(
             &trust,
         )),
         diagnostics: diagnostics::router(readiness, {
-            let state = Arc::clone(&route_state);
-            telemetry.with_collector(move || state.record_metrics())
+            let (evaluator, store) = (evaluator.clone(), store.clone());
+            telemetry.with_collector(move || {
+                evaluator.record_metrics();
+                last_backup::record_metric(&store.view());
+            })
         }),
     };
     let peer_port = ports.serve(

@@ -6,6 +6,7 @@
 
 mod certificates;
 mod conditions;
+mod objects;
 mod tracker;
 
 use std::collections::BTreeMap;
@@ -16,8 +17,7 @@ use bytes::Bytes;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, sleep_until};
 
-use torii_ads::ProxyStatusTable;
-use torii_api::gateway_api_status::PublishedStatuses;
+use torii_ads::{ProxyStatus, ProxyStatusTable};
 use torii_api_types::gateway_api::{GatewayDeployment, StatusMap};
 use torii_index::ProxyId;
 use torii_resource::gateway_api::{GATEWAY_TAG, NamespacedName};
@@ -26,10 +26,11 @@ use torii_resource::{Resource, Revision};
 use torii_runtime::clock;
 use torii_store::{Error, Proposal, Store, View};
 
+use crate::engine::EngineHandle;
 use crate::engine::snapshot_cache::SnapshotCache;
-use crate::engine::{EngineHandle, EngineStatus};
 use certificates::CertificateChecker;
 use conditions::GatewayProxies;
+pub(crate) use objects::ObjectStatuses;
 pub(crate) use tracker::ResolvedStatuses;
 use tracker::StatusTracker;
 
@@ -41,7 +42,7 @@ const RECONNECT_WAIT: Duration = Duration::from_secs(60);
 const BATCH_DELAY: Duration = Duration::from_millis(20);
 /// How often the dates of certificates are checked while nothing changes. They follow the wall clock,
 /// which can jump, so a single sleep until the next date would not do.
-const CERTIFICATE_CHECK_INTERVAL: Duration = Duration::from_secs(60);
+const CERTIFICATE_CHECK_INTERVAL: Duration = Duration::from_secs(10);
 /// Metadata key of the [`GatewayDeployment`]s as JSON. Only a zone on Kubernetes has it.
 const DEPLOYMENTS_KEY: &str = "gateway-deployments";
 
@@ -61,8 +62,7 @@ pub(crate) struct GatewayApiStatus {
 struct State {
     tracker: StatusTracker,
     certificates: CertificateChecker,
-    /// The engine status whose problems the tracker has.
-    engine_status: Arc<EngineStatus>,
+    objects: ObjectStatuses,
     dataplanes: BTreeMap<ProxyId, GatewayDataplane>,
     /// The stored deployments, and their decoded form.
     deployments: Option<(Bytes, Vec<GatewayDeployment>)>,
@@ -116,13 +116,13 @@ impl GatewayApiStatus {
     }
 
     /// Returns the statuses for watchers, which may be slightly behind [`Self::current`].
-    pub(crate) fn published(&self) -> PublishedStatuses {
-        PublishedStatuses(self.published.subscribe())
+    pub(crate) fn published(&self) -> watch::Receiver<Option<StatusMap>> {
+        self.published.subscribe()
     }
 
     /// Returns statuses that are at least as new as the engine's progress, or `None` until the
     /// engine has loaded the store.
-    pub(crate) fn current(&self) -> Option<StatusMap> {
+    pub(crate) fn current(&self) -> Option<ObjectStatuses> {
         // The state is consistent after every statement, so poisoning can be ignored.
         let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
         // Read these first, so that the snapshots and problems read later are no older.
@@ -133,11 +133,6 @@ impl GatewayApiStatus {
         } else {
             self.proxies(&mut state, &view, resolved.revision)
         };
-        let engine_status = Arc::clone(&self.engine.status().borrow());
-        if !Arc::ptr_eq(&engine_status, &state.engine_status) {
-            state.tracker.set_problems(&engine_status.problems);
-            state.engine_status = engine_status;
-        }
         let listeners = resolved
             .gateways
             .values()
@@ -145,7 +140,9 @@ impl GatewayApiStatus {
         let warnings = state.certificates.check(listeners, clock::now());
         state.tracker.set_listener_warnings(warnings);
         let resource = |key: &_| view.get(key).cloned();
-        Some(state.tracker.update(&resolved, proxies, resource))
+        let statuses = state.tracker.update(&resolved, proxies, resource);
+        state.objects.update(statuses);
+        Some(state.objects.clone())
     }
 
     /// Publishes the statuses as they change. Returns when the engine stops.
@@ -193,7 +190,7 @@ impl GatewayApiStatus {
     fn publish(&self) {
         // Computed under the channel's lock, so that an older result cannot replace a newer one.
         self.published.send_if_modified(|published| {
-            let current = self.current();
+            let current = self.current().map(|objects| objects.statuses);
             let is_same = match (&*published, &current) {
                 (Some(published), Some(current)) => published.ptr_eq(current),
                 (published, current) => published.is_none() && current.is_none(),
@@ -243,21 +240,8 @@ impl GatewayApiStatus {
             if state.deployments.is_none() {
                 proxies.add_address(address);
             }
-            let desired = self.snapshots.desired(id);
-            match self.status_table.get(id) {
-                Some(mut status) if status.connected => {
-                    let published = desired.map(|desired| desired.local_revision);
-                    let answered = status
-                        .answered
-                        .as_mut()
-                        .map(|answered| &mut answered.local_revision);
-                    for own in status.applied.iter_mut().chain(answered) {
-                        if published.is_some_and(|published| *own >= published) {
-                            *own = revision.max(*own);
-                        }
-                    }
-                    proxies.add_connected(id, status);
-                }
+            match local_status(&self.status_table, &self.snapshots, id, revision) {
+                Some(status) if status.connected => proxies.add_connected(id, status),
                 None if Instant::now() < self.reconnect_deadline => proxies.add_reconnecting(),
                 _ => {}
             }
@@ -268,4 +252,26 @@ impl GatewayApiStatus {
         }
         gateways
     }
+}
+
+/// Returns the status of a proxy. If it has its latest snapshot, it has everything up to the local
+/// `revision`, whose snapshots must be published.
+pub(crate) fn local_status(
+    table: &ProxyStatusTable,
+    snapshots: &SnapshotCache,
+    id: &ProxyId,
+    revision: Revision,
+) -> Option<ProxyStatus> {
+    let published = snapshots.desired(id).map(|desired| desired.local_revision);
+    let mut status = table.get(id)?;
+    let answered = status
+        .answered
+        .as_mut()
+        .map(|answered| &mut answered.local_revision);
+    for own in status.applied.iter_mut().chain(answered) {
+        if published.is_some_and(|published| *own >= published) {
+            *own = revision.max(*own);
+        }
+    }
+    Some(status)
 }

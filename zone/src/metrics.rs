@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use torii_api::admin::{expiry, problems};
+use torii_api::status;
 use torii_api_types::status::ProxyState;
 use torii_telemetry::metrics::{Description, Type};
 
@@ -21,6 +22,7 @@ const REVISION: &str = "torii_zone_global_revision";
 /// Descriptions of this module's metrics.
 const DESCRIPTIONS: &[Description] = &[
     Description::new(expiry::METRIC, Type::Gauge, expiry::METRIC_HELP),
+    Description::new(status::METRIC, Type::Gauge, status::METRIC_HELP),
     Description::new(problems::METRIC, Type::Gauge, problems::METRIC_HELP),
     Description::new(
         PERSIST_DURATION,

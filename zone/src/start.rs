@@ -14,6 +14,7 @@ use torii_api::authn::authn_layer::require_authentication;
 use torii_api::inspect::InsightSource;
 use torii_api::inspect::proxy_query::ProxyQueries;
 use torii_api::rest_certificate::{self, RestCertificateError};
+use torii_api::status::StatusEvaluator;
 use torii_api::{
     Api, OidcConfigError, OidcProviders, ServerInfo, TokenKeys, admin::admin_socket, router_with,
 };
@@ -192,13 +193,14 @@ pub async fn run(
     expiry::record_metrics(ca_expiry.as_slice());
     let route_state =
         components.route_state(ca_expiry, certificates, api_certificate.clone(), &shutdown);
+    let evaluator = StatusEvaluator::new(Arc::<ZoneRouteState>::clone(&route_state));
     let zone_routes = || {
         let insight_source = InsightSource(Arc::<ZoneRouteState>::clone(&route_state));
         let routes =
             routes::zone_routes().with_extension(ProxyQueries::new(route_state.queries.clone()));
         routes
             .with_extension(Arc::clone(&route_state))
-            .with_extension(route_state.gateway_api.published())
+            .with_extension(evaluator.clone())
             .with_extension(insight_source)
     };
     let api = components
@@ -217,10 +219,10 @@ pub async fn run(
         http: console.serve_with(router_with(plain, zone_routes())),
         api: console.serve_with(router_with(api, zone_routes())),
         diagnostics: diagnostics::router(readiness, {
-            let state = Arc::clone(&route_state);
+            let evaluator = evaluator.clone();
             let traffic = components.kds_client.traffic.clone();
             telemetry
-                .with_collector(move || state.record_metrics())
+                .with_collector(move || evaluator.record_metrics())
                 .with_text(move |text| traffic.write_metrics(text))
         }),
     };

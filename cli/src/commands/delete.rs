@@ -14,13 +14,12 @@ use crate::error::{Exit, Failure};
 use crate::output::{Terminal, error, print};
 use torii_client::context::ConnectionFlags;
 use torii_client::{ClientError, RestClient};
-use torii_resource::duration::DurationArg;
 
 use super::get::target::GetTarget;
 use super::manifests::Manifests;
 use super::resource_arg::{ResourceArg, ScopeArgs};
-use super::wait::{Baseline, EXIT_CODES, WaitTarget};
-use super::{connect, kind_arg, wait};
+use super::wait::{EXIT_CODES, WaitArgs};
+use super::{connect, kind_arg};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -63,9 +62,8 @@ pub(crate) struct Delete {
     #[arg(long)]
     ignore_not_found: bool,
 
-    /// Wait until no gateway serves the resources, for at most this long (30s if no value is given)
-    #[arg(long, value_name = "DURATION", num_args = 0..=1, require_equals = true, default_missing_value = "30s")]
-    wait: Option<DurationArg>,
+    #[command(flatten)]
+    wait: WaitArgs,
 
     #[command(flatten)]
     connection: ConnectionFlags,
@@ -99,20 +97,10 @@ impl Delete {
             print("dry run: nothing was written")?;
             return Ok(Exit::Success);
         }
-        let baseline = match self.wait {
-            Some(_) => Baseline::fetch(&client).await?,
-            None => Baseline::default(),
-        };
+        let wait = self.wait.prepare(&client).await;
         let mut revision = None;
         let mut missing = Vec::new();
-        let mut scopes = Vec::new();
         for key in &keys {
-            if self.wait.is_some() {
-                // The deletion reports why a resource cannot be read.
-                let kind = kind_arg::find(key.kind.as_str())?;
-                let stored = client.get(kind, &key.mesh, &key.name).await;
-                scopes.extend(stored.ok().as_ref().and_then(wait::scope_of));
-            }
             match self.delete(&client, key, terminal).await? {
                 DeleteOutcome::Deleted(deleted_at) => revision = revision.max(deleted_at),
                 DeleteOutcome::NotFound(title) => missing.push(title),
@@ -121,13 +109,12 @@ impl Delete {
         if !missing.is_empty() && !self.ignore_not_found {
             return Err(Failure::Other(format!("{} not found", missing.join(", "))));
         }
-        match (self.wait, revision) {
-            (Some(timeout), Some(revision)) => {
-                let target = WaitTarget::deletion(baseline, scopes);
-                let waited = wait::wait(&client, revision, &target, timeout, terminal);
-                waited.await.finish(true)
-            }
-            _ => Ok(Exit::Success),
+        match wait.zip(revision) {
+            Some((wait, revision)) => wait
+                .run(&client, revision, keys, terminal)
+                .await
+                .finish(true),
+            None => Ok(Exit::Success),
         }
     }
 

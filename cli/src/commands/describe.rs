@@ -4,14 +4,14 @@ mod conditions;
 
 use clap::Args;
 use serde_json::Value;
-use torii_api_types::status::{ControlPlaneRole, ReportedZone, Status, ZoneKind};
+use torii_api_types::status::{ControlPlaneRole, ReportedZone, Status, ZoneKind, has_status};
 use torii_resource::kinds::Mesh;
 use torii_resource::meta::label::ORIGIN;
 use torii_resource::{Descriptor, Kind as _, ResourceKey, Revision, ZoneSelection, gateway_api};
 use torii_store::state::audit::AuditRecord;
 
 use crate::error::{Exit, Failure};
-use crate::output::{OutputFormat, Terminal, issue, print, print_document};
+use crate::output::{OutputFormat, Terminal, issue, print, print_document, resource_status};
 use torii_client::context::ConnectionFlags;
 use torii_client::{ClientError, RestClient};
 
@@ -26,7 +26,7 @@ Examples:
   torii describe meshgateway edge-gateway
   torii describe secret shop --context east
 
-Shows the resource, its problems in each zone and, for admins, its latest changes. Private keys and secret data are
+Shows the resource, its state and problems in each zone and, for admins, its latest changes. Private keys and secret data are
 redacted; use `torii get KIND NAME -o yaml` to see them.";
 
 /// Maximum number of changes to show.
@@ -62,6 +62,20 @@ impl Describe {
                 &zones,
             ))?;
         }
+        let mut state = None;
+        if has_status(kind.name) {
+            let named = client.resource_statuses(Some(&key)).await?;
+            // A zone's own object hides the copy of a global one.
+            state = named
+                .into_iter()
+                .max_by_key(|status| status.resource == key);
+        }
+        if let Some(state) = &state {
+            print(&format!(
+                "\n{}",
+                resource_status::render(state, terminal.color_stdout)
+            ))?;
+        }
         // A ReferenceGrant has no status.
         if gateway_api::KINDS.contains(&kind.name) && kind.name != "ReferenceGrant" {
             let is_global =
@@ -69,7 +83,10 @@ impl Describe {
             let lines = conditions::read(&client, &key, is_global).await?;
             print(&format_section("Status", "none", &lines))?;
         }
-        let problems = issue::for_resource(&status, &key);
+        let problems = match &state {
+            Some(state) => issue::without_name(&state.problems, &key),
+            None => issue::for_resource(&status, &key),
+        };
         print(&format_section("Problems", "none", &problems))?;
         if let Some(changes) = latest_changes(&client, &key).await? {
             print(&format_section("Latest changes", "none retained", &changes))?;

@@ -9,7 +9,8 @@ use torii_api_types::status::{ReportedProblem, Status};
 use crate::error::{Exit, Failure};
 use crate::output::terminal::TextStyle;
 use crate::output::{
-    OutputFormat, Terminal, expiry, print, print_streaming, serialize_document, status,
+    OutputFormat, Terminal, expiry, print, print_streaming, resource_status, serialize_document,
+    status,
 };
 use torii_client::RestClient;
 use torii_client::context::ConnectionFlags;
@@ -25,6 +26,7 @@ Examples:
   torii status --context east  show the view of zone east
   torii status --watch         print the status again whenever it changes
   torii status --check         for scripts: exit with 3 if there is an error
+  torii status --resources     show whether each gateway, route and policy is served, the worst first
   torii status -m shop         consider only the mesh shop
 
 Problems are listed below the tables. An error means that something declared is not in effect, or that its state is
@@ -52,6 +54,10 @@ pub(crate) struct ShowStatus {
     #[arg(long, conflicts_with = "watch")]
     check: bool,
 
+    /// List the state of each gateway, route and policy instead
+    #[arg(long, conflicts_with_all = ["watch", "check"])]
+    resources: bool,
+
     /// Print the status again whenever it changes
     #[arg(short, long)]
     watch: bool,
@@ -67,6 +73,9 @@ impl ShowStatus {
             // A misspelled mesh would have no problems.
             client.get(&Mesh::DESCRIPTOR, "", mesh).await?;
         }
+        if self.resources {
+            return self.list_resources(&client, terminal).await;
+        }
         let document = self.fetch(&client).await?;
         if self.watch {
             return self.run_watch(&client, document, terminal).await;
@@ -75,6 +84,23 @@ impl ShowStatus {
         if self.check && document.problems.iter().any(ReportedProblem::is_error) {
             return Err(Failure::NotServed);
         }
+        Ok(Exit::Success)
+    }
+
+    async fn list_resources(
+        &self,
+        client: &RestClient,
+        terminal: Terminal,
+    ) -> Result<Exit, Failure> {
+        let mut statuses = client.resource_statuses(None).await?;
+        if let Some(mesh) = &self.mesh {
+            statuses.retain(|status| ["", mesh].contains(&status.resource.mesh.as_str()));
+        }
+        statuses.sort_by_key(|status| std::cmp::Reverse(status.state));
+        print(&match self.output {
+            OutputFormat::Table => resource_status::render_table(&statuses, terminal.color_stdout),
+            format => serialize_document(&statuses, format)?,
+        })?;
         Ok(Exit::Success)
     }
 

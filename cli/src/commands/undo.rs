@@ -5,10 +5,9 @@ use clap::Args;
 use crate::error::{Exit, Failure};
 use crate::output::{Terminal, error, print};
 use torii_client::context::ConnectionFlags;
-use torii_resource::duration::DurationArg;
 
-use super::wait::{Baseline, EXIT_CODES, WaitTarget};
-use super::{apply, connect, diff, wait};
+use super::wait::{EXIT_CODES, WaitArgs};
+use super::{apply, connect, diff};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -32,9 +31,8 @@ pub(crate) struct Undo {
     #[arg(long, conflicts_with = "wait")]
     dry_run: bool,
 
-    /// Wait until every gateway serves the change, for at most this long (30s if no value is given)
-    #[arg(long, value_name = "DURATION", num_args = 0..=1, require_equals = true, default_missing_value = "30s")]
-    wait: Option<DurationArg>,
+    #[command(flatten)]
+    wait: WaitArgs,
 
     #[command(flatten)]
     connection: ConnectionFlags,
@@ -43,14 +41,7 @@ pub(crate) struct Undo {
 impl Undo {
     pub(crate) async fn run(self, terminal: Terminal) -> Result<Exit, Failure> {
         let client = connect(&self.connection, terminal)?;
-        let (baseline, preview) = match self.wait {
-            // Only a dry run returns the contents of the resources.
-            Some(_) => (
-                Baseline::fetch(&client).await?,
-                client.undo(&self.revision, true).await?.outcomes,
-            ),
-            None => Default::default(),
-        };
+        let wait = self.wait.prepare(&client).await;
         let applied = client.undo(&self.revision, self.dry_run).await?;
         for warning in &applied.warnings {
             error::warn(warning, terminal);
@@ -64,19 +55,11 @@ impl Undo {
             return Ok(Exit::Success);
         }
         print(&apply::render(&applied, false))?;
-        match self.wait {
-            Some(timeout) => {
-                let documents = preview
-                    .iter()
-                    .filter_map(|change| change.after.as_ref().or(change.before.as_ref()));
-                let target = WaitTarget::new(
-                    baseline,
-                    documents.filter_map(wait::scope_of),
-                    &applied.outcomes,
-                );
-                let waited = wait::wait(&client, applied.revision, &target, timeout, terminal);
-                waited.await.finish(true)
-            }
+        match wait {
+            Some(wait) => wait
+                .for_batch(&client, &applied, terminal)
+                .await
+                .finish(true),
             None => Ok(Exit::Success),
         }
     }

@@ -1,150 +1,177 @@
-//! `--wait`: waits until a change is in effect on the proxies that it affects (decision 008).
+//! `--wait`: asks the control plane whether a change is in effect, and prints its answer
+//! (decision 034).
 
-mod target;
-
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
-
-use serde_json::Value;
+use clap::Args;
 use torii_api_types::status::{
-    ControlPlaneRole, PropagationStatus, ProxyState, ResourceScope, Status,
+    ProblemCode, PropagationStatus, ProxyState, ReportedProblem, WaitRequest,
 };
-use torii_client::RestClient;
+use torii_client::{BatchResponse, RestClient};
+use torii_resource::ResourceKey;
 use torii_resource::duration::DurationArg;
-use torii_resource::format::{self, ReadOptions, Strictness};
 
 use crate::error::{Exit, Failure};
-use crate::output::error::print_stderr;
+use crate::output::error::{note, print_stderr};
 use crate::output::progress::Progress;
 use crate::output::{Terminal, issue, print};
-
-use target::WaitOutcome;
-pub(super) use target::WaitTarget;
 
 /// Help text for the exit codes, shared by all commands with `--wait`.
 pub(super) const EXIT_CODES: &str = "\
 Exit codes with --wait:
   0  the change is in effect on every proxy that it affects, in every connected zone
   1  nothing was stored: the change was rejected or the control plane is unreachable
-  2  nothing was stored: the context is a zone, and --wait requires the global control plane
   3  the change was stored, but one of its listeners, routes, certificates or backends does not work, a proxy that it
      affects does not have it, or it caused another error; the output gives the details";
 
-/// How often to check again while a backend or gateway may still be starting.
-const RECHECK_INTERVAL: Duration = Duration::from_millis(500);
 /// Maximum number of proxies that the success message names.
 const MAX_NAMED_PROXIES: usize = 8;
 
-/// The status before a change, used to tell what the change caused.
-#[derive(Debug, Default)]
-pub(super) struct Baseline(Status);
+/// The flags of a command that can wait for its change.
+#[derive(Args, Debug)]
+pub(crate) struct WaitArgs {
+    /// Wait until the change is in effect, for at most this long (30s if no value is given)
+    #[arg(id = "wait", long = "wait", value_name = "DURATION", num_args = 0..=1, require_equals = true, default_missing_value = "30s")]
+    pub(crate) timeout: Option<DurationArg>,
 
-impl Baseline {
-    /// Fetches the baseline. A failed status request does not block the write.
-    ///
-    /// # Errors
-    /// Fails if the control plane is a zone, because zones do not track propagation.
-    pub(super) async fn fetch(client: &RestClient) -> Result<Self, Failure> {
-        let status = client.status().await.unwrap_or_default();
-        if status.role == ControlPlaneRole::Zone {
-            return Err(Failure::Usage(format!(
-                "--wait requires the global control plane, but this is zone {}; nothing was stored. Remove --wait and use `torii status` to see what is served",
-                status.name
-            )));
-        }
-        Ok(Self(status))
+    /// With --wait, fail instead of skipping a zone that is disconnected or runs Kuma
+    #[arg(long, requires = "wait")]
+    require_all_zones: bool,
+}
+
+impl WaitArgs {
+    /// Records the status before a write, to tell what the write causes. Returns `None` without
+    /// `--wait`. A failed status request does not block the write.
+    pub(super) async fn prepare(&self, client: &RestClient) -> Option<Wait> {
+        let timeout = self.timeout?;
+        let before = client.status().await.ok();
+        let (after, problems) = before
+            .map(|status| (status.revision, status.problems))
+            .unzip();
+        // The reasons are long, and do not identify a problem.
+        let shorten = |problem| ReportedProblem {
+            reason: String::new(),
+            ..problem
+        };
+        let change = WaitRequest {
+            after,
+            resources: Vec::new(),
+            known_problems: problems.map(|problems| problems.into_iter().map(shorten).collect()),
+            require_all_zones: self.require_all_zones,
+        };
+        Some(Wait { timeout, change })
     }
 }
 
-/// Returns the scope of a resource that the REST API returned.
-pub(super) fn scope_of(resource: &Value) -> Option<ResourceScope> {
-    let options = ReadOptions {
-        strictness: Strictness::Lenient,
-        ..ReadOptions::default()
-    };
-    let document = format::from_json(resource.to_string().as_bytes(), "resource", &options);
-    Some(ResourceScope::from_parsed(&document.ok()?.resource))
+/// A wait whose change has yet to be written.
+#[derive(Debug)]
+pub(super) struct Wait {
+    timeout: DurationArg,
+    change: WaitRequest,
 }
 
 /// The result of waiting for a revision.
 #[derive(Debug)]
 pub(super) struct WaitResult {
-    revision: u64,
-    color: bool,
-    outcome: WaitOutcome,
-    pub(super) propagation: Option<PropagationStatus>,
-}
-
-/// Waits until `revision` is in effect, until it is certain to fail, or until `timeout` elapses.
-pub(super) async fn wait(
-    client: &RestClient,
-    revision: u64,
-    target: &WaitTarget,
     timeout: DurationArg,
     terminal: Terminal,
-) -> WaitResult {
-    let deadline = Instant::now() + timeout.0;
-    let remaining = || deadline.saturating_duration_since(Instant::now());
-    let mut progress = terminal.progress.then(|| Progress::new(terminal));
-    let (outcome, propagation) = loop {
-        let on_status = |propagation: &PropagationStatus| {
-            if let Some(progress) = &mut progress {
-                progress.set_message(&progress_text(propagation));
-            }
-            target.is_settled(propagation, now_unix_ms())
-        };
-        let limit = remaining().max(RECHECK_INTERVAL.min(timeout.0));
-        // The change is already stored, so a failed request only makes the outcome unknown.
-        let propagation = match client.watch_propagation(revision, limit, on_status).await {
-            Ok(Some(propagation)) => propagation,
-            Ok(None) => break (WaitOutcome::unknown(revision, "no response"), None),
-            Err(error) => break (WaitOutcome::unknown(revision, &error.to_string()), None),
-        };
-        let outcome = match client.status().await {
-            Ok(status) => target.evaluate(&propagation, &status, timeout),
-            Err(error) => WaitOutcome::unknown(revision, &error.to_string()),
-        };
-        if !outcome.may_recover() || remaining() <= RECHECK_INTERVAL {
-            break (outcome, Some(propagation));
-        }
-        if let (Some(progress), Some(first)) = (&mut progress, outcome.errors.first()) {
-            progress.set_message(&format!("waiting for {}", first.title()));
-        }
-        tokio::time::sleep(RECHECK_INTERVAL).await;
-    };
-    if let Some(progress) = &mut progress {
-        progress.done();
+    pub(super) status: PropagationStatus,
+}
+
+impl Wait {
+    /// Like [`Self::run`], for all documents of a batch.
+    pub(super) async fn for_batch(
+        self,
+        client: &RestClient,
+        batch: &BatchResponse,
+        terminal: Terminal,
+    ) -> WaitResult {
+        let keys = batch
+            .outcomes
+            .iter()
+            .map(|item| ResourceKey::new(&item.kind, &item.mesh, &item.name));
+        self.run(client, batch.revision, keys.collect(), terminal)
+            .await
     }
-    WaitResult {
-        revision,
-        color: terminal.color_stderr,
-        outcome,
-        propagation,
+
+    /// Waits until `revision` is in effect, until it is certain to fail, or until the timeout.
+    pub(super) async fn run(
+        self,
+        client: &RestClient,
+        revision: u64,
+        resources: Vec<ResourceKey>,
+        terminal: Terminal,
+    ) -> WaitResult {
+        let Self { timeout, change } = self;
+        let change = WaitRequest {
+            resources,
+            ..change
+        };
+        let mut progress = terminal.progress.then(|| Progress::new(terminal));
+        let on_status = |status: &PropagationStatus| {
+            if let Some(progress) = &mut progress {
+                progress.set_message(&progress_text(status));
+            }
+            false
+        };
+        // The change is already stored, so a failed request only makes the outcome unknown.
+        let status = match client
+            .watch_propagation(revision, &change, timeout.0, on_status)
+            .await
+        {
+            Ok(Some(status)) => status,
+            Ok(None) => unknown(revision, "no response"),
+            Err(error) => unknown(revision, &error.to_string()),
+        };
+        if let Some(progress) = &mut progress {
+            progress.done();
+        }
+        WaitResult {
+            timeout,
+            terminal,
+            status,
+        }
     }
 }
 
-fn now_unix_ms() -> u64 {
-    let since = SystemTime::now().duration_since(UNIX_EPOCH);
-    let since = since.map(|since| since.as_millis()).unwrap_or_default();
-    since.try_into().unwrap_or_default()
+fn unknown(revision: u64, cause: &str) -> PropagationStatus {
+    let reason = format!("revision {revision} was stored, but its status is unknown: {cause}");
+    PropagationStatus {
+        revision,
+        settled: true,
+        problems: vec![ReportedProblem::error(
+            ProblemCode::StatusUnavailable,
+            reason,
+        )],
+        ..PropagationStatus::default()
+    }
 }
 
 impl WaitResult {
     /// Prints the result and converts it to an exit status. `print_success` enables the success
     /// message on standard output.
     pub(super) fn finish(self, print_success: bool) -> Result<Exit, Failure> {
-        let WaitOutcome {
-            served,
-            warnings,
-            errors,
-        } = &self.outcome;
-        for problem in warnings.iter().chain(errors) {
-            print_stderr(&issue::line(problem, self.color));
+        let Self {
+            timeout,
+            terminal,
+            mut status,
+        } = self;
+        status.problems.sort_by_key(|problem| problem.severity);
+        for problem in &status.problems {
+            print_stderr(&issue::line(problem, terminal.color_stderr));
         }
-        if !errors.is_empty() {
+        if !status.done {
+            if !status.settled {
+                note(
+                    &format!(
+                        "stopped waiting after {timeout}; revision {} stays stored",
+                        status.revision
+                    ),
+                    terminal,
+                );
+            }
             return Err(Failure::NotServed);
         }
         if print_success {
-            print(&success_message(self.revision, served))?;
+            print(&success_message(status.revision, &status.served_by))?;
         }
         Ok(Exit::Success)
     }
@@ -153,7 +180,7 @@ impl WaitResult {
 fn success_message(revision: u64, served: &[String]) -> String {
     if served.is_empty() {
         return format!(
-            "revision {revision} is stored in every connected zone; it selects no running proxy\n"
+            "revision {revision} is stored in every connected zone; it changes no running proxy\n"
         );
     }
     let (named, others) = served.split_at(served.len().min(MAX_NAMED_PROXIES));
@@ -176,6 +203,13 @@ fn progress_text(propagation: &PropagationStatus) -> String {
     let ready = proxies()
         .filter(|proxy| proxy.state == ProxyState::Acknowledged)
         .count();
+    if let Some(first) = propagation
+        .problems
+        .first()
+        .filter(|first| first.is_error() && first.resource.is_some())
+    {
+        return format!("waiting for {}", first.title());
+    }
     format!(
         "revision {}: acknowledged by {ready} of {} proxies",
         propagation.revision,

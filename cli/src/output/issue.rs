@@ -21,17 +21,27 @@ pub(crate) fn line(problem: &ReportedProblem, color: bool) -> String {
 /// problems in it.
 pub(crate) fn for_resource(status: &Status, key: &ResourceKey) -> Vec<String> {
     let is_zone = key.kind.as_str() == Zone::DESCRIPTOR.name;
-    let problems = status.problems.iter().filter_map(|problem| {
+    let problems = status
+        .problems
+        .iter()
+        .filter(|problem| is_zone && problem.zone == key.name || problem.involves(key));
+    without_name(problems, key)
+}
+
+/// Formats problems, without the name of the resource `key`.
+pub(crate) fn without_name<'a>(
+    problems: impl IntoIterator<Item = &'a ReportedProblem>,
+    key: &ResourceKey,
+) -> Vec<String> {
+    let format = |problem: &ReportedProblem| {
+        let mut problem = problem.clone();
         if problem.is_about(key) {
-            return Some(ReportedProblem {
-                resource: None,
-                subject: String::new(),
-                ..problem.clone()
-            });
+            problem.resource = None;
+            problem.subject.clear();
         }
-        (is_zone && problem.zone == key.name || problem.involves(key)).then(|| problem.clone())
-    });
-    problems.map(|problem| line(&problem, false)).collect()
+        line(&problem, false)
+    };
+    problems.into_iter().map(format).collect()
 }
 
 #[cfg(test)]
@@ -70,7 +80,7 @@ mod tests {
             }],
             ..Status::default()
         };
-        let status = status.evaluate([]);
+        let status = status.collect_problems();
         let lines = |key: ResourceKey| for_resource(&status, &key);
         assert_eq!(
             lines(ResourceKey::of::<MeshGateway>("default", "edge")),

@@ -140,7 +140,7 @@ async fn gateway_written_once_is_served_in_every_selected_zone() {
     let _east = start_proxy(&deployment, "east").await;
     expect_exit_code(3, apply(&both, "1s").await);
     wait_for_status(&global, "west has no proxy", |change| {
-        verdict(change) == "False NoProxy"
+        verdict(change) == "False NoProxies"
     })
     .await;
     let stderr = expect_exit_code(3, apply(&both, "5s").await);
@@ -198,10 +198,22 @@ async fn gateway_written_once_is_served_in_every_selected_zone() {
         .await
         .unwrap();
     let east = deployment.zone_client("east").unwrap();
-    wait_for_status(&east, "the local route is served", |change| {
-        !change.global && verdict(change) == "True Served"
+    wait_for_status(&east, "the local route lacks its backend", |change| {
+        !change.global && verdict(change) == "False BackendUnavailable"
     })
     .await;
+    deployment
+        .torii_in(
+            "east",
+            &["apply", "-f", "-", "--wait=60s"],
+            &route("own", "{name: edge}", "none").replace(
+                "backendRefs: [{name: none, port: 5000}]",
+                "filters: [{type: RequestRedirect, requestRedirect: {hostname: example.org}}]",
+            ),
+        )
+        .await
+        .unwrap();
+    assert_eq!(get(&deployment, "east", "/own").await, "302");
     assert_eq!(get(&deployment, "east", "/local").await, "500");
     assert_eq!(get(&deployment, "east", "/shop").await, "east");
     assert_eq!(get(&deployment, "west", "/local").await, "404");
@@ -257,7 +269,7 @@ async fn rejected_listener_affects_only_the_status_of_its_own_routes() {
     let apply = async |yaml: &str| deployment.torii(&["apply", "-f", "-"], yaml).await.unwrap();
     apply(&documents.join("---\n")).await;
     wait_for_status(&global, "the listener is rejected", |change| {
-        change.name == "blocked" && verdict(change) == "False Invalid"
+        change.name == "blocked" && verdict(change) == "False RejectedByEnvoy"
     })
     .await;
 

@@ -20,6 +20,10 @@ use torii_resource::gateway_api::{GatewayAddress, NamespacedName, SourceMeta};
 pub use problems::{object_problems, waiting_problem};
 pub use report::{ReportedObjects, next_report};
 
+/// Type of the condition in which a zone says whether its proxies have a usable configuration for a
+/// route or listener. It is evidence for `torii.io/Served`, and clients do not see it.
+pub const CONFIGURED: &str = "torii.io/Configured";
+
 /// Reasons of the conditions that the control planes add to those of the resolver.
 pub mod reason {
     /// With `Unknown`: the answer is expected soon, so a reader may keep the one that it has for the
@@ -29,7 +33,9 @@ pub mod reason {
     pub const NO_PROXY: &str = "NoProxy";
     /// The Gateway's Service has no address yet.
     pub const ADDRESS_NOT_ASSIGNED: &str = "AddressNotAssigned";
-    /// Envoy rejected the configuration, or the listener is invalid.
+    /// Envoy rejected configuration that the route uses.
+    pub const REJECTED: &str = "Rejected";
+    /// The listener is invalid, or Envoy rejected it.
     pub const INVALID: &str = "Invalid";
     /// A zone that should serve the object is disconnected, or cannot receive it.
     pub const ZONE_UNAVAILABLE: &str = "ZoneUnavailable";

@@ -2,11 +2,12 @@
 //! planes fill them in and the CLI reads them.
 
 mod code;
-mod evaluate;
 mod policy_effect;
+mod collect;
 mod problem;
+mod propagation;
 mod raft;
-mod scope;
+mod resource;
 mod skew;
 mod sync_state;
 
@@ -23,11 +24,14 @@ use torii_resource::ResourceKey;
 use crate::{is_default, known_or_default};
 
 pub use code::ProblemCode;
-pub use evaluate::proxy_problems;
 pub use policy_effect::{PolicyEffect, policy_effects};
+pub use collect::proxy_problems;
 pub use problem::{ProblemCategory, ReportedProblem, Severity, original_key, wire_name};
+pub use propagation::{PropagationStatus, WaitRequest};
 pub use raft::{NodeDisk, RaftTiming};
-pub use scope::ResourceScope;
+pub use resource::{
+    ResourceStatus, ResourceStatusEvent, ResourceZoneStatus, ServedReason, ServedState, has_status,
+};
 pub use skew::product_version;
 pub use sync_state::{at_revision, is_in_sync};
 
@@ -258,7 +262,7 @@ pub enum ProxyState {
     /// The proxy's zone is not reporting. Never counted as healthy.
     #[default]
     Unknown,
-    /// Connected, and Envoy has acknowledged everything. Only this state counts as "served".
+    /// Connected, and Envoy has acknowledged everything.
     Acknowledged,
     /// An update is in flight or waiting to be sent.
     Pending,
@@ -342,6 +346,9 @@ pub struct ReportedGateway {
     pub name: String,
     /// In the order of `conf.listeners`.
     pub listeners: Vec<ReportedListener>,
+    /// The state of the gateway in the proxy's zone.
+    #[serde(default)]
+    pub state: ServedState,
 }
 
 /// A listener of a builtin gateway.
@@ -366,26 +373,6 @@ pub struct ReportedRejection {
     pub message: String,
     /// Revision that was being sent.
     pub revision: u64,
-}
-
-/// One line of the response to `GET /torii/propagation/{revision}`. A line is sent on each change,
-/// and the last one has `done` set.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[serde(rename_all = "camelCase")]
-pub struct PropagationStatus {
-    /// The requested revision.
-    pub revision: u64,
-    /// Epoch of the revision. 0 if the global control plane is too old to report it.
-    #[serde(default)]
-    pub epoch: u64,
-    /// Whether there is at least one proxy, and every proxy in every connected zone has the
-    /// revision.
-    pub done: bool,
-    /// Whether any Envoy rejected part of the revision.
-    pub rejected: bool,
-    /// Status of each zone. A disconnected zone is listed with its proxies in the unknown state and
-    /// is not waited for.
-    pub zones: Vec<ReportedZone>,
 }
 
 impl From<wire::ProxyReport> for ReportedProxy {
@@ -431,6 +418,7 @@ impl From<wire::ServedGateway> for ReportedGateway {
         Self {
             name: gateway.name,
             listeners: listeners.collect(),
+            state: ServedState::Unknown,
         }
     }
 }

@@ -9,11 +9,11 @@
 pub mod admin;
 mod api;
 pub mod authn;
-pub mod gateway_api_status;
 pub mod inspect;
 mod login;
 pub mod resources;
 mod server;
+pub mod status;
 pub mod tokens;
 pub mod traffic;
 

@@ -17,15 +17,10 @@ impl RestClient {
     /// Fails if the control plane rejects the request or is unreachable.
     pub async fn watch_gateway_api_status<F: Future<Output = bool>>(
         &self,
-        mut on_event: impl FnMut(StatusEvent) -> F,
+        on_event: impl FnMut(StatusEvent) -> F,
     ) -> Result<(), ClientError> {
-        let mut events = JsonLines::open(self, "/torii/gateway-api/status".to_owned()).await?;
-        while let Some(event) = events.next().await? {
-            if !on_event(event).await {
-                break;
-            }
-        }
-        Ok(())
+        let events = JsonLines::open(self, "/torii/gateway-api/status".to_owned()).await?;
+        events.forward(on_event).await
     }
 
     /// Tells a zone what its Kubernetes cluster runs for all Gateways of the global control plane.

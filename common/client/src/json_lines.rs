@@ -18,9 +18,18 @@ pub(super) struct JsonLines<'a> {
 impl<'a> JsonLines<'a> {
     /// Requests `path` from the first node that responds.
     pub(super) async fn open(client: &'a RestClient, path: String) -> Result<Self, ClientError> {
+        Self::send(client, HttpRequest::get(path)).await
+    }
+
+    /// Like [`Self::open`], for any request that changes nothing.
+    pub(super) async fn send(
+        client: &'a RestClient,
+        request: HttpRequest,
+    ) -> Result<Self, ClientError> {
         let request = HttpRequest {
             streaming: true,
-            ..HttpRequest::get(path)
+            idempotent: true,
+            ..request
         };
         Ok(Self {
             client,
@@ -53,6 +62,19 @@ impl<'a> JsonLines<'a> {
                 Ok(None) | Err(_) => return Ok(None),
             }
         }
+    }
+
+    /// Passes each document to `on_event`, until that yields `false` or the stream ends.
+    pub(super) async fn forward<T: DeserializeOwned, F: Future<Output = bool>>(
+        mut self,
+        mut on_event: impl FnMut(T) -> F,
+    ) -> Result<(), ClientError> {
+        while let Some(event) = self.next().await? {
+            if !on_event(event).await {
+                break;
+            }
+        }
+        Ok(())
     }
 
     /// Returns the URL of the node.

@@ -5,6 +5,7 @@ use std::time::Duration;
 use http::Method;
 use serde_json::json;
 use tokio::net::TcpListener;
+use torii_api_types::status::WaitRequest;
 use torii_api_types::tokens::ZoneTokenRequest;
 use torii_api_types::watch::{WatchChange, WatchEvent};
 use torii_resource::{Revision, registry};
@@ -253,14 +254,15 @@ async fn reads_include_revision_and_consistency() {
 #[tokio::test]
 async fn propagation_watch_resumes_until_done() {
     let line = |done: bool| {
-        json!({"revision": 5, "done": done, "rejected": false, "zones": []}).to_string()
+        json!({"revision": 5, "done": done, "settled": done, "rejected": false, "zones": []})
+            .to_string()
     };
     let truncated = StubReply::Respond(200, format!("{}\n", line(false)));
     let complete = StubReply::Respond(200, format!("{}\n{}\n", line(false), line(true)));
     let node = StubServer::http(&[truncated, complete]).await;
     let mut count = 0;
     let last = client(&[node.url()])
-        .watch_propagation(5, Duration::from_secs(60), |_| {
+        .watch_propagation(5, &WaitRequest::default(), Duration::from_secs(60), |_| {
             count += 1;
             false
         })
@@ -280,7 +282,12 @@ async fn propagation_watch_resumes_until_done() {
 async fn propagation_watch_retries_unreachable_control_plane() {
     let offline = client(&[unreachable_url().await]);
     let result = offline
-        .watch_propagation(5, Duration::from_millis(300), |_| false)
+        .watch_propagation(
+            5,
+            &WaitRequest::default(),
+            Duration::from_millis(300),
+            |_| false,
+        )
         .await;
     assert!(
         result.unwrap().is_none(),

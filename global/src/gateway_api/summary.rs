@@ -7,10 +7,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use torii_api_types::gateway_api::{
-    ApiObjectId, ReportedObjects, StatusMap, changed_entries, reason,
+    ApiObjectId, CONFIGURED, GatewayInZone, ReportedObjects, StatusMap, changed_entries, reason,
 };
+use torii_api_types::status::ReportedProblem;
 use torii_resource::gateway_api::status::{
-    ACCEPTED, ApiCondition, ObjectStatus, PROGRAMMED, ParentStatus, SERVED,
+    ACCEPTED, ApiCondition, ObjectStatus, PROGRAMMED, ParentStatus,
 };
 use torii_resource::gateway_api::{self, GatewayClass, ParentRef, SourceMeta};
 use torii_resource::{Resource, ResourceKey, ZoneSelection};
@@ -62,6 +63,8 @@ pub(super) struct Summary {
     /// The objects that a connected zone has yet to report on.
     behind: BTreeSet<ApiObjectId>,
     statuses: StatusMap,
+    /// What `torii status` shows, for the objects that have anything to show.
+    reports: BTreeMap<ApiObjectId, (Vec<GatewayInZone>, Vec<ReportedProblem>)>,
 }
 
 impl Summary {
@@ -108,6 +111,7 @@ impl Summary {
         self.view = Some(view);
         self.zones = zones;
         for id in dirty {
+            self.update_report(&id);
             self.recompute(id);
         }
     }
@@ -324,7 +328,7 @@ impl Summary {
         Some(ParentStatus {
             parent_ref: parent.clone(),
             gateway: gateway.to_string(),
-            conditions: sum::conditions(&answers, &[ACCEPTED, SERVED]),
+            conditions: sum::conditions(&answers, &[ACCEPTED, CONFIGURED]),
         })
     }
 }

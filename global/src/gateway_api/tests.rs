@@ -185,7 +185,7 @@ async fn no_zone_receives_gateway_or_certificate_after_their_mesh_is_deleted() {
     };
     global.summed.store.propose(proposal).await.unwrap();
     assert_eq!(global.placed("east"), [""; 0]);
-    let (_, problems) = global.summed.report();
+    let problems = global.summed.report().problems;
     let [problem] = &problems[..] else {
         panic!("{problems:?}");
     };
@@ -199,7 +199,7 @@ async fn misspelled_second_parent_gets_a_warning() {
     global.create("Gateway", "edge.shop", None, json!({})).await;
     let route = json!({ "parentRefs": [{ "name": "edge" }, { "name": "egde" }] });
     global.create("HTTPRoute", "cart.shop", None, route).await;
-    let (_, mut problems) = global.summed.report();
+    let mut problems = global.summed.report().problems;
     problems.retain(|problem| problem.title().contains("cart.shop"));
     let [problem] = &problems[..] else {
         panic!("{problems:?}");
@@ -239,7 +239,9 @@ async fn condition_is_false_in_any_zone_and_unknown_while_one_is_behind_or_disco
         global.programmed(),
         r#"True Programmed ["a", "b"]: true in 2 of 2 zones"#
     );
-    let (gateways, problems) = global.summed.report();
+    let SummedReport {
+        gateways, problems, ..
+    } = global.summed.report();
     assert_eq!(gateways.len(), 2);
     let [kuma, old] = &problems[..] else {
         panic!("{problems:?}");
@@ -266,7 +268,7 @@ async fn named_zone_that_cannot_serve_and_route_without_gateway_are_errors() {
     let route = json!({ "parentRefs": [{ "name": "missing" }] });
     global.create("HTTPRoute", "a.shop", None, route).await;
     assert!(global.programmed().starts_with("False ZoneUnavailable"));
-    let (_, problems) = global.summed.report();
+    let problems = global.summed.report().problems;
     assert!(problems.iter().all(ReportedProblem::is_error));
     let resources = Vec::from_iter(problems.iter().map(ReportedProblem::title));
     assert_eq!(

@@ -2,36 +2,18 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::StreamExt as _;
 use tokio_util::sync::CancellationToken;
 
+use torii_api::status::StatusSource as _;
 use torii_api_types::status::{Severity, ZoneKind};
 use torii_auth::tls::CertificateFiles;
-use torii_proto::torii::status::v1::{ProxyReport, ZoneReport};
 use torii_reconcile::ReconcileStatus;
 use torii_runtime::clock;
 use torii_store::{Error, Store, StoreConfig, UnreachableVoter};
 
-use super::{GlobalRouteState, propagation_updates, to_node_problems};
+use super::{GlobalRouteState, to_node_problems};
 use crate::status::aggregate::Connection;
 use crate::status::gossip::SharedStatus;
-use crate::status::unserved::UnservedCache;
-
-fn report(revision: u64, pending: bool) -> ZoneReport {
-    ZoneReport {
-        epoch: 1,
-        revision,
-        full: true,
-        proxies: vec![ProxyReport {
-            id: "default/a".to_owned(),
-            connected: true,
-            acknowledged: if pending { revision - 1 } else { revision },
-            pending,
-            ..ProxyReport::default()
-        }],
-        ..ZoneReport::default()
-    }
-}
 
 /// Returns the route state of a global control plane with one connected zone.
 async fn global(shared: &SharedStatus, dir: &Path) -> GlobalRouteState {
@@ -54,7 +36,6 @@ async fn global(shared: &SharedStatus, dir: &Path) -> GlobalRouteState {
         certificates: tokio::sync::watch::Sender::default().subscribe(),
         api_certificate: None,
         reconcile_status: ReconcileStatus::default(),
-        unserved: UnservedCache::default(),
     }
 }
 
@@ -79,7 +60,7 @@ async fn status_follows_expiry_of_rest_certificate() {
         ..global(&shared, &dir.path().join("store")).await
     };
     let is_reported = || {
-        let status = state.evaluate(None, Vec::new());
+        let status = state.observe().status;
         assert_eq!(status.expirations[0].kind, "REST certificate");
         let mut problems = status.problems.iter();
         problems.any(|problem| problem.reason.contains("REST certificate expires in"))
@@ -89,46 +70,6 @@ async fn status_follows_expiry_of_rest_certificate() {
     files.reload().unwrap();
     assert!(!is_reported());
     state.store.shutdown().await;
-}
-
-/// No status update marks the end of the wait for a disconnected proxy.
-#[tokio::test]
-async fn propagation_stream_ends_when_wait_for_disconnected_proxy_expires() {
-    let dir = tempfile::tempdir().unwrap();
-    let shared = SharedStatus::new("n1", CancellationToken::new());
-    let state = global(&shared, dir.path()).await;
-    let store = state.store.clone();
-    let mut disconnected = report(7, true);
-    let since = clock::now().as_millisecond() - 58_000;
-    disconnected.proxies[0].connected = false;
-    disconnected.proxies[0].disconnected_since_unix_ms = since.try_into().unwrap();
-    shared.apply_report("east", disconnected);
-    let lines = propagation_updates(Arc::new(state), 7).collect::<Vec<_>>();
-    let lines = tokio::time::timeout(Duration::from_secs(30), lines).await;
-    assert!(!lines.expect("the stream should end").is_empty());
-    store.shutdown().await;
-}
-
-#[tokio::test]
-async fn propagation_stream_reports_each_change_and_ends_when_all_proxies_ack() {
-    let dir = tempfile::tempdir().unwrap();
-    let shared = SharedStatus::new("n1", CancellationToken::new());
-    let state = global(&shared, dir.path()).await;
-    let store = state.store.clone();
-    let mut lines = Box::pin(propagation_updates(Arc::new(state), 7));
-    let mut next = async || {
-        let line = tokio::time::timeout(Duration::from_secs(30), lines.next());
-        let line = line.await.expect("timed out waiting for an update");
-        line.map(|line| serde_json::to_value(line).unwrap())
-    };
-    assert_eq!(next().await.unwrap()["done"], false);
-    shared.apply_report("east", report(7, true));
-    let waiting = next().await.unwrap();
-    assert_eq!(waiting["zones"][0]["proxies"][0]["state"], "pending");
-    shared.apply_report("east", report(7, false));
-    assert_eq!(next().await.unwrap()["done"], true);
-    assert!(next().await.is_none());
-    store.shutdown().await;
 }
 
 #[test]

@@ -95,6 +95,8 @@ pub(crate) struct StatusAggregate {
     remote: BTreeMap<String, BTreeMap<String, ZoneState>>,
     /// Like `remote`, for the zones that support Gateway API.
     remote_objects: BTreeMap<String, BTreeMap<String, ReportedObjects>>,
+    /// When this node lost the peer that had a zone's connection, in Unix milliseconds.
+    lost_at: BTreeMap<String, u64>,
     /// Whether the status stream from each peer is currently up.
     peer_connected: BTreeMap<String, bool>,
     /// The Torii version and newest supported cluster version of each connected peer.
@@ -272,11 +274,19 @@ impl StatusAggregate {
 
     /// Records that the status stream from `node` is down. Its zones are unknown until a node
     /// reports them again.
-    pub(crate) fn record_peer_disconnect(&mut self, node: &str) {
-        self.remote.remove(node);
+    pub(crate) fn record_peer_disconnect(&mut self, node: &str, at_unix_ms: u64) {
+        let zones = self.remote.remove(node).unwrap_or_default();
+        let connected = zones.into_values().filter(|state| state.connected);
+        self.lost_at
+            .extend(connected.map(|state| (state.zone, at_unix_ms)));
         self.remote_objects.remove(node);
         self.peer_versions.remove(node);
         self.peer_connected.insert(node.to_owned(), false);
+    }
+
+    /// Records the zones that exist when this node starts. Any of them may be about to reconnect.
+    pub(crate) fn record_start(&mut self, zones: impl Iterator<Item = String>, at_unix_ms: u64) {
+        self.lost_at.extend(zones.map(|zone| (zone, at_unix_ms)));
     }
 
     /// Drops everything reported by a node that is no longer a member.
@@ -298,6 +308,7 @@ impl StatusAggregate {
             .retain(|zone, local| local.state.connected || exists(zone));
         self.by_change
             .retain(|_, zone| self.local.contains_key(zone.as_str()));
+        self.lost_at.retain(|zone, _| exists(zone));
         for zones in self.remote.values_mut() {
             zones.retain(|zone, state| state.connected || exists(zone));
         }
@@ -376,7 +387,12 @@ impl StatusAggregate {
             }
             None => unknown_zone(name),
         };
-        zones.into_iter().map(document).collect()
+        let mut zones: Vec<_> = zones.into_iter().map(document).collect();
+        for zone in zones.iter_mut().filter(|zone| zone.connected != Some(true)) {
+            let lost_at = self.lost_at.get(&zone.name).copied().unwrap_or_default();
+            zone.disconnected_at_unix_ms = zone.disconnected_at_unix_ms.max(lost_at);
+        }
+        zones
     }
 
     fn zone_mut(&mut self, zone: &str) -> &mut LocalZone {

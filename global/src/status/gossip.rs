@@ -63,6 +63,15 @@ impl SharedStatus {
         }
     }
 
+    /// Records that the zones in `view` may have been connected until this node started.
+    pub(crate) fn record_start(&self, view: &View) {
+        let zones = view
+            .list(Zone::DESCRIPTOR.name)
+            .map(|zone| zone.key.name.clone());
+        self.lock()
+            .record_start(zones, disconnect_now("").at_unix_ms);
+    }
+
     /// Records that a zone opened a stream to this node.
     pub(crate) fn record_connect(&self, zone: &str, connection: Connection) {
         self.update_local(|aggregate| {
@@ -239,7 +248,9 @@ impl SharedStatus {
             if let Err(error) = self.stream_from_peer(&member, &dialer, &mut backoff).await {
                 tracing::debug!(node = %member.name, %error, "peer status stream failed");
             }
-            self.update(|aggregate| aggregate.record_peer_disconnect(&member.name));
+            self.update(|aggregate| {
+                aggregate.record_peer_disconnect(&member.name, disconnect_now("").at_unix_ms)
+            });
             backoff.wait().await;
         }
     }

@@ -26,7 +26,7 @@ pub(super) fn zone_document(node: &str, state: ZoneState) -> document::ReportedZ
             state.report_error
         );
         let problem = ReportedProblem::error(ProblemCode::ZoneUnavailable, reason);
-        problems.push(problem.about(&ResourceKey::of::<Zone>("", &state.zone)));
+        problems.insert(0, problem.about(&ResourceKey::of::<Zone>("", &state.zone)));
     }
     let invalid: BTreeSet<String> = problems
         .iter()

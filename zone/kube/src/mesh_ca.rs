@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use serde_json::Value;
-use torii_api_types::status::{ProblemCode, Status};
+use torii_api_types::status::{ProblemCode, ReportedProblem};
 
 use crate::conditions::{ConditionStatus, StatusCondition};
 use crate::control_plane::ControlPlaneClient;
@@ -20,22 +20,19 @@ const POLL_INTERVAL: Duration = Duration::from_secs(10);
 pub(crate) type CaErrorsByMesh = BTreeMap<String, String>;
 
 /// Returns the CA errors that the zones report.
-fn ca_errors(status: &Status) -> CaErrorsByMesh {
+fn ca_errors(problems: &[ReportedProblem]) -> CaErrorsByMesh {
     let mut errors = CaErrorsByMesh::new();
-    for zone in &status.zones {
-        for problem in zone
-            .problems
-            .iter()
-            .filter(|problem| problem.code == ProblemCode::CaUnavailable)
-        {
-            let mesh = problem.mesh();
-            let message = errors.entry(mesh.to_owned()).or_default();
-            let separator = if message.is_empty() { "" } else { "; " };
-            *message += &format!(
-                "{separator}zone {} cannot issue certificates for mesh {mesh}: {}",
-                zone.name, problem.reason
-            );
-        }
+    for problem in problems
+        .iter()
+        .filter(|problem| problem.code == ProblemCode::CaUnavailable && !problem.zone.is_empty())
+    {
+        let mesh = problem.mesh();
+        let message = errors.entry(mesh.to_owned()).or_default();
+        let separator = if message.is_empty() { "" } else { "; " };
+        *message += &format!(
+            "{separator}zone {} cannot issue certificates for mesh {mesh}: {}",
+            problem.zone, problem.reason
+        );
     }
     errors
 }
@@ -43,11 +40,11 @@ fn ca_errors(status: &Status) -> CaErrorsByMesh {
 /// Returns the `CAAvailable` condition of a Mesh whose current status is `object_status`. A Mesh
 /// has the condition from its first CA error on.
 pub(crate) fn ca_condition(
-    status: &Status,
+    problems: &[ReportedProblem],
     mesh: &str,
     object_status: &Value,
 ) -> Option<StatusCondition> {
-    if let Some(message) = ca_errors(status).remove(mesh) {
+    if let Some(message) = ca_errors(problems).remove(mesh) {
         let status = ConditionStatus::False;
         return Some(StatusCondition::new(
             CONDITION,
@@ -78,7 +75,7 @@ where
         let Ok(status) = zone.status().await else {
             continue;
         };
-        let mut errors = ca_errors(&status);
+        let mut errors = ca_errors(&status.problems);
         let earlier = std::mem::replace(&mut previous, errors.keys().cloned().collect());
         errors.retain(|mesh, _| earlier.contains(mesh));
         if !earlier.is_empty() && !on_poll(errors).await {
@@ -90,7 +87,6 @@ where
 #[cfg(test)]
 mod tests {
     use serde_json::json;
-    use torii_api_types::status::{ReportedProblem, ReportedZone};
     use torii_resource::ResourceKey;
 
     use super::*;
@@ -104,14 +100,7 @@ mod tests {
             reason: "no key".to_owned(),
             ..ReportedProblem::default()
         };
-        let failing = Status {
-            zones: vec![ReportedZone {
-                name: "east".to_owned(),
-                problems: vec![problem],
-                ..ReportedZone::default()
-            }],
-            ..Status::default()
-        };
+        let failing = [problem.in_zone("east")];
         let condition = ca_condition(&failing, "other", &Value::Null).unwrap();
         assert_eq!(condition.status, ConditionStatus::False);
         assert_eq!(
@@ -120,7 +109,7 @@ mod tests {
         );
         assert_eq!(ca_condition(&failing, "default", &Value::Null), None);
         let reported = json!({ "conditions": [{ "type": CONDITION }] });
-        let recovered = ca_condition(&Status::default(), "other", &reported).unwrap();
+        let recovered = ca_condition(&[], "other", &reported).unwrap();
         assert_eq!(recovered.status, ConditionStatus::True);
     }
 }

@@ -11,7 +11,6 @@ mod object_kind;
 mod secret_type;
 mod served_condition;
 mod state;
-mod status_poll;
 mod tls_secrets;
 
 pub(crate) use controller::{CONTROLLER, ResourceSyncContext, kinds, start, target_mode};

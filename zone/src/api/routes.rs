@@ -7,6 +7,7 @@ use std::sync::Arc;
 use axum::Extension;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
+use futures::stream::BoxStream;
 use tokio::sync::{Notify, watch};
 
 use torii_api::admin::blocked::blocked_problem;
@@ -14,19 +15,20 @@ use torii_api::admin::expiry::{self, CredentialKind, ExpiringCredential};
 use torii_api::admin::problems;
 use torii_api::inspect::{self, InsightSnapshot};
 use torii_api::rest_certificate;
+use torii_api::status::{Observation, StatusEvaluator, StatusSource, changes_of};
 use torii_api::{
     AuthenticatedRequest, Problem, Routes, admin::maintenance, inspect::proxy_query, title,
 };
-use torii_api_types::gateway_api::{GatewayDeployment, GatewayInZone, object_problems};
+use torii_api_types::gateway_api::GatewayDeployment;
 use torii_api_types::maintenance::AcceptGlobalResponse;
 use torii_api_types::status as document;
 use torii_api_types::status::{ControlPlaneRole, Status, ZoneKind};
 use torii_auth::Validity;
 use torii_auth::rbac::Action;
 use torii_auth::tls::CertificateFiles;
+use torii_index::ProxyId;
 use torii_reconcile::ReconcileStatus;
 use torii_resource::kinds::Zone;
-use torii_resource::meta::label;
 use torii_resource::{Mode, ResourceKey, Revision};
 use torii_runtime::{Shutdown, ShutdownReason, clock};
 use torii_store::{Outcome, Store};
@@ -35,7 +37,7 @@ use utoipa_axum::routes;
 use crate::api::proxy_query::ProxyQueryHandler;
 use crate::failover::replication::ReplicationTracker;
 use crate::failover::standby;
-use crate::gateway_api::GatewayApiStatus;
+use crate::gateway_api::{GatewayApiStatus, local_status};
 use crate::kds_client::{KdsClientStatus, accept_global};
 use crate::problem::disk_problem;
 use crate::proxies::inventory::ProxyInventory;
@@ -82,7 +84,7 @@ pub(crate) fn zone_routes() -> Routes {
         .route(Action::ReportDeployments, || {
             routes!(put_gateway_deployments)
         })
-        .merge(torii_api::gateway_api_status::routes())
+        .merge(torii_api::status::routes())
         .merge(proxy_query::routes())
         .merge(inspect::routes())
 }
@@ -93,12 +95,12 @@ pub(crate) fn zone_routes() -> Routes {
     responses((status = 200, description = "The status.", body = Status)),
 )]
 async fn get_status(
-    Extension(state): Extension<Arc<ZoneRouteState>>,
+    Extension(evaluator): Extension<StatusEvaluator>,
     request: AuthenticatedRequest,
 ) -> Result<Response, Problem> {
     request.require(Action::ReadScopedStatus)?;
-    let caller = expiry::caller_token(&request.principal);
-    let mut status = state.status(caller);
+    let mut status = evaluator.status();
+    expiry::add_caller_token(&mut status, &request.principal);
     if let Some(filter) = request.api.report_filter(&request.identity) {
         filter.status(&mut status);
     }
@@ -230,13 +232,8 @@ async fn hand_over(
 }
 
 impl ZoneRouteState {
-    /// Returns the expiry of the caller's token, the zone's credentials and the meshes'
-    /// certificates.
-    fn expiring_credentials(
-        &self,
-        caller: Option<ExpiringCredential>,
-        token: Option<Validity>,
-    ) -> Vec<ExpiringCredential> {
+    /// Returns the expiry of the zone's credentials and the meshes' certificates.
+    fn expiring_credentials(&self, token: Option<Validity>) -> Vec<ExpiringCredential> {
         let token = token.map(|validity| ExpiringCredential {
             kind: CredentialKind::ZoneToken,
             owner: format!("Zone {}", self.queries.zone),
@@ -246,7 +243,7 @@ impl ZoneRouteState {
                 "generate a new zone token on the global control plane and write it to --token-file"
                     .to_owned(),
         });
-        let mut credentials: Vec<ExpiringCredential> = caller.into_iter().chain(token).collect();
+        let mut credentials: Vec<ExpiringCredential> = token.into_iter().collect();
         credentials.extend_from_slice(&self.ca_expiry);
         credentials.extend(
             self.api_certificate
@@ -308,20 +305,70 @@ impl ZoneRouteState {
         }
     }
 
-    /// Updates the problem gauges.
-    pub(crate) fn record_metrics(&self) {
-        problems::record_metrics(&self.status(None));
+    /// Converts the zone's entry to the revisions of its own store, of which the engine has processed
+    /// those up to `processed`. These count with or without the global control plane.
+    fn in_local_revisions(
+        &self,
+        zone: &document::ReportedZone,
+        processed: Revision,
+        epoch: u64,
+    ) -> document::ReportedZone {
+        let mut proxies = zone.proxies.clone();
+        for proxy in &mut proxies {
+            let id = ProxyId::from_key(&proxy.key());
+            let status = id.and_then(|id| {
+                local_status(
+                    &self.queries.status_table,
+                    &self.queries.snapshots,
+                    &id,
+                    processed,
+                )
+            });
+            let status = status.unwrap_or_default();
+            proxy.sent = processed.0;
+            proxy.acknowledged = status.applied.unwrap_or_default().0;
+            // A rejection has only the global revision. It may concern anything that is not applied.
+            for rejection in &mut proxy.rejections {
+                rejection.revision = status
+                    .answered
+                    .as_ref()
+                    .map_or(processed, |answered| answered.local_revision)
+                    .0;
+            }
+        }
+        document::ReportedZone {
+            name: zone.name.clone(),
+            connected: Some(true),
+            kind: zone.kind,
+            epoch,
+            revision: processed.0,
+            proxies,
+            policy_effects: zone.policy_effects.clone(),
+            ..document::ReportedZone::default()
+        }
+    }
+}
+
+impl StatusSource for ZoneRouteState {
+    fn changes(&self) -> Vec<BoxStream<'static, ()>> {
+        let engine = &self.queries.engine;
+        vec![
+            changes_of(engine.progress()),
+            changes_of(engine.status()),
+            changes_of(self.inventory.changes()),
+            changes_of(self.gateway_api.published()),
+            changes_of(self.certificates.clone()),
+        ]
     }
 
-    fn status(&self, caller: Option<ExpiringCredential>) -> Status {
+    fn observe(&self) -> Observation {
+        // In this order, every report is at least as new as `processed`, and no newer than `view`.
         let processed = self.queries.engine.progress().borrow().local_revision;
-        let view = self.store.view();
-        // Gateways in other zones may serve what comes from the global control plane.
-        let declared = problems::gateway_resources(&view).filter(|resource| {
-            resource.label(label::ORIGIN) == Some("zone") && resource.modified.revision <= processed
-        });
         let zone = self.reported_zone();
-        let credentials = self.expiring_credentials(caller, zone.token);
+        let objects = self.gateway_api.current();
+        let view = self.store.view();
+        let local_zone = self.in_local_revisions(&zone, processed, view.epoch());
+        let credentials = self.expiring_credentials(zone.token);
         let (expirations, mut problems) = expiry::report(&credentials, clock::now());
         problems.extend(problems::template_warnings(&view));
         problems.extend(
@@ -330,15 +377,15 @@ impl ZoneRouteState {
                 .into_iter()
                 .map(blocked_problem),
         );
-        let mut gateways = Vec::new();
-        for (id, status) in &self.gateway_api.current().unwrap_or_default() {
-            problems.extend(object_problems(&zone.name, id, status));
-            if &*id.kind == "Gateway" {
-                gateways.push(GatewayInZone::new(&id.name, &zone.name, status));
-            }
-        }
-        Status {
-            gateways,
+        let is_starting = objects.is_none();
+        let objects = objects.unwrap_or_default();
+        problems.extend(
+            objects
+                .problems()
+                .map(|problem| problem.clone().in_zone(&zone.name)),
+        );
+        let status = Status {
+            gateways: objects.gateways(&zone.name),
             role: ControlPlaneRole::Zone,
             name: self.queries.zone.to_string(),
             version: env!("CARGO_PKG_VERSION").to_owned(),
@@ -353,8 +400,14 @@ impl ZoneRouteState {
             warnings: self.audit_log.warning().into_iter().collect(),
             problems,
             expirations,
+        };
+        Observation {
+            view,
+            status: status.collect_problems(),
+            objects: objects.statuses,
+            local_zone: Some(local_zone),
+            is_starting,
         }
-        .evaluate(declared)
     }
 }
 

@@ -13,7 +13,17 @@ use torii_resource::ResourceKey;
 use torii_translate::tls::listener_mismatch;
 
 /// The warnings of the listeners that have any, by Gateway or ListenerSet and then by listener name.
-pub(super) type ListenerWarnings = BTreeMap<ResourceKey, BTreeMap<Arc<str>, String>>;
+pub(super) type ListenerWarnings = BTreeMap<ResourceKey, BTreeMap<Arc<str>, CertificateWarning>>;
+
+/// What is wrong with the certificates of a listener.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(super) struct CertificateWarning {
+    pub(super) message: String,
+    /// Whether one has expired or is not valid yet.
+    pub(super) is_outdated: bool,
+    /// Whether one is outdated, or none has the listener's hostname.
+    pub(super) is_rejected: bool,
+}
 
 /// Checks certificates, and parses each only once.
 #[derive(Debug, Default)]
@@ -33,6 +43,8 @@ impl CertificateChecker {
         let mut warnings = ListenerWarnings::new();
         for listener in listeners {
             let mut found = Vec::from_iter(listener_mismatch(listener));
+            let is_mismatch = !found.is_empty();
+            let mut is_outdated = false;
             for resolved in &listener.certificates {
                 let secret = &resolved.source.resource;
                 let (_, validity) = self.parsed.entry(secret.clone()).or_insert_with(|| {
@@ -42,6 +54,8 @@ impl CertificateChecker {
                         (resolved.clone(), Validity::common_to_pem(chain))
                     })
                 });
+                is_outdated |= validity
+                    .is_some_and(|validity| now < validity.from || validity.is_expired(now));
                 if let Some(problem) = validity.and_then(|validity| date_problem(validity, now)) {
                     let secret = &resolved.secret;
                     found.push(format!(
@@ -51,7 +65,12 @@ impl CertificateChecker {
             }
             if !found.is_empty() {
                 let owner = warnings.entry(listener.source.resource.key()).or_default();
-                owner.insert(listener.name.clone(), found.join("; "));
+                let warning = CertificateWarning {
+                    message: found.join("; "),
+                    is_outdated,
+                    is_rejected: is_outdated || is_mismatch,
+                };
+                owner.insert(listener.name.clone(), warning);
             }
         }
         warnings
@@ -122,7 +141,7 @@ mod tests {
         let mut warning = |listener: &ResolvedListener, day| {
             let mut warnings = checker.check([listener].into_iter(), at(day));
             let edge = warnings.remove(&ResourceKey::new("Gateway", "", "edge.shop"));
-            edge.map(|edge| edge["https"].clone())
+            edge.map(|edge| edge["https"].message.clone())
         };
         let short = listener("a.test", 30);
         assert_eq!(warning(&short, 1), None);

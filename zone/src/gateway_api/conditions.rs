@@ -1,14 +1,14 @@
-//! Derives `Programmed` and `torii.io/Served` from the state of a Gateway's proxies. Pure: no I/O,
+//! Derives `Programmed` and `torii.io/Configured` from the state of a Gateway's proxies. Pure: no I/O,
 //! clock or randomness.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use torii_ads::ProxyStatus;
-use torii_api_types::gateway_api::{GatewayDeployment, reason, unknown};
+use torii_api_types::gateway_api::{CONFIGURED, GatewayDeployment, reason, unknown};
 use torii_index::ProxyId;
 use torii_render::TypeUrl;
 use torii_resource::Revision;
-use torii_resource::gateway_api::status::{ApiCondition, PROGRAMMED, SERVED};
+use torii_resource::gateway_api::status::{ApiCondition, PROGRAMMED};
 use torii_resource::gateway_api::{GATEWAY_TAG, GatewayAddress, NamespacedName};
 
 /// Kubernetes rejects the status of a Gateway with more addresses.
@@ -187,12 +187,14 @@ impl ObjectDelivery<'_> {
         ApiCondition::new(PROGRAMMED, false, reason::ADDRESS_NOT_ASSIGNED, message)
     }
 
-    /// Returns `torii.io/Served` for a route that changed at `since`.
-    pub(super) fn served(&self, gateway: &NamespacedName, since: Revision) -> ApiCondition {
+    /// Returns `torii.io/Configured` for a route that changed at `since`.
+    pub(super) fn configured(&self, gateway: &NamespacedName, since: Revision) -> ApiCondition {
         if self.all_have(since) {
-            ApiCondition::new(SERVED, true, "Served", "")
+            ApiCondition::new(CONFIGURED, true, "Configured", "")
+        } else if let Some(rejection) = self.rejection {
+            ApiCondition::new(CONFIGURED, false, reason::REJECTED, rejection)
         } else {
-            self.unconfirmed(SERVED, reason::NO_PROXY, gateway)
+            self.unconfirmed(CONFIGURED, reason::NO_PROXY, gateway)
         }
     }
 

@@ -6,15 +6,13 @@ use std::sync::Arc;
 
 use imbl::OrdMap;
 
-use torii_api_types::gateway_api::{ApiObjectId, StatusMap, changed_entries, reason};
-use torii_api_types::status::{ProblemCategory, ProblemCode};
+use torii_api_types::gateway_api::{ApiObjectId, CONFIGURED, StatusMap, changed_entries, reason};
 use torii_gateway_api::{ResolvedGateway, RouteKind};
 use torii_ir::ResourceRef;
-use torii_proto::torii::status::v1::Problem;
 use torii_resource::gateway_api::status::{
-    ACCEPTED, ApiCondition, ObjectStatus, PROGRAMMED, ParentStatus, RESOLVED_REFS, SERVED, find,
+    ACCEPTED, ApiCondition, ObjectStatus, PROGRAMMED, ParentStatus, RESOLVED_REFS, find,
 };
-use torii_resource::gateway_api::{self, ListenerSet, NamespacedName, SourceMeta};
+use torii_resource::gateway_api::{ListenerSet, NamespacedName, SourceMeta};
 use torii_resource::{Resource, ResourceKey, Revision};
 
 use torii_translate::{listener_uses, route_uses};
@@ -52,12 +50,8 @@ struct TrackedObject {
     since: Revision,
 }
 
-/// The listeners of a Gateway or ListenerSet that the resolver refused.
-#[derive(Debug, PartialEq, Eq)]
-struct InvalidListeners {
-    names: Vec<String>,
-    is_all: bool,
-}
+/// The names of the listeners of a Gateway or ListenerSet that the resolver refused.
+type InvalidListeners = Vec<String>;
 
 /// See the module documentation.
 #[derive(Debug, Default)]
@@ -69,48 +63,24 @@ pub(super) struct StatusTracker {
     /// The dependents whose status can change with the next ACK, and the Gateways themselves.
     waiting: KeysByParent,
     invalid_listeners: BTreeMap<ApiObjectId, InvalidListeners>,
-    /// The diagnostics of each route, as one message.
-    notes: BTreeMap<ResourceKey, String>,
     listener_warnings: ListenerWarnings,
     dirty: BTreeSet<Arc<ResourceKey>>,
     statuses: StatusMap,
 }
 
 impl StatusTracker {
-    /// Takes the diagnostics of routes from the zone's problems.
-    pub(super) fn set_problems(&mut self, problems: &[Problem]) {
-        let mut notes = BTreeMap::<ResourceKey, String>::new();
-        // Traffic problems come and go with Envoy's counters, and each change would be a write.
-        for problem in problems {
-            let is_traffic =
-                || ProblemCode::from(problem.code.clone()).category() == ProblemCategory::Traffic;
-            let object = problem.resource.as_ref();
-            let Some(object) =
-                object.filter(|object| gateway_api::is_kind(&object.kind) && !is_traffic())
-            else {
-                continue;
-            };
-            let key = ResourceKey::new(&object.kind, "", &object.name);
-            let note = notes.entry(key).or_default();
-            if note.len() < MAX_MESSAGE_CHARS {
-                note.push_str(if note.is_empty() { "" } else { "; " });
-                if !problem.field.is_empty() {
-                    note.extend([&problem.field, ": "]);
-                }
-                note.extend(problem.reason.chars().take(MAX_MESSAGE_CHARS));
-            }
-        }
-        let keys = notes.keys().chain(self.notes.keys());
-        let changed = keys.filter(|key| notes.get(key) != self.notes.get(key));
-        self.dirty.extend(changed.cloned().map(Arc::new));
-        self.notes = notes;
-    }
-
     /// Sets the warnings that the `ResolvedRefs` condition of each listener shows.
     pub(super) fn set_listener_warnings(&mut self, warnings: ListenerWarnings) {
         let keys = warnings.keys().chain(self.listener_warnings.keys());
         let changed = keys.filter(|key| warnings.get(key) != self.listener_warnings.get(key));
-        self.dirty.extend(changed.cloned().map(Arc::new));
+        // The dependents of a Gateway include itself, its ListenerSets and all their routes.
+        let gateways = changed.filter_map(|key| self.objects.get(key)?.parents.first());
+        self.dirty.extend(
+            gateways
+                .filter_map(|gateway| self.dependents.get(gateway))
+                .flatten()
+                .cloned(),
+        );
         self.listener_warnings = warnings;
     }
 
@@ -235,20 +205,25 @@ impl StatusTracker {
                     continue;
                 };
                 let section = parent.parent_ref.section_name.as_deref();
-                let mut served = self
-                    .invalid_parent(id, parent)
-                    .unwrap_or_else(|| delivery(&gateway, section).served(&gateway, since));
-                if let Some(note) = self.notes.get(&**key).filter(|_| served.holds()) {
-                    served.message.clone_from(note);
-                }
+                let configured = self
+                    .unusable_listener(key, id, parent, gateways.get(&gateway).map(Arc::as_ref))
+                    .map_or_else(
+                        || delivery(&gateway, section).configured(&gateway, since),
+                        |message| ApiCondition::new(CONFIGURED, false, reason::INVALID, message),
+                    );
                 parent.conditions.reserve_exact(1);
-                parent.conditions.push(served);
+                parent.conditions.push(configured);
             }
         } else if let Some((_, gateway)) = object.parents.first() {
             let warnings = self.listener_warnings.get(&**key);
             for listener in &mut status.listeners {
                 if let Some(warning) = warnings.and_then(|all| all.get(&*listener.name)) {
-                    append_message(&mut listener.conditions, RESOLVED_REFS, warning);
+                    append_message(&mut listener.conditions, RESOLVED_REFS, &warning.message);
+                    // Translation reports a certificate for another hostname.
+                    let outdated = warning.is_outdated.then(|| {
+                        ApiCondition::new(CONFIGURED, false, reason::INVALID, &warning.message)
+                    });
+                    listener.conditions.extend(outdated);
                 }
                 let programmed = delivery(gateway, Some(&listener.name)).programmed(gateway, since);
                 add_if_missing(&mut listener.conditions, programmed);
@@ -281,21 +256,60 @@ impl StatusTracker {
         }
     }
 
-    /// Returns `torii.io/Served` for a route that is attached only to invalid listeners.
-    fn invalid_parent(&self, route: &ApiObjectId, parent: &ParentStatus) -> Option<ApiCondition> {
-        let (kind, name) = parent.parent_ref.target(&route.name.namespace)?;
-        let invalid = [false, true].into_iter().find_map(|global| {
-            let (kind, name) = (kind.into(), name.clone());
-            let parent = ApiObjectId { kind, name, global };
-            self.invalid_listeners.get(&parent)
-        })?;
-        let section = parent.parent_ref.section_name.as_ref();
-        if !invalid.is_all && !section.is_some_and(|section| invalid.names.contains(section)) {
+    /// Returns why clients cannot reach a route through a parent: all its listeners are invalid, or
+    /// they reject the certificate of one.
+    fn unusable_listener(
+        &self,
+        key: &ResourceKey,
+        route: &ApiObjectId,
+        parent: &ParentStatus,
+        gateway: Option<&ResolvedGateway>,
+    ) -> Option<String> {
+        if self.invalid_listeners.is_empty() && self.listener_warnings.is_empty() {
             return None;
         }
-        let message = format!("its listener is invalid; see the status of {kind} {name}");
-        Some(ApiCondition::new(SERVED, false, reason::INVALID, message))
+        let (kind, name) = parent.parent_ref.target(&route.name.namespace)?;
+        let section = parent.parent_ref.section_name.as_ref();
+        let reference = route_ref(key)?;
+        let invalid = [false, true].into_iter().find_map(|global| {
+            let (kind, name) = (kind.into(), name.clone());
+            self.invalid_listeners
+                .get(&ApiObjectId { kind, name, global })
+        });
+        let is_invalid =
+            |name: &str| invalid.is_some_and(|invalid| invalid.iter().any(|own| own == name));
+        let mut usable = gateway
+            .iter()
+            .flat_map(|gateway| &gateway.listeners)
+            .filter(|listener| {
+                section.is_none_or(|section| **section == *listener.name)
+                    && listener.routes.contains_key(&reference)
+                    && !is_invalid(&listener.name)
+            });
+        if invalid.is_some() && usable.clone().next().is_none() {
+            return Some(format!(
+                "its listener is invalid; see the status of {kind} {name}"
+            ));
+        }
+        let rejected = usable.find(|listener| {
+            let warnings = self.listener_warnings.get(&listener.source.resource.key());
+            warnings
+                .and_then(|all| all.get(&listener.name))
+                .is_some_and(|warning| warning.is_rejected)
+        })?;
+        Some(format!(
+            "clients reject the certificate of listener {}; see the status of {kind} {name}",
+            rejected.name
+        ))
     }
+}
+
+fn route_ref(key: &ResourceKey) -> Option<ResourceRef> {
+    Some(ResourceRef {
+        kind: RouteKind::of(key)?.name(),
+        mesh: key.mesh.as_str().into(),
+        name: key.name.as_str().into(),
+    })
 }
 
 /// Returns whether an object uses an xDS resource of `gateway`. If `name` is set, only the listeners
@@ -305,15 +319,10 @@ fn uses(gateway: &ResolvedGateway, key: &ResourceKey, name: Option<&str>, xds: &
         .listeners
         .iter()
         .filter(|listener| name.is_none_or(|name| *name == *listener.name));
-    let Some(kind) = RouteKind::of(key) else {
+    let Some(route) = route_ref(key) else {
         return listeners.any(|listener| {
             listener.source.resource.key() == *key && listener_uses(gateway, listener, xds)
         });
-    };
-    let route = ResourceRef {
-        kind: kind.name(),
-        mesh: key.mesh.as_str().into(),
-        name: key.name.as_str().into(),
     };
     listeners.any(|listener| {
         let attached = listener.routes.get(&route);
@@ -366,8 +375,7 @@ fn invalid_listeners(status: &ObjectStatus) -> Option<InvalidListeners> {
         .iter()
         .filter(|listener| find(&listener.conditions, PROGRAMMED).is_some());
     let names: Vec<String> = invalid.map(|listener| listener.name.clone()).collect();
-    let is_all = names.len() == status.listeners.len();
-    (!names.is_empty()).then_some(InvalidListeners { names, is_all })
+    (!names.is_empty()).then_some(names)
 }
 
 fn add_if_missing(conditions: &mut Vec<ApiCondition>, condition: ApiCondition) {

@@ -70,7 +70,7 @@ async fn send_reports(kds: &KdsClient, queue: mpsc::Sender<ZoneReport>) {
     let mut disk = kds.store.disk();
     let mut builder = ReportBuilder::default();
     let mut counter = 0;
-    let mut statuses = kds.gateway_api.published().0;
+    let mut statuses = kds.gateway_api.published();
     let mut sent_statuses = None;
     let mut sent_effects = None;
     let mut was_continued = false;
@@ -86,10 +86,14 @@ async fn send_reports(kds: &KdsClient, queue: mpsc::Sender<ZoneReport>) {
         let current_progress = progress.borrow_and_update().clone();
         let delta = kds.inventory.since(counter);
         counter = delta.cursor;
-        let problems = engine_status.borrow_and_update().problems.clone();
+        let mut problems = engine_status.borrow_and_update().problems.clone();
         let current_status = status.borrow_and_update().clone();
         name_conflicts.mark_unchanged();
         disk.mark_unchanged();
+        statuses.mark_unchanged();
+        // Without statuses the engine has not loaded the store, and the report has no revision.
+        let current = kds.gateway_api.current().unwrap_or_default();
+        problems.extend(current.local_errors());
         let mut base = base_report(kds, current_progress, problems, &current_status);
         let effects = engine_status.borrow().policy_effects.clone();
         if delta.full
@@ -100,10 +104,7 @@ async fn send_reports(kds: &KdsClient, queue: mpsc::Sender<ZoneReport>) {
             base.policy_effects = Some((*effects).clone());
             sent_effects = Some(effects);
         }
-        statuses.mark_unchanged();
-        // Without statuses the engine has not loaded the store, and the report has no revision.
-        let current = kds.gateway_api.current().unwrap_or_default();
-        let objects = next_report(&mut sent_statuses, &current, MAX_STATUS_BYTES);
+        let objects = next_report(&mut sent_statuses, &current.statuses, MAX_STATUS_BYTES);
         let is_continued = objects.continued;
         let is_news = objects.full || was_continued || !objects.objects.is_empty();
         base.gateway_api = is_news.then_some(objects);

@@ -11,7 +11,7 @@ use futures::future::try_join_all;
 use tokio::runtime::Handle;
 use tonic::transport::Certificate;
 
-use torii_api_types::status::PropagationStatus;
+use torii_api_types::status::{PropagationStatus, WaitRequest};
 use torii_api_types::tokens::ZoneTokenRequest;
 use torii_client::RestClient;
 use torii_local::{LocalDeployment, LocalOptions};
@@ -172,9 +172,10 @@ impl Fleet {
                 .filter(|zone| zone.has_revision(status.epoch, change.revision));
             confirmed.count() >= zones
         };
-        let watching = self
-            .global
-            .watch_propagation(change.revision, TIMEOUT, is_confirmed);
+        let description = WaitRequest::default();
+        let watching =
+            self.global
+                .watch_propagation(change.revision, &description, TIMEOUT, is_confirmed);
         match watching.await? {
             Some(status) if is_confirmed(&status) => Ok(()),
             _ => Err(format!("fewer than {zones} zones confirmed {change:?}").into()),

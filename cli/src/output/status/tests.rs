@@ -114,7 +114,7 @@ fn status() -> Status {
         ],
         ..Status::default()
     }
-    .evaluate([])
+    .collect_problems()
 }
 
 #[test]

@@ -110,6 +110,9 @@ def make_valid(case):
             case.query = {"after": 1}
         case "watchPropagation":
             case.path_parameters = {"revision": 1}
+        case "waitForChange":
+            case.path_parameters = {"revision": 1}
+            body = {}
         case "putGatewayDeployments":
             body = []
         case "compactHistory":

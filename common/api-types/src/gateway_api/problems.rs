@@ -1,10 +1,11 @@
 //! Converts the conditions of Gateway API objects to the problems of `torii status`.
 
+use torii_resource::gateway_api::ParentRef;
 use torii_resource::gateway_api::status::{
-    ACCEPTED, ApiCondition, ApiConditionStatus, ObjectStatus, PROGRAMMED, SERVED,
+    ACCEPTED, ApiCondition, ApiConditionStatus, ObjectStatus, PROGRAMMED,
 };
 
-use super::{ApiObjectId, is_fault, reason};
+use super::{ApiObjectId, CONFIGURED, is_fault, reason};
 use crate::status::{ProblemCode, ReportedProblem, Severity};
 
 const WAITING: &str = "is not yet acknowledged by the proxies of its Gateway";
@@ -16,48 +17,61 @@ pub fn object_problems(
     status: &ObjectStatus,
 ) -> Vec<ReportedProblem> {
     let mut problems = Vec::new();
-    let mut is_pending = false;
-    let mut add = |field: &dyn Fn() -> String, conditions: &[ApiCondition]| {
-        is_pending |= conditions
-            .iter()
-            .any(|condition| condition.status == ApiConditionStatus::Unknown);
-        // An object that is not programmed because of another fault has only that fault.
-        let has_cause = conditions
-            .iter()
-            .any(|condition| is_fault(condition) && condition.r#type == ACCEPTED);
-        let faults = conditions.iter().filter(|condition| is_fault(condition));
-        for fault in faults.filter(|condition| !has_cause || condition.r#type != PROGRAMMED) {
-            let (severity, code) = classify(fault);
-            // The listeners of a Gateway that has no proxy would all repeat its problem.
-            if code == ProblemCode::NoProxies && !id.is_route() && !field().is_empty() {
-                continue;
+    let mut add =
+        |field: &dyn Fn() -> String, parent: Option<&ParentRef>, conditions: &[ApiCondition]| {
+            let parent = || parent.cloned().map(Box::new);
+            if conditions
+                .iter()
+                .any(|condition| condition.status == ApiConditionStatus::Unknown)
+            {
+                let waiting = ReportedProblem {
+                    parent: parent(),
+                    ..waiting_problem(zone, id)
+                };
+                if !problems.contains(&waiting) {
+                    problems.push(waiting);
+                }
             }
-            problems.push(ReportedProblem {
-                severity,
-                code,
-                zone: zone.to_owned(),
-                resource: Some(id.key()),
-                related: fault.related.clone(),
-                field: field(),
-                reason: format!("{}: {}", fault.reason, fault.message),
-                ..ReportedProblem::default()
-            });
-        }
-    };
-    add(&String::new, &status.conditions);
+            // An object that is not programmed because of another fault has only that fault.
+            let has_cause = conditions
+                .iter()
+                .any(|condition| is_fault(condition) && condition.r#type == ACCEPTED);
+            let faults = conditions.iter().filter(|condition| is_fault(condition));
+            for fault in faults.filter(|condition| !has_cause || condition.r#type != PROGRAMMED) {
+                let (severity, code) = classify(fault);
+                // The listeners of a Gateway that has no proxy would all repeat its problem.
+                if code == ProblemCode::NoProxies && !id.is_route() && !field().is_empty() {
+                    continue;
+                }
+                problems.push(ReportedProblem {
+                    severity,
+                    code,
+                    zone: zone.to_owned(),
+                    resource: Some(id.key()),
+                    local: !id.global,
+                    parent: parent(),
+                    related: fault.related.clone(),
+                    field: field(),
+                    reason: format!("{}: {}", fault.reason, fault.message),
+                    ..ReportedProblem::default()
+                });
+            }
+        };
+    add(&String::new, None, &status.conditions);
     for listener in &status.listeners {
         add(
             &|| format!("listener {}", listener.name),
+            None,
             &listener.conditions,
         );
     }
     for parent in &status.parents {
         add(
             &|| format!("Gateway {}", parent.gateway),
+            Some(&parent.parent_ref),
             &parent.conditions,
         );
     }
-    problems.extend(is_pending.then(|| waiting_problem(zone, id)));
     problems
 }
 
@@ -67,9 +81,10 @@ fn classify(fault: &ApiCondition) -> (Severity, ProblemCode) {
             (Severity::Warning, ProblemCode::InvalidConfiguration)
         }
         (
-            PROGRAMMED | SERVED,
+            PROGRAMMED | CONFIGURED,
             reason::PENDING | reason::NO_PROXY | reason::ADDRESS_NOT_ASSIGNED,
         ) => (Severity::Error, ProblemCode::NoProxies),
+        (CONFIGURED, reason::REJECTED) => (Severity::Error, ProblemCode::ConfigurationRejected),
         // The Service may be on its way.
         (_, "BackendNotFound") => (Severity::Error, ProblemCode::NoEndpoints),
         _ => (Severity::Error, ProblemCode::InvalidConfiguration),
@@ -78,7 +93,9 @@ fn classify(fault: &ApiCondition) -> (Severity, ProblemCode) {
 
 /// Returns the warning for an object whose latest version `zone` has yet to confirm.
 pub fn waiting_problem(zone: &str, id: &ApiObjectId) -> ReportedProblem {
-    ReportedProblem::warning(ProblemCode::NotAcknowledged, WAITING)
-        .about(&id.key())
-        .in_zone(zone)
+    let problem = ReportedProblem::warning(ProblemCode::NotAcknowledged, WAITING);
+    ReportedProblem {
+        local: !id.global,
+        ..problem.about(&id.key()).in_zone(zone)
+    }
 }

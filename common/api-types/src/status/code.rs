@@ -52,6 +52,8 @@ problem_codes! {
         /// A resource is invalid, or is not served as written.
         #[default]
         InvalidConfiguration,
+        /// Envoy rejected configuration that a Gateway API object uses.
+        ConfigurationRejected,
         /// A TCP listener has no route. This does not concern the routes of other listeners.
         ListenerWithoutRoutes,
         /// The mTLS settings of a Mesh cannot be applied.
@@ -160,6 +162,8 @@ problem_codes! {
         ZoneUnavailable,
         /// A zone has yet to store a revision.
         ZonePending,
+        /// A resource was not confirmed within the time limit.
+        NotConfirmed,
         /// The status could not be read.
         StatusUnavailable,
     }

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use torii_proto::torii::status::v1 as wire;
-use torii_resource::gateway_api::original_name;
+use torii_resource::gateway_api::{self, ParentRef, original_name};
 use torii_resource::kinds::Mesh;
 use torii_resource::{Kind as _, ResourceKey};
 
@@ -110,6 +110,13 @@ pub struct ReportedProblem {
     /// The resource that has the problem. The name is empty if it concerns a whole kind.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub resource: Option<ResourceKey>,
+    /// Whether `resource` is a Gateway API object that was written in `zone`. The global control
+    /// plane can have another one with the same name.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub local: bool,
+    /// The parent of a Gateway API route, if the problem is limited to it.
+    #[serde(skip)]
+    pub parent: Option<Box<ParentRef>>,
     /// Other resources that cause the problem, such as a listener's invalid TLSSecret.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub related: Vec<ResourceKey>,
@@ -250,6 +257,11 @@ impl From<wire::Problem> for ReportedProblem {
             },
             code,
             zone: String::new(),
+            local: problem.resource.as_ref().is_some_and(|key| {
+                gateway_api::KINDS.contains(&key.kind.as_str())
+                    && original_name(&key.kind, &key.name) == key.name
+            }),
+            parent: None,
             resource: problem.resource.map(key),
             related: problem.related.into_iter().map(key).collect(),
             subject: String::new(),

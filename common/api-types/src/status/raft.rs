@@ -92,7 +92,7 @@ mod tests {
             }),
             ..Status::default()
         };
-        let problems = status.evaluate([]).problems;
+        let problems = status.collect_problems().problems;
         let [problem] = &problems[..] else {
             panic!("{problems:?}")
         };

@@ -3,11 +3,7 @@
 
 use torii_proto::torii::status::v1::ProxyReport;
 
-use super::{PropagationStatus, ProxyState, ReportedProxy, ReportedZone, ZoneKind};
-
-/// How long to wait for a disconnected proxy, in milliseconds, because Envoy reconnects with
-/// backoff. A proxy that has been disconnected for longer is reported immediately.
-const RECONNECT_WAIT_MS: u64 = 60_000;
+use super::{ProxyState, ReportedProxy, ReportedZone, ZoneKind};
 
 impl ProxyState {
     /// Derives a proxy's state from its zone's report. If the zone has stopped reporting, use
@@ -54,19 +50,6 @@ impl ReportedProxy {
         // set.
         self.state == ProxyState::Acknowledged && self.reason.is_empty()
     }
-
-    /// Returns when the proxy's state becomes final, in milliseconds since the Unix epoch, or
-    /// `None` while a response is outstanding.
-    pub fn final_at(&self) -> Option<u64> {
-        match self.state {
-            ProxyState::Acknowledged | ProxyState::Rejected => Some(0),
-            ProxyState::Disconnected => Some(
-                self.disconnected_since_unix_ms
-                    .saturating_add(RECONNECT_WAIT_MS),
-            ),
-            ProxyState::Pending | ProxyState::Unknown => None,
-        }
-    }
 }
 
 impl ReportedZone {
@@ -78,35 +61,6 @@ impl ReportedZone {
     /// Returns whether the zone has stored all changes up to this revision.
     pub fn has_revision(&self, epoch: u64, revision: u64) -> bool {
         (self.epoch, self.revision) >= (epoch, revision)
-    }
-}
-
-impl PropagationStatus {
-    /// Returns whether further waiting is pointless. `now` is in milliseconds since the Unix epoch.
-    pub fn is_settled(&self, now: u64) -> bool {
-        self.settled_at().is_some_and(|settled| settled <= now)
-    }
-
-    /// Returns when further waiting becomes pointless, in milliseconds since the Unix epoch. That
-    /// is when propagation is done, or when every reporting zone has the revision and all of its
-    /// proxies are in a final state. Returns `None` if that takes another status update.
-    pub fn settled_at(&self) -> Option<u64> {
-        if self.done {
-            return Some(0);
-        }
-        let mut zones = self.zones.iter().filter(|zone| zone.reports_proxies());
-        let proxies = zones.clone().flat_map(|zone| &zone.proxies);
-        let final_times: Option<Vec<u64>> = proxies.map(ReportedProxy::final_at).collect();
-        let all_stored = zones.all(|zone| {
-            // Older global control planes do not report the epoch.
-            let epoch = if self.epoch == 0 {
-                zone.epoch
-            } else {
-                self.epoch
-            };
-            zone.has_revision(epoch, self.revision)
-        });
-        final_times?.into_iter().max().filter(|_| all_stored)
     }
 }
 

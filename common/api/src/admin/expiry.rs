@@ -15,9 +15,10 @@ use torii_resource::json_kind::JsonKind as _;
 use torii_resource::kinds::{ExternalService, Mesh, MeshExternalService, MeshGateway, Secret};
 use torii_resource::mesh_ca::{self, CaDataSource};
 use torii_resource::{Kind as _, Resource, ResourceKey};
+use torii_runtime::clock;
 use torii_store::{Store, StoreEvent, View};
 
-use torii_api_types::status::{NextExpiry, ProblemCode, ReportedProblem};
+use torii_api_types::status::{NextExpiry, ProblemCode, ReportedProblem, Status};
 
 /// Gauge with the earliest expiry of each credential kind, in seconds since the Unix epoch. Zone
 /// tokens have one series per zone.
@@ -202,7 +203,7 @@ impl ExpiringCredential {
 }
 
 /// Returns the expiry of the caller's token, unless it is from a login and so meant to expire soon.
-pub fn caller_token(principal: &Principal) -> Option<ExpiringCredential> {
+fn caller_token(principal: &Principal) -> Option<ExpiringCredential> {
     let id = principal
         .token_id()
         .filter(|id| LoginId::parse(id).is_none())?;
@@ -214,6 +215,13 @@ pub fn caller_token(principal: &Principal) -> Option<ExpiringCredential> {
         remedy: "issue a new token with `torii generate user-token` before this one expires"
             .to_owned(),
     })
+}
+
+/// Adds the expiry of the caller's token to a status.
+pub fn add_caller_token(status: &mut Status, principal: &Principal) {
+    let (expirations, problems) = report(caller_token(principal).as_slice(), clock::now());
+    status.expirations.splice(..0, expirations);
+    status.add_problems(problems);
 }
 
 /// Returns the expiry of a control plane CA certificate.

@@ -1,26 +1,14 @@
-//! The parts of the status evaluation that both control planes share: the resources that gateways
-//! must serve, settings without effect, the disk, and the metric.
+//! The problems that both control planes find themselves, and their metric.
 
-use torii_api_types::status::{
-    ProblemCategory, ProblemCode, ReportedProblem, ResourceScope, Severity, Status,
-};
-use torii_resource::kinds::{MeshGateway, ProxyTemplate};
-use torii_resource::{Kind as _, Resource, registry};
+use torii_api_types::status::{ProblemCategory, ProblemCode, ReportedProblem, Severity, Status};
+use torii_resource::kinds::ProxyTemplate;
+use torii_resource::{Kind as _, registry};
 use torii_store::{DiskState, View};
 
 /// Gauge with the number of problems in `torii status`.
 pub const METRIC: &str = "torii_problems";
 /// Help text of [`METRIC`].
 pub const METRIC_HELP: &str = "Problems in `torii status`, by severity (error, warning) and category (configuration, noEffect, endpoints, traffic, proxy, controlPlane).";
-
-/// Returns the resources of the kinds that may have no effect unless a gateway serves them.
-pub fn gateway_resources(view: &View) -> impl Iterator<Item = &Resource> {
-    let kinds = [MeshGateway::DESCRIPTOR.name]
-        .into_iter()
-        .chain(ResourceScope::ROUTE_KINDS);
-    let resources = kinds.flat_map(|kind| view.list(kind));
-    resources.map(|resource| &**resource)
-}
 
 /// Returns the warnings that writing each ProxyTemplate produced. They also concern sidecars, which
 /// do not read ProxyTemplates and therefore report nothing about them.

@@ -17,7 +17,7 @@ pub const PROGRAMMED: &str = "Programmed";
 pub const CONFLICTED: &str = "Conflicted";
 /// Some rules of the route are not served as written.
 pub const PARTIALLY_INVALID: &str = "PartiallyInvalid";
-/// Every proxy of the parent has acknowledged the route.
+/// The route or Gateway is in effect: acknowledged, with usable backends, and not failing.
 pub const SERVED: &str = "torii.io/Served";
 
 /// The status of an object of any kind. Fields that its kind does not have are empty.

@@ -4,9 +4,10 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-const NO_IO_CRATES: [&str; 10] = [
+const NO_IO_CRATES: [&str; 11] = [
     "common/core",
     "common/resource",
+    "common/status",
     "common/vip",
     "zone/explain",
     "zone/gateway-api",

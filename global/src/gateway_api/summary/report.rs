@@ -13,18 +13,24 @@ use crate::gateway_api::sum::{self, Freshness, ZoneAnswer};
 impl Summary {
     /// Returns the Gateways in each of their zones, and the problems of all objects.
     pub(in crate::gateway_api) fn report(&self) -> (Vec<GatewayInZone>, Vec<ReportedProblem>) {
+        let gateways = self.reports.values().flat_map(|(gateways, _)| gateways);
+        let problems = self.reports.values().flat_map(|(_, problems)| problems);
+        (gateways.cloned().collect(), problems.cloned().collect())
+    }
+
+    pub(super) fn update_report(&mut self, id: &ApiObjectId) {
+        self.reports.remove(id);
+        let Some(object) = self.objects.get(id) else {
+            return;
+        };
+        let zones = self.placement.zones_of(&object.resource);
+        let answers = self.answers(id, object, &zones);
+        let mut problems = self.parent_problems(id, object);
+        for answer in &answers {
+            problems.extend(zone_problems(id, object, answer));
+        }
         let mut gateways = Vec::new();
-        let mut problems = Vec::new();
-        for (id, object) in &self.objects {
-            let zones = self.placement.zones_of(&object.resource);
-            let answers = self.answers(id, object, &zones);
-            problems.extend(self.parent_problems(id, object));
-            for answer in &answers {
-                problems.extend(zone_problems(id, object, answer));
-            }
-            if !is_gateway(id) {
-                continue;
-            }
+        if is_gateway(id) {
             problems.extend(unserved_problem(object, &zones, &answers));
             problems.extend(self.skipped_zone_problems(object, &zones));
             for answer in answers {
@@ -32,7 +38,9 @@ impl Summary {
                 gateways.push(GatewayInZone::new(&id.name, answer.zone, &status));
             }
         }
-        (gateways, problems)
+        if !gateways.is_empty() || !problems.is_empty() {
+            self.reports.insert(id.clone(), (gateways, problems));
+        }
     }
 
     /// Returns the problems with parents that this control plane does not have.

@@ -166,7 +166,12 @@ fn newest_connection_wins_across_nodes() {
         ..NodeStatus::default()
     });
     assert_eq!(aggregate.zones("n1", ["east"].into_iter())[0].node, "n2");
-    aggregate.record_peer_disconnect("n2");
+    let lost_at = DISCONNECT.at_unix_ms + 500;
+    aggregate.record_peer_disconnect("n2", lost_at);
+    assert_eq!(
+        aggregate.zones("n1", ["east"].into_iter())[0].disconnected_at_unix_ms,
+        lost_at
+    );
     assert_eq!(
         aggregate.zones("n1", ["east"].into_iter())[0].connected,
         Some(false)

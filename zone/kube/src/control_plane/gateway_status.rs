@@ -1,10 +1,12 @@
-//! Watches the statuses that the control plane computes for Gateway API objects.
+//! Watches the statuses that the control plane computes.
 
 use std::time::Duration;
 
 use futures::future::BoxFuture;
 use tokio::time::Instant;
 use torii_api_types::gateway_api::StatusEvent;
+use torii_api_types::status::ResourceStatusEvent;
+use torii_client::ClientError;
 use torii_runtime::Backoff;
 
 use super::ControlPlaneClient;
@@ -18,17 +20,48 @@ impl ControlPlaneClient {
         self,
         mut sink: impl FnMut(StatusEvent) -> BoxFuture<'static, bool> + Send,
     ) {
-        let mut backoff = Backoff::new(Duration::from_millis(100), MAX_BACKOFF);
+        let mut retry = Retry::new();
         loop {
-            let started = Instant::now();
-            if let Err(error) = self.rest.watch_gateway_api_status(&mut sink).await {
-                let error = error.summary();
-                tracing::warn!(error, "failed to watch Gateway API statuses; retrying");
-            }
-            if started.elapsed() > MAX_BACKOFF {
-                backoff.reset();
-            }
-            backoff.wait().await;
+            retry
+                .after(self.rest.watch_gateway_api_status(&mut sink))
+                .await;
         }
+    }
+
+    /// Like [`Self::watch_gateway_api_status`], for the states of the resources of `kinds`.
+    pub(crate) async fn watch_resource_statuses(
+        self,
+        kinds: Vec<&'static str>,
+        mut sink: impl FnMut(ResourceStatusEvent) -> BoxFuture<'static, bool> + Send,
+    ) {
+        let mut retry = Retry::new();
+        loop {
+            retry
+                .after(self.rest.watch_resource_statuses(&kinds, &mut sink))
+                .await;
+        }
+    }
+}
+
+struct Retry(Backoff);
+
+impl Retry {
+    fn new() -> Self {
+        Self(Backoff::new(Duration::from_millis(100), MAX_BACKOFF))
+    }
+
+    /// Runs a watch until it ends, and then waits until the next one may start.
+    async fn after(&mut self, watch: impl Future<Output = Result<(), ClientError>>) {
+        let started = Instant::now();
+        if let Err(error) = watch.await {
+            tracing::warn!(
+                error = error.summary(),
+                "failed to watch statuses; retrying"
+            );
+        }
+        if started.elapsed() > MAX_BACKOFF {
+            self.0.reset();
+        }
+        self.0.wait().await;
     }
 }

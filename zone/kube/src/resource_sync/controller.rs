@@ -4,7 +4,7 @@ use futures::StreamExt as _;
 use kube::core::DynamicObject;
 use kube::{Api, Client};
 use tokio::time::Instant;
-use torii_api_types::status::Status;
+use torii_api_types::status::{ResourceStatusEvent, has_status};
 use torii_resource::kinds::{GlobalSecret, Mesh, Secret};
 use torii_resource::{Descriptor, Kind as _, Mode};
 use torii_runtime::{Readiness, clock};
@@ -12,7 +12,6 @@ use torii_runtime::{Readiness, clock};
 use super::convert::ClusterOrigin;
 use super::object_kind::{api_resource, core_secret_selector};
 use super::state::{ObjectId, StoredResource, SyncState};
-use super::status_poll::PollSchedule;
 use crate::cluster::{BatchQueue, GuardedEvent, WatchScope, watch_config};
 use crate::control_plane::ControlPlaneClient;
 use crate::control_plane::mirror::{self, MirrorEvent};
@@ -45,6 +44,7 @@ pub(crate) struct ResourceSyncContext {
 enum SyncEvent {
     Objects(&'static Descriptor, Box<GuardedEvent<DynamicObject>>),
     ControlPlane(MirrorEvent<StoredResource>),
+    States(ResourceStatusEvent),
 }
 
 /// Starts the watches and returns the loop that syncs objects to the control plane and updates
@@ -74,19 +74,24 @@ pub(crate) fn start(context: ResourceSyncContext) -> impl Future<Output = ()> + 
         move |resource| StoredResource::new(resource, &cluster),
         queue.sink(SyncEvent::ControlPlane),
     ));
+    let evaluated = context
+        .kinds
+        .iter()
+        .map(|kind| kind.name)
+        .filter(|kind| has_status(kind));
+    let evaluated: Vec<_> = evaluated.collect();
+    if !evaluated.is_empty() {
+        let control_plane = context.control_plane.clone();
+        queue
+            .spawn(control_plane.watch_resource_statuses(evaluated, queue.sink(SyncEvent::States)));
+    }
     run(context, queue)
 }
 
 async fn run(context: ResourceSyncContext, mut queue: BatchQueue<SyncEvent, ObjectId>) {
     let mut state = SyncState::new(context.origin.clone(), &context.kinds);
-    let mut cp_status = Status::default();
-    let mut schedule = PollSchedule::new(Instant::now());
     loop {
-        let next_poll = schedule.next_poll_at();
-        let next = state
-            .next_deadline()
-            .map_or(next_poll, |next| next.min(next_poll));
-        let Some(batch) = queue.next(Some(next)).await else {
+        let Some(batch) = queue.next(state.next_deadline()).await else {
             return;
         };
         let started = Instant::now();
@@ -95,32 +100,13 @@ async fn run(context: ResourceSyncContext, mut queue: BatchQueue<SyncEvent, Obje
             match event {
                 SyncEvent::Objects(kind, event) => state.on_object_event(kind, *event),
                 SyncEvent::ControlPlane(event) => state.on_control_plane_event(event),
+                SyncEvent::States(event) => state.on_states(event, started),
             }
         }
-        if state.flush(&context.control_plane, |_| false).await {
-            schedule.on_write(Instant::now());
-            had_work = true;
-        }
-        if schedule.next_poll_at() <= Instant::now() {
-            state.queue_new_results();
-            let status = context.control_plane.status().await;
-            let changed_status = status.ok().filter(|status| *status != cp_status);
-            schedule.on_response(Instant::now(), changed_status.is_some());
-            if let Some(status) = changed_status {
-                cp_status = status;
-                state.on_status_change();
-            }
-        }
-        let (pending, failed) = state
-            .update_statuses(
-                batch.writes,
-                &context.client,
-                &context.events,
-                &cp_status,
-                clock::now(),
-            )
+        had_work |= state.flush(&context.control_plane, |_| false).await;
+        let failed = state
+            .update_statuses(batch.writes, &context.client, &context.events, clock::now())
             .await;
-        schedule.mark_pending(pending);
         let write_failed = state.take_write_failure();
         if had_work || write_failed {
             let succeeded = !write_failed && failed.is_empty();

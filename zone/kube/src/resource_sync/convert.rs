@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 
 use serde_json::{Map, Value, json};
-use torii_api_types::status::ResourceScope;
 use torii_resource::format::kubernetes::{CONTROL_PLANE_NAMESPACE, SYSTEM_NAMESPACE};
 use torii_resource::format::{self, ReadOptions, Strictness};
 use torii_resource::kinds::{Dataplane, GlobalSecret, Secret};
@@ -139,11 +138,6 @@ impl ConvertedObject {
             parse(&document).map(|resource| resource.spec)
         };
         spec(self.document.clone()) != spec(stored.clone())
-    }
-
-    /// Returns the proxies that the resource selects, or `None` if it is invalid.
-    pub(super) fn scope(&self) -> Option<ResourceScope> {
-        Some(ResourceScope::from_parsed(&parse(&self.document)?))
     }
 
     /// Returns the resource key, even if the spec is invalid. Returns `None` if the metadata is

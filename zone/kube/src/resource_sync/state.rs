@@ -6,10 +6,11 @@ mod objects;
 mod status;
 mod tracked;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 use tokio::time::Instant;
+use torii_api_types::status::ResourceStatus;
 use torii_client::ProblemDetails;
 use torii_resource::kinds::{Mesh, Zone, ZoneIngress};
 use torii_resource::{Descriptor, Kind as _, ResourceKey};
@@ -59,12 +60,12 @@ pub(crate) struct SyncState {
     writer: ControlPlaneWriter,
     /// Whether a request to the control plane has failed since the last `take_write_failure`.
     write_failed: bool,
-    /// Objects with a new write result since the last status poll.
+    /// Objects with a new write result.
     new_results: BTreeSet<ObjectId>,
-    /// Objects whose status may need an update.
-    stale_statuses: BTreeSet<ObjectId>,
-    /// Time at which all other objects are added to `stale_statuses`.
-    refresh_all_at: Option<Instant>,
+    /// The control plane's state of each resource.
+    states: BTreeMap<ResourceKey, ResourceStatus>,
+    /// Objects whose status may need an update, and when to write it.
+    stale_statuses: BTreeMap<ObjectId, Instant>,
 }
 
 impl SyncState {
@@ -84,8 +85,8 @@ impl SyncState {
             writer: ControlPlaneWriter::new(kinds),
             write_failed: false,
             new_results: BTreeSet::new(),
-            stale_statuses: BTreeSet::new(),
-            refresh_all_at: None,
+            states: BTreeMap::new(),
+            stale_statuses: BTreeMap::new(),
         }
     }
 
@@ -118,7 +119,10 @@ impl SyncState {
     /// event.
     pub(crate) fn next_deadline(&self) -> Option<Instant> {
         let writes = self.writer.deadline(Instant::now());
-        writes.into_iter().chain(self.refresh_all_at).min()
+        writes
+            .into_iter()
+            .chain(self.stale_statuses.values().copied())
+            .min()
     }
 
     /// Tracks a new or changed object, and schedules its write.
@@ -156,7 +160,7 @@ impl SyncState {
             revision: None,
             is_new: false,
             rejection: None,
-            written_at: None,
+            changed_at: 0,
         };
         self.writer.enqueue(entry.writer_key(&id));
         self.objects.insert(id, entry);
@@ -227,7 +231,7 @@ impl SyncState {
             return;
         };
         match result {
-            Ok(receipt) => entry.on_written(receipt, Instant::now()),
+            Ok(receipt) => entry.on_written(receipt),
             // Report each distinct rejection once, so that retries do not each create an Event.
             Err(problem) if entry.rejection.as_ref() == Some(&problem) => return,
             Err(problem) => entry.rejection = Some(problem),

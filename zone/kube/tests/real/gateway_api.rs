@@ -121,8 +121,8 @@ fn zone_follows_namespace_labels_services_and_secrets() {
         fixture.wait_for_response("web", "/plain", code);
     }
     fixture.wait_for_output(
-        &route_field("web -n team", "torii.io/Served", "status"),
-        "True",
+        &route_field("web -n team", "torii.io/Served", "reason"),
+        "BackendUnavailable",
     );
 
     let resolved = route_field("web -n team", "ResolvedRefs", "reason");
@@ -130,6 +130,9 @@ fn zone_follows_namespace_labels_services_and_secrets() {
     fixture.wait_for_response("web", "/backend", 500);
     fixture.apply(&(service("team/web", 1) + &service("team/unused", 2)));
     fixture.wait_for_output(&resolved, "ResolvedRefs");
+    for condition in ["torii.io/Served", "Programmed"] {
+        fixture.wait_for_output(&route_field("web -n team", condition, "status"), "True");
+    }
     let services = || fixture.zone("get backendservices -o json", "");
     let stored = fixture.wait_for(services, |list| list.contains("192.0.2.1"));
     assert!(!stored.contains("unused"), "{stored}");

@@ -10,6 +10,7 @@ use tower::ServiceExt as _;
 use torii_api::admin::audit::AuditPage;
 use torii_api::inspect::proxy_query::ProxyQueries;
 use torii_api::resources::system_change::{create, create_secret};
+use torii_api::status::StatusEvaluator;
 use torii_api::{Api, ServerInfo, router_with};
 use torii_auth::token::{UserClaims, issue};
 use torii_auth::{SigningKey, TokenFamily};
@@ -116,6 +117,9 @@ impl Fixture {
         }
         let request = request.body(body).unwrap();
         let routes = zone_routes().with_extension(ProxyQueries::new(self.state.queries.clone()));
+        let routes = routes.with_extension(StatusEvaluator::new(Arc::<ZoneRouteState>::clone(
+            &self.state,
+        )));
         let router = router_with(api, routes.with_extension(Arc::clone(&self.state)));
         let response = router.oneshot(request).await.unwrap();
         let status = response.status();

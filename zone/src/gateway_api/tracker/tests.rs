@@ -1,12 +1,12 @@
 use torii_ads::{AnsweredConfig, ProxyStatus, Rejection};
 use torii_api_types::gateway_api::GatewayDeployment;
-use torii_api_types::status::wire_name;
 use torii_render::TypeUrl;
 use torii_resource::Stamp;
 use torii_resource::gateway_api::ParentRef;
 use torii_resource::gateway_api::status::ListenerStatus;
 
 use super::*;
+use crate::gateway_api::certificates::CertificateWarning;
 use crate::testing::id;
 
 #[derive(Default)]
@@ -239,25 +239,6 @@ fn route_of_invalid_listener_is_not_served() {
 }
 
 #[test]
-fn diagnostics_of_route_are_the_message_of_served() {
-    let mut fixture = Fixture::served();
-    fixture.tracker.set_problems(&[Problem {
-        resource: Some(wire_name(&ResourceKey::new("HTTPRoute", "", "a.shop"))),
-        field: "spec.rules[0]".to_owned(),
-        reason: "is shadowed by shop/older".to_owned(),
-        ..Problem::default()
-    }]);
-    assert_eq!(fixture.update(connected(&[Some(2)])), ["a True"]);
-    assert_eq!(
-        fixture.last("a").message,
-        "spec.rules[0]: is shadowed by shop/older"
-    );
-    fixture.tracker.set_problems(&[]);
-    fixture.update(connected(&[Some(2)]));
-    assert_eq!(fixture.last("a").message, "");
-}
-
-#[test]
 fn certificate_warning_is_the_message_of_resolved_refs_of_its_listener() {
     let mut fixture = Fixture::served();
     let mut status = gateway(1, 1);
@@ -265,7 +246,17 @@ fn certificate_warning_is_the_message_of_resolved_refs_of_its_listener() {
     fixture.put(GATEWAY, "edge", status);
     fixture.update(connected(&[Some(3)]));
     let key = ResourceKey::new(GATEWAY, "", "edge.shop");
-    let expired = [(key, [("http".into(), "expired".to_owned())].into())];
+    let expired = [(
+        key,
+        [(
+            "http".into(),
+            CertificateWarning {
+                message: "expired".to_owned(),
+                ..CertificateWarning::default()
+            },
+        )]
+        .into(),
+    )];
     for (warnings, message) in [(expired.into(), "expired"), (ListenerWarnings::new(), "")] {
         fixture.tracker.set_listener_warnings(warnings);
         assert_eq!(fixture.update(connected(&[Some(3)])), ["edge True"]);

@@ -459,9 +459,27 @@ pub(crate) const ROUTES: &[(ServedBy, Method, &str, Action)] = &[
         Action::ReportDeployments,
     ),
     (
-        ServedBy::Global,
+        ServedBy::Both,
         Method::GET,
         "/torii/propagation/{revision}",
+        Action::ReadScopedStatus,
+    ),
+    (
+        ServedBy::Both,
+        Method::POST,
+        "/torii/propagation/{revision}",
+        Action::ReadScopedStatus,
+    ),
+    (
+        ServedBy::Both,
+        Method::GET,
+        "/torii/status/resources",
+        Action::ReadScopedStatus,
+    ),
+    (
+        ServedBy::Both,
+        Method::GET,
+        "/torii/status/resources/watch",
         Action::ReadScopedStatus,
     ),
     (

@@ -35,7 +35,7 @@ fn status(nodes: [&str; 2], zone: &str, agent: &str) -> Status {
 /// Returns the resources that have a problem.
 fn affected(status: Status) -> Vec<String> {
     status
-        .evaluate([])
+        .collect_problems()
         .problems
         .into_iter()
         .map(|problem| problem.title())
@@ -93,7 +93,7 @@ fn finalization_is_suggested_once_all_nodes_support_it() {
         for (node, supported) in status.nodes.iter_mut().zip(supported) {
             node.max_cluster_version = supported;
         }
-        status.evaluate([]).problems.len()
+        status.collect_problems().problems.len()
     };
     assert_eq!([[1, 1], [2, 1], [2, 0], [2, 2]].map(problems), [0, 0, 0, 1]);
 }

@@ -3,11 +3,13 @@
 //! Control planes and builtin gateways stay visible to every reader, because all teams share them
 //! and `--wait` needs their state.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use torii_api_types::explain::{Explanation, host_and_port};
 use torii_api_types::status::{
-    ProblemCategory, ReportedProblem, ReportedProxy, ReportedProxyType, ReportedZone, Status,
+    ProblemCategory, ProblemCode, PropagationStatus, ReportedProblem, ReportedProxy,
+    ReportedProxyType, ReportedZone, ResourceStatus, Status,
 };
 use torii_auth::{AccessVerb, Identity, Permissions, Target};
 use torii_resource::gateway_api::{self, NamespacedName};
@@ -130,7 +132,52 @@ impl ReportFilter {
         }
     }
 
-    fn shows_problem(&self, problem: &ReportedProblem, zone: &str) -> bool {
+    /// Filters the state of a resource, and returns whether to show it.
+    pub(crate) fn resource_status(&self, status: &mut ResourceStatus) -> bool {
+        self.redact(&mut status.problems);
+        self.view
+            .get(&status.resource)
+            .is_some_and(|resource| self.permissions.can_read(resource))
+    }
+
+    /// Filters the state of a change.
+    pub(crate) fn propagation(&self, status: &mut PropagationStatus) {
+        self.redact(&mut status.problems);
+        self.zones(&mut status.zones);
+        let shown: BTreeSet<String> = status
+            .zones
+            .iter()
+            .flat_map(|zone| {
+                zone.proxies
+                    .iter()
+                    .map(|proxy| format!("{} {}", zone.name, proxy.id))
+            })
+            .collect();
+        status.served_by.retain(|proxy| shown.contains(proxy));
+    }
+
+    /// Removes the details of hidden problems. They stay in the list, because they are why a resource
+    /// of the caller is not served.
+    fn redact(&self, problems: &mut Vec<ReportedProblem>) {
+        for problem in problems.iter_mut() {
+            let is_hidden = problem.category() == ProblemCategory::Proxy
+                && problem.code != ProblemCode::TrafficNotCounted
+                || problem.resource.is_some() && !self.shows_problem(problem, &problem.zone);
+            if is_hidden {
+                *problem = ReportedProblem {
+                    severity: problem.severity,
+                    ..ReportedProblem::warning(
+                        problem.code.clone(),
+                        format!("{}: {HIDDEN}", problem.code),
+                    )
+                    .in_zone(&problem.zone)
+                };
+            }
+        }
+        problems.dedup();
+    }
+
+    pub(crate) fn shows_problem(&self, problem: &ReportedProblem, zone: &str) -> bool {
         let shown = problem
             .resource
             .as_ref()

@@ -3,20 +3,17 @@
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::ObjectReference;
 use serde_json::{Value, json};
-use tokio::time::Instant;
-use torii_api_types::status::Status;
+use torii_api_types::status::{ResourceStatus, ServedState, has_status};
 use torii_client::ProblemDetails;
 use torii_resource::kinds::{GlobalSecret, Mesh, Secret};
-use torii_resource::{Descriptor, Kind as _, KindEntry, Outcome, ResourceKey, Scope, registry};
+use torii_resource::{Descriptor, Kind as _, Outcome, ResourceKey};
 
 use crate::conditions::{ConditionStatus, StatusCondition, merge_conditions};
 use crate::mesh_ca::ca_condition;
 use crate::resource_sync::api_resource;
 use crate::resource_sync::convert::ConvertedObject;
 use crate::resource_sync::secret_type;
-use crate::resource_sync::served_condition::{
-    SERVED, blocking_problems, served_status, unserved_condition,
-};
+use crate::resource_sync::served_condition::{SERVED, served_condition, unserved_condition};
 use crate::writer::WriteReceipt;
 
 /// Kind, namespace and name of an object.
@@ -37,8 +34,8 @@ pub(super) struct Entry {
     pub(super) is_new: bool,
     /// Error response to the last write. `None` if the write succeeded or has not been attempted.
     pub(super) rejection: Option<ProblemDetails>,
-    /// Time of the last successful write.
-    pub(super) written_at: Option<Instant>,
+    /// The revision of the last write, or 0 if it changed nothing. An older status is outdated.
+    pub(super) changed_at: u64,
 }
 
 impl Entry {
@@ -62,7 +59,7 @@ impl Entry {
     }
 
     /// Records a successful write.
-    pub(super) fn on_written(&mut self, receipt: WriteReceipt, now: Instant) {
+    pub(super) fn on_written(&mut self, receipt: WriteReceipt) {
         // A revision newer than the control plane's came from another store, e.g. before a restore
         // or a reinstall.
         let previous = self
@@ -74,7 +71,10 @@ impl Entry {
         self.revision = Some(previous.unwrap_or(receipt.revision));
         self.rejection = None;
         self.stored = true;
-        self.written_at = Some(now);
+        self.changed_at = match receipt.outcome {
+            Outcome::Unchanged => 0,
+            _ => receipt.revision,
+        };
         self.is_new = receipt.outcome == Outcome::Created;
     }
 
@@ -85,32 +85,39 @@ impl Entry {
 
     /// Returns `true` if resources of this kind affect proxy configuration.
     fn is_servable(&self) -> bool {
-        registry::by_name(self.kind.name).is_some_and(KindEntry::is_target_ref_policy)
-            || self.kind.scope == Scope::Mesh && !self.kind.is_json() && !self.is_secret()
+        has_status(self.kind.name) && self.kind.name != Mesh::DESCRIPTOR.name
     }
 
-    /// Returns `true` if the last reported `Served` condition was true.
-    pub(super) fn was_served(&self) -> bool {
-        let conditions = self.converted.status["conditions"].as_array();
-        let mut conditions = conditions.into_iter().flatten();
-        conditions.any(|condition| condition["type"] == SERVED && condition["status"] == "True")
+    /// Returns `true` if the object has a `Served` condition for its current generation and revision.
+    fn has_current_condition(&self) -> bool {
+        let ConvertedObject {
+            status, generation, ..
+        } = &self.converted;
+        let mut conditions = status["conditions"].as_array().into_iter().flatten();
+        status["revision"].as_u64() == self.revision
+            && conditions.any(|condition| {
+                condition["type"] == SERVED && condition["observedGeneration"] == *generation
+            })
     }
 
     /// Returns the name of the missing Secret that prevents this resource from being served.
-    pub(super) fn missing_secret(&self, cp_status: &Status) -> Option<&str> {
+    pub(super) fn missing_secret(&self, state: &ResourceStatus) -> Option<&str> {
         let spec = &self.converted.document["spec"];
-        blocking_problems(cp_status, self.key.as_ref()?)
+        state
+            .problems
+            .iter()
+            .filter(|problem| problem.is_error() && problem.is_about(&state.resource))
             .find_map(|problem| secret_type::referenced_secret(spec, &problem.field))
     }
 
-    /// Builds the object's status, appending `hint` to the `Served` message. Also returns whether
-    /// propagation is still pending.
+    /// Builds the object's status from the `state` of its resource, and appends `hint` to the
+    /// `Served` message.
     pub(super) fn build_status(
         &self,
-        cp_status: &Status,
+        state: Option<&ResourceStatus>,
         hint: &str,
         now: Timestamp,
-    ) -> (Value, bool) {
+    ) -> Value {
         const ACCEPTED: &str = "Accepted";
         let (generation, status) = (self.converted.generation, &self.converted.status);
         if let Some(problem) = &self.rejection {
@@ -128,10 +135,10 @@ impl Entry {
             )];
             updates.extend(self.is_servable().then(|| unserved_condition(reason)));
             let conditions = merge_conditions(status, &updates, generation, now);
-            return (json!({ "served": null, "conditions": conditions }), false);
+            return json!({ "served": null, "conditions": conditions });
         }
         let Some(revision) = self.revision else {
-            return (json!({}), false);
+            return json!({});
         };
         let mut updates = vec![StatusCondition::new(
             ACCEPTED,
@@ -139,21 +146,21 @@ impl Entry {
             ACCEPTED,
             "",
         )];
-        if let Some(key) = &self.key
-            && self.kind.name == Mesh::DESCRIPTOR.name
-        {
-            updates.extend(ca_condition(cp_status, &key.name, status));
+        if let Some(state) = state.filter(|_| self.kind.name == Mesh::DESCRIPTOR.name) {
+            updates.extend(ca_condition(&state.problems, &state.resource.name, status));
         }
         let mut patch = json!({ "revision": revision });
-        let mut pending = false;
-        if let Some(scope) = self.is_servable().then(|| self.converted.scope()).flatten() {
-            let (count, mut condition) = served_status(cp_status, &scope, revision);
+        // A wait for acknowledgments, as after a restart of the zone, changes nothing yet.
+        let is_pending = state.is_none_or(|state| state.state == ServedState::Pending);
+        if self.is_servable() && !(is_pending && self.has_current_condition()) {
+            let mut condition = served_condition(state);
             condition.message += hint;
-            pending = condition.reason == "Pending";
-            patch["served"] = count.into();
+            patch["served"] = state
+                .map(|state| format!("{}/{}", state.acknowledged, state.expected))
+                .into();
             updates.push(condition);
         }
         patch["conditions"] = merge_conditions(status, &updates, generation, now);
-        (patch, pending)
+        patch
     }
 }

@@ -1,6 +1,5 @@
 //! Writes the `Accepted` and `Served` conditions to object statuses.
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
 use futures::StreamExt as _;
@@ -10,7 +9,7 @@ use kube::core::DynamicObject;
 use kube::{Api, Client};
 use serde_json::{Value, json};
 use tokio::time::Instant;
-use torii_api_types::status::Status;
+use torii_api_types::status::{ResourceStatus, ResourceStatusEvent, ServedState};
 
 use super::SyncState;
 use super::entry::ObjectId;
@@ -18,57 +17,66 @@ use crate::cluster::{ApiError, MAX_CONCURRENT_WRITES, patch_params};
 use crate::events::EventRecorder;
 use crate::resource_sync::{api_resource, secret_type};
 
-/// Delay before refreshing the status of served objects after a proxy change. It avoids updating
-/// thousands of objects twice while a proxy connects or disconnects.
-pub(super) const REFRESH_ALL_DELAY: Duration = Duration::from_secs(10);
-/// For this long after a write, an object's status is refreshed without delay because a user is
-/// probably watching it.
-const RECENT_WRITE_WINDOW: Duration = Duration::from_secs(30);
+/// Delay before writing a status in which only counts or messages changed. It avoids updating
+/// thousands of objects twice while a proxy is replaced.
+pub(super) const DETAILS_DELAY: Duration = Duration::from_secs(10);
+/// Delay between a write and the update of its status. Proxies usually ACK within it, so one update
+/// is enough.
+const WRITE_DELAY: Duration = Duration::from_millis(200);
 
 impl SyncState {
-    /// Schedules status updates after the control plane's proxy status changed. Objects that are
-    /// unserved or recently written are queued now, and all others after `REFRESH_ALL_DELAY`.
-    pub(crate) fn on_status_change(&mut self) {
-        let now = Instant::now();
-        let urgent = self.objects.entries.iter().filter(|(_, entry)| {
-            let is_recent = |written: Instant| now.duration_since(written) < RECENT_WRITE_WINDOW;
-            !entry.was_served() || entry.written_at.is_some_and(is_recent)
-        });
-        self.stale_statuses.extend(urgent.map(|(id, _)| id.clone()));
-        self.refresh_all_at.get_or_insert(now + REFRESH_ALL_DELAY);
-    }
-
-    /// Marks the statuses of objects with new write results as stale. Call this just before polling
-    /// the control plane's status.
-    pub(crate) fn queue_new_results(&mut self) {
-        self.stale_statuses.append(&mut self.new_results);
-    }
-
-    /// Returns the objects whose status may have become stale since the last call.
-    pub(crate) fn take_stale_statuses(&mut self, now: Instant) -> BTreeSet<ObjectId> {
-        if self.refresh_all_at.take_if(|from| *from <= now).is_some() {
-            self.stale_statuses
-                .extend(self.objects.entries.keys().cloned());
+    /// Takes the states that the control plane has sent, and schedules the updates of their objects.
+    pub(crate) fn on_states(&mut self, event: ResourceStatusEvent, now: Instant) {
+        if event.full {
+            self.states.clear();
         }
-        std::mem::take(&mut self.stale_statuses)
+        for key in &event.removed {
+            self.states.remove(key);
+        }
+        for new in event.changed {
+            let summary = |status: &ResourceStatus| (status.revision, status.state, status.reason);
+            let delay = match self.states.get(&new.resource) {
+                Some(old) if summary(old) == summary(&new) => DETAILS_DELAY,
+                _ if new.state == ServedState::Pending => WRITE_DELAY,
+                _ => Duration::ZERO,
+            };
+            for id in self.objects.objects_of(&new.resource) {
+                self.schedule_status(id, now + delay);
+            }
+            self.states.insert(new.resource.clone(), new);
+        }
     }
 
-    /// Writes the statuses of `objects` where they differ. Returns whether any change is still
-    /// propagating, and the writes that failed.
+    fn schedule_status(&mut self, id: ObjectId, at: Instant) {
+        let due = self.stale_statuses.entry(id).or_insert(at);
+        *due = at.min(*due);
+    }
+
+    /// Returns the objects whose status is due for an update.
+    pub(crate) fn take_stale_statuses(&mut self, now: Instant) -> Vec<ObjectId> {
+        for id in std::mem::take(&mut self.new_results) {
+            self.schedule_status(id, now + WRITE_DELAY);
+        }
+        let due = self.stale_statuses.extract_if(.., |_, due| *due <= now);
+        due.map(|(id, _)| id).collect()
+    }
+
+    /// Writes the statuses of `objects` where they differ. Returns the writes that failed.
     pub(crate) async fn update_statuses(
         &mut self,
         objects: Vec<ObjectId>,
         client: &Client,
         events: &EventRecorder,
-        cp_status: &Status,
         now: Timestamp,
-    ) -> (bool, Vec<(ObjectId, ApiError)>) {
-        let (mut updates, mut pending, mut failed) = (Vec::new(), false, Vec::new());
+    ) -> Vec<(ObjectId, ApiError)> {
+        let (mut updates, mut failed) = (Vec::new(), Vec::new());
         for id in objects {
             let Some(entry) = self.objects.entries.get_mut(&id) else {
                 continue;
             };
-            let hint = match entry.missing_secret(cp_status) {
+            let state = entry.key.as_ref().and_then(|key| self.states.get(key));
+            let state = state.filter(|state| state.revision >= entry.changed_at);
+            let hint = match state.and_then(|state| entry.missing_secret(state)) {
                 Some(name) => {
                     let mesh = entry.key.as_ref().map_or("", |key| &key.mesh);
                     secret_type::missing_secret_hint(
@@ -81,8 +89,7 @@ impl SyncState {
                 }
                 None => String::new(),
             };
-            let (status, is_pending) = entry.build_status(cp_status, &hint, now);
-            pending |= is_pending;
+            let status = entry.build_status(state, &hint, now);
             if entry.is_secret() {
                 // Core Secrets have no status subresource, so a rejection is reported as an Event.
                 if entry.rejection.is_some() {
@@ -132,6 +139,6 @@ impl SyncState {
                 }
             }
         }
-        (pending, failed)
+        failed
     }
 }

@@ -4,7 +4,7 @@ use serde_json::json;
 use torii_resource::Outcome;
 use torii_resource::kinds::{Dataplane, MeshGateway, Secret};
 
-use super::status::REFRESH_ALL_DELAY;
+use super::status::DETAILS_DELAY;
 use super::*;
 use crate::cluster::Guarded;
 
@@ -187,42 +187,28 @@ fn ingress_is_not_rewritten_for_fields_that_its_zone_writes() {
     }
 }
 
-#[tokio::test(start_paused = true)]
-async fn proxy_changes_delay_status_updates_of_served_objects() {
+#[test]
+fn new_state_is_written_at_once_and_new_count_later() {
     let mut state = new_state();
-    for (name, served) in [("a", "True"), ("b", "Unknown")] {
-        let status = json!({ "conditions": [{ "type": "Served", "status": served }] });
-        let object = json!({ "metadata": { "name": name }, "mesh": "default", "status": status });
-        state.on_object_event(&MeshGateway::DESCRIPTOR, Event::Apply(decode(object)));
+    let object = json!({ "metadata": { "name": "a" }, "mesh": "default" });
+    state.on_object_event(&MeshGateway::DESCRIPTOR, Event::Apply(decode(object)));
+    let now = Instant::now();
+    for (served, reason, expected, due) in [
+        ("Served", "Served", 1, [1, 0]),
+        ("Served", "Served", 2, [0, 1]),
+        ("NotServed", "RequestsFailing", 2, [1, 0]),
+    ] {
+        let status = json!({
+            "resource": ResourceKey::of::<MeshGateway>("default", "a"), "revision": 1, "zones": [], "problems": [],
+            "state": served, "reason": reason, "acknowledged": 1, "expected": expected,
+        });
+        let event = json!({ "changed": [status], "removed": [] });
+        state.on_states(serde_json::from_value(event).unwrap(), now);
+        assert_eq!(
+            [now, now + DETAILS_DELAY].map(|at| state.take_stale_statuses(at).len()),
+            due
+        );
     }
-    let queued = |state: &mut SyncState| {
-        state
-            .take_stale_statuses(Instant::now())
-            .into_iter()
-            .map(|id| id.2)
-            .collect::<Vec<_>>()
-    };
-    state.on_status_change();
-    assert_eq!(
-        queued(&mut state),
-        ["b"],
-        "unserved objects should be updated first"
-    );
-    tokio::time::advance(REFRESH_ALL_DELAY / 2).await;
-    state.on_status_change();
-    assert_eq!(queued(&mut state), ["b"]);
-    tokio::time::advance(REFRESH_ALL_DELAY / 2).await;
-    assert_eq!(queued(&mut state), ["a", "b"]);
-    assert_eq!(queued(&mut state), [""; 0]);
-    for entry in state.objects.entries.values_mut() {
-        entry.written_at = Some(Instant::now());
-    }
-    state.on_status_change();
-    assert_eq!(
-        queued(&mut state),
-        ["a", "b"],
-        "recently written objects should be updated without delay"
-    );
 }
 
 #[test]

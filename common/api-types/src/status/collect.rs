@@ -1,39 +1,23 @@
-//! Lists the errors and warnings of a status (decision 008). The CLI, the metrics and the Kubernetes
-//! conditions all read this list.
+//! Collects the errors and warnings of nodes, zones and proxies into one list. It is the evidence
+//! from which `torii-status` derives the state of each resource (decision 034).
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
 use jiff::Timestamp;
 
+use torii_resource::ResourceKey;
 use torii_resource::kinds::{Dataplane, Zone};
-use torii_resource::{Resource, ResourceKey};
 
 use super::{
-    ControlPlaneRole, ProblemCategory, ProblemCode, ProxyState, ReportedProblem, ReportedProxy,
-    ReportedProxyType, ReportedZone, ResourceScope, Severity, Status,
+    ControlPlaneRole, ProblemCode, ProxyState, ReportedProblem, ReportedProxy, ReportedProxyType,
+    ReportedZone, Severity, Status,
 };
 
 impl Status {
     /// Completes `problems`, which must hold only those that the control plane found itself.
-    ///
-    /// `declared` are the MeshGateways and routes that some gateway in `zones` should serve by now.
     #[must_use]
-    pub fn evaluate<'a>(self, declared: impl IntoIterator<Item = &'a Resource>) -> Self {
-        self.evaluate_with(|gateways| {
-            let scopes = declared.into_iter().map(ResourceScope::new);
-            let unserved = scopes.filter_map(|scope| scope.unserved(&gateways));
-            unserved.collect()
-        })
-    }
-
-    /// Like [`Self::evaluate`], for a caller that caches the results of [`ResourceScope::unserved`].
-    /// `unserved` gets the zones, reduced to what these results depend on.
-    #[must_use]
-    pub fn evaluate_with(
-        mut self,
-        unserved: impl FnOnce(Vec<ReportedZone>) -> Vec<ReportedProblem>,
-    ) -> Self {
+    pub fn collect_problems(mut self) -> Self {
         let mut problems = std::mem::take(&mut self.problems);
         let warning = |text| ReportedProblem::warning(ProblemCode::ControlPlaneWarning, text);
         problems.extend(self.warnings.iter().map(warning));
@@ -63,12 +47,15 @@ impl Status {
                 ..problem.clone()
             }));
         }
-        // A zone that does not report might serve any of them.
-        if is_local || self.zones.iter().all(ReportedZone::reports_proxies) {
-            problems.extend(unserved(distinct_gateways(&self.zones)));
-        }
-        problems.sort_by_key(|problem| Reverse(problem.severity));
-        Self { problems, ..self }
+        self.add_problems(problems);
+        self
+    }
+
+    /// Adds problems, and keeps the errors first.
+    pub fn add_problems(&mut self, problems: impl IntoIterator<Item = ReportedProblem>) {
+        self.problems.extend(problems);
+        self.problems
+            .sort_by_key(|problem| Reverse(problem.severity));
     }
 
     /// Removes the proxies and problems of other meshes. Those that belong to no mesh remain.
@@ -119,30 +106,6 @@ fn available_services(zones: &[ReportedZone]) -> BTreeSet<(&str, &str)> {
             .map(|service| (proxy.mesh(), service.as_str()))
     });
     services.collect()
-}
-
-/// Returns the zones with only their builtin gateways. Replicas select the same resources, so all
-/// but one are dropped if no route problem needs their number.
-fn distinct_gateways(zones: &[ReportedZone]) -> Vec<ReportedZone> {
-    let reduce = |zone: &ReportedZone| {
-        let problems = zone
-            .problems
-            .iter()
-            .filter(|problem| problem.category() == ProblemCategory::NoEffect);
-        let problems: Vec<_> = problems.cloned().collect();
-        let mut seen = BTreeSet::new();
-        let proxies = zone.proxies.iter().filter(|proxy| {
-            proxy.gateway.is_some()
-                && (seen.insert((proxy.mesh(), &proxy.tags)) || !problems.is_empty())
-        });
-        ReportedZone {
-            name: zone.name.clone(),
-            proxies: proxies.cloned().collect(),
-            problems,
-            ..ReportedZone::default()
-        }
-    };
-    zones.iter().map(reduce).collect()
 }
 
 fn sync_problems(zone: &ReportedZone, is_local: bool) -> impl Iterator<Item = ReportedProblem> {

@@ -1,0 +1,482 @@
+//! Decides whether one write is in effect, for `--wait` and `/torii/propagation/{revision}`.
+//!
+//! The problems of its resources come from the same evaluation as their states. A change adds two
+//! questions: whether every proxy that it reaches has its revision, and which errors it caused.
+
+use std::collections::BTreeSet;
+
+use torii_api_types::status::{
+    ProblemCategory, ProblemCode, PropagationStatus, ProxyState, ReportedProblem, ReportedProxy,
+    ReportedProxyType, ReportedZone, ServedState, Severity, ZoneKind, proxy_problems,
+};
+use torii_resource::kinds::Mesh;
+use torii_resource::{Kind as _, ResourceKey, gateway_api};
+
+use crate::evaluate::{Evaluation, Finding, sync_errors};
+use crate::evidence::{CONNECT_WAIT_MS, report_error};
+use crate::{Evidence, ResourceScope};
+
+/// Maximum number of older errors that are repeated as warnings.
+const MAX_OLDER_ERRORS: usize = 10;
+
+/// What a write did to a resource.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum WriteKind {
+    /// It was created or updated.
+    Changed,
+    /// It was applied as it is stored.
+    Unchanged,
+    /// It was deleted.
+    Deleted,
+}
+
+/// Identifies a problem regardless of its proxies and its reason, which can contain a time.
+type ProblemId = (Severity, ProblemCode, String, Option<ResourceKey>, String);
+
+fn identify(problem: &ReportedProblem) -> ProblemId {
+    (
+        problem.severity,
+        problem.code.clone(),
+        problem.zone.clone(),
+        problem.resource.clone(),
+        problem.field.clone(),
+    )
+}
+
+/// The resources of a write, and the problems before it.
+#[derive(Debug)]
+pub struct Change {
+    revision: u64,
+    resources: Vec<(ResourceScope, WriteKind)>,
+    /// The meshes of the resources. Objects of Gateway API have an empty one.
+    meshes: BTreeSet<String>,
+    /// `None` if the client does not know them.
+    known: Option<BTreeSet<ProblemId>>,
+    require_all_zones: bool,
+}
+
+/// The findings about a change so far.
+#[derive(Default)]
+struct Verdict<'a> {
+    findings: Vec<Finding>,
+    /// Zone and id of the proxies that the resources may configure.
+    selected: BTreeSet<(&'a str, &'a str)>,
+    /// Those of them that must be connected and responsive.
+    required: BTreeSet<(&'a str, &'a str)>,
+    /// Those of them that must have rejected nothing, not even before the change.
+    required_in_sync: BTreeSet<(&'a str, &'a str)>,
+    served_by: Vec<String>,
+    /// Whether a zone or proxy is expected to respond.
+    is_waiting: bool,
+}
+
+impl Verdict<'_> {
+    fn add(&mut self, problem: ReportedProblem) {
+        self.findings.push(Finding::new(problem));
+    }
+
+    fn warn(&mut self, problem: ReportedProblem) {
+        self.add(ReportedProblem {
+            severity: Severity::Warning,
+            ..problem
+        });
+    }
+}
+
+impl Change {
+    /// Describes the write that ended at `revision`. Without resources, every proxy must have that
+    /// revision. For the other arguments, see `WaitRequest`.
+    pub fn new(
+        revision: u64,
+        mut resources: Vec<(ResourceScope, WriteKind)>,
+        known_problems: Option<&[ReportedProblem]>,
+        require_all_zones: bool,
+    ) -> Self {
+        for (scope, _) in &mut resources {
+            scope.revision = revision;
+        }
+        Self {
+            revision,
+            meshes: resources
+                .iter()
+                .map(|(scope, _)| scope.mesh().to_owned())
+                .collect(),
+            resources,
+            known: known_problems.map(|problems| problems.iter().map(identify).collect()),
+            require_all_zones,
+        }
+    }
+
+    /// Judges the change. `derived` are the tracker's problems for the same evidence. The problem of
+    /// another resource is ignored unless `may_be_caused` holds for it.
+    pub fn evaluate(
+        &self,
+        evidence: &Evidence,
+        derived: &[ReportedProblem],
+        may_be_caused: impl Fn(&ReportedProblem) -> bool,
+    ) -> PropagationStatus {
+        let zones: Vec<_> = evidence
+            .zones
+            .iter()
+            .map(|zone| self.at_revision(evidence, zone))
+            .collect();
+        let scopes: Vec<_> = self
+            .resources
+            .iter()
+            .map(|(scope, _)| evidence.resolve(scope))
+            .collect();
+        let mut verdict = Verdict::default();
+        // If nothing changed, this is a pipeline that runs again, and that must not make it pass.
+        let is_rerun = self.changed().next().is_none();
+        for (scope, (_, write)) in scopes.iter().zip(&self.resources) {
+            self.add_resource(&mut verdict, evidence, scope, *write, is_rerun);
+        }
+        let others = evidence.problems.iter().chain(derived);
+        self.add_other_problems(
+            &mut verdict,
+            others.filter(|problem| may_be_caused(problem)),
+        );
+        for zone in &zones {
+            self.add_zone(&mut verdict, evidence, zone);
+        }
+        let reporting = || {
+            zones
+                .iter()
+                .filter(|zone| zone.reports_proxies())
+                .flat_map(|zone| &zone.proxies)
+        };
+        let only_deletes = !is_rerun
+            && self
+                .resources
+                .iter()
+                .all(|(_, write)| *write == WriteKind::Deleted);
+        if reporting().next().is_none() && !only_deletes && !verdict.findings.iter().any(blocks) {
+            let reason = format!("no proxy serves revision {}", self.revision);
+            verdict.add(ReportedProblem::error(ProblemCode::NoProxies, reason));
+        }
+
+        let blocking = || verdict.findings.iter().filter(|finding| blocks(finding));
+        let state = blocking()
+            .map(|finding| finding.state)
+            .max()
+            .unwrap_or(ServedState::Served);
+        let done = state == ServedState::Served;
+        let settled = !verdict.is_waiting && (done || !blocking().all(may_recover));
+        let mut seen = BTreeSet::new();
+        let problems = verdict.findings.into_iter().map(|finding| ReportedProblem {
+            severity: if blocks(&finding) {
+                Severity::Error
+            } else {
+                Severity::Warning
+            },
+            ..finding.problem
+        });
+        let mut problems: Vec<_> = problems.collect();
+        problems.sort_by_key(|problem| !problem.is_error());
+        problems.retain(|problem| seen.insert(problem.to_string()));
+        PropagationStatus {
+            revision: self.revision,
+            epoch: evidence.epoch,
+            state,
+            done,
+            settled,
+            rejected: reporting().any(|proxy| proxy.state == ProxyState::Rejected),
+            problems,
+            served_by: verdict.served_by,
+            zones,
+        }
+    }
+
+    /// Returns the resources that were created, updated or deleted.
+    fn changed(&self) -> impl Iterator<Item = &(ResourceScope, WriteKind)> {
+        self.resources
+            .iter()
+            .filter(|(_, write)| *write != WriteKind::Unchanged)
+    }
+
+    fn is_known(&self, problem: &ReportedProblem) -> bool {
+        self.known
+            .as_ref()
+            .is_some_and(|known| known.contains(&identify(problem)))
+    }
+
+    /// Sets the state of each proxy relative to the change instead of the latest revision.
+    fn at_revision(&self, evidence: &Evidence, zone: &ReportedZone) -> ReportedZone {
+        let mut zone = zone.clone();
+        let is_stored = zone.has_revision(evidence.epoch, self.revision);
+        for proxy in &mut zone.proxies {
+            proxy.state = match proxy.state {
+                unchanged @ (ProxyState::Unknown | ProxyState::Disconnected) => unchanged,
+                _ if is_stored
+                    && proxy.acknowledged >= self.revision
+                    && !proxy.is_unresponsive() =>
+                {
+                    ProxyState::Acknowledged
+                }
+                ProxyState::Rejected if is_stored => ProxyState::Rejected,
+                _ => ProxyState::Pending,
+            };
+        }
+        zone
+    }
+
+    fn add_resource<'a>(
+        &self,
+        verdict: &mut Verdict<'a>,
+        evidence: &'a Evidence,
+        scope: &'a ResourceScope,
+        write: WriteKind,
+        is_rerun: bool,
+    ) {
+        let mut select = |zone: &'a ReportedZone, proxy: &'a ReportedProxy| {
+            // Otherwise one lost sidecar would fail every pipeline that applies its whole mesh.
+            if write == WriteKind::Unchanged && proxy.r#type == ReportedProxyType::Sidecar {
+                return;
+            }
+            let id = (zone.name.as_str(), proxy.id.as_str());
+            verdict.selected.insert(id);
+            if !scope.is_uncertain(proxy) && (write != WriteKind::Unchanged || is_rerun) {
+                verdict.required.insert(id);
+                // The zone reports the rejections that concern such a route.
+                if !scope.is_api_route() || write == WriteKind::Deleted {
+                    verdict.required_in_sync.insert(id);
+                }
+            }
+        };
+        if write == WriteKind::Deleted {
+            for zone in &evidence.zones {
+                for proxy in zone
+                    .proxies
+                    .iter()
+                    .filter(|proxy| scope.selected(&zone.name, proxy))
+                {
+                    select(zone, proxy);
+                }
+            }
+            return;
+        }
+        let evaluation = Evaluation::of_content(evidence, scope, None);
+        let mut has_proxy = false;
+        for (zone, proxies) in evaluation
+            .selected
+            .iter()
+            .filter(|(zone, _)| zone.reports_proxies())
+        {
+            has_proxy |= !proxies.is_empty();
+            for proxy in proxies {
+                select(zone, proxy);
+            }
+        }
+        let mut findings = evaluation.findings;
+        // Skipping a zone must not let a route pass that no other zone serves.
+        let has_kuma_zone = scope.object.is_none()
+            && evidence
+                .zones
+                .iter()
+                .any(|zone| zone.kind == ZoneKind::Kuma);
+        let is_stored = evidence.zones.iter().all(|zone| {
+            !zone.reports_proxies() || zone.has_revision(evidence.epoch, self.revision)
+        });
+        if scope.needs_gateway()
+            && is_stored
+            && !has_proxy
+            && !has_kuma_zone
+            && !findings.iter().any(blocks)
+        {
+            findings.push(Finding::new(scope.unserved(0)));
+        }
+        for finding in findings {
+            if write == WriteKind::Unchanged && !is_rerun && self.is_known(&finding.problem) {
+                verdict.warn(finding.problem);
+            } else {
+                verdict.findings.push(finding);
+            }
+        }
+    }
+
+    /// Adds the problems that the change caused in other resources, and older errors as warnings.
+    fn add_other_problems<'a>(
+        &self,
+        verdict: &mut Verdict<'_>,
+        problems: impl Iterator<Item = &'a ReportedProblem>,
+    ) {
+        // Whoever deletes a gateway, route or mesh expects what depended on it to be unserved.
+        let removes_traffic = self.changed().any(|(scope, write)| {
+            *write == WriteKind::Deleted
+                && (scope.needs_gateway() || scope.key.kind.as_str() == Mesh::DESCRIPTOR.name)
+        });
+        // Whoever writes a gateway together with its routes may be replacing the earlier routes.
+        let replaces_routes = self.resources.iter().any(|(scope, _)| scope.is_route());
+        let changes_backends = self.changed().any(|(scope, _)| !scope.is_route());
+        let is_rerun = self.changed().next().is_none();
+        let mut older = 0;
+        for problem in problems {
+            let is_on_proxy = verdict
+                .selected
+                .contains(&(problem.zone.as_str(), problem.proxy.as_str()));
+            let is_api = problem
+                .resource
+                .as_ref()
+                .is_some_and(|key| gateway_api::is_kind(key.kind.as_str()));
+            let is_near = self.meshes.contains(problem.mesh()) || is_api && is_on_proxy;
+            let category = problem.category();
+            // `add_zone` judges these at the revision of the change.
+            if !is_near
+                || matches!(
+                    category,
+                    ProblemCategory::Proxy | ProblemCategory::ControlPlane
+                )
+                || problem.code == ProblemCode::NotAcknowledged
+            {
+                continue;
+            }
+            let is_caused = match category {
+                _ if problem.code == ProblemCode::BackendUnverified => changes_backends,
+                _ if is_rerun || self.known.is_none() || self.is_known(problem) => false,
+                // The counters are from before the change.
+                ProblemCategory::Traffic => false,
+                ProblemCategory::Endpoints => changes_backends,
+                _ => true,
+            };
+            if !is_caused {
+                if problem.is_error()
+                    && (is_on_proxy || problem.proxy.is_empty())
+                    && older < MAX_OLDER_ERRORS
+                {
+                    older += 1;
+                    verdict.warn(problem.clone());
+                }
+            } else if removes_traffic || category == ProblemCategory::NoEffect && replaces_routes {
+                verdict.warn(problem.clone());
+            } else {
+                verdict.add(problem.clone());
+            }
+        }
+    }
+
+    fn add_zone(&self, verdict: &mut Verdict<'_>, evidence: &Evidence, zone: &ReportedZone) {
+        let error = |code, reason: &str| ReportedProblem::error(code, reason).in_zone(&zone.name);
+        if zone.reports_proxies() {
+            if let Some(problem) = report_error(zone) {
+                verdict.is_waiting = true;
+                return verdict.add(problem);
+            }
+            if !zone.has_revision(evidence.epoch, self.revision) {
+                verdict.is_waiting = true;
+                let reason = format!("is at revision {}{}", zone.revision, sync_errors(zone));
+                return verdict.add(error(ProblemCode::ZonePending, &reason));
+            }
+            for proxy in &zone.proxies {
+                self.add_proxy(verdict, evidence, &zone.name, proxy);
+            }
+            return;
+        }
+        let is_connected = zone.connected == Some(true);
+        let is_kuma = zone.kind == ZoneKind::Kuma;
+        let unavailable = |reason| error(ProblemCode::ZoneUnavailable, reason);
+        let was_connected = self.known.is_some()
+            && !self.is_known(&unavailable("").about(&ResourceKey::new("Zone", "", &zone.name)));
+        let cause = if is_connected {
+            "is a Kuma zone and does not report gateway status"
+        } else {
+            "is not connected"
+        };
+        if is_connected && !zone.fence_reason.is_empty() {
+            verdict.add(error(
+                ProblemCode::ZoneFenced,
+                &format!("fenced: {}", zone.fence_reason),
+            ));
+        } else if !is_kuma && evidence.is_within(zone.disconnected_at_unix_ms, CONNECT_WAIT_MS) {
+            verdict.is_waiting = true;
+            verdict.add(unavailable(
+                "disconnected less than a minute ago, and has yet to reconnect",
+            ));
+        } else if !is_connected && was_connected {
+            verdict.add(unavailable("disconnected during the wait"));
+        } else if self.require_all_zones {
+            verdict.add(unavailable(cause));
+        } else {
+            verdict.warn(error(
+                ProblemCode::ZoneUnavailable,
+                &format!("{cause}; skipped"),
+            ));
+        }
+    }
+
+    fn add_proxy(
+        &self,
+        verdict: &mut Verdict<'_>,
+        evidence: &Evidence,
+        zone: &str,
+        proxy: &ReportedProxy,
+    ) {
+        let id = (zone, proxy.id.as_str());
+        let selects_all = self.resources.is_empty();
+        let is_selected = selects_all || verdict.selected.contains(&id);
+        let is_required = selects_all
+            || match proxy.state {
+                ProxyState::Rejected => verdict.required_in_sync.contains(&id),
+                _ => verdict.required.contains(&id),
+            };
+        if matches!(proxy.state, ProxyState::Acknowledged | ProxyState::Unknown) {
+            if is_selected && proxy.is_serving() {
+                verdict.served_by.push(format!("{zone} {}", proxy.id));
+            }
+            let errors = evidence
+                .of_proxy(zone, proxy)
+                .filter(|problem| is_required && problem.code == ProblemCode::ReportInvalid);
+            return verdict.findings.extend(errors.cloned().map(Finding::new));
+        }
+        // A change can reach other meshes through cross-mesh gateways.
+        verdict.is_waiting |= proxy.state == ProxyState::Pending && !proxy.is_unresponsive();
+        let was_stuck = evidence.of_proxy(zone, proxy).any(|problem| {
+            matches!(
+                problem.code,
+                ProblemCode::RejectedByEnvoy | ProblemCode::ProxyUnresponsive
+            ) && self.is_known(problem)
+        });
+        let got_update = matches!(proxy.state, ProxyState::Pending | ProxyState::Rejected)
+            && (is_selected || proxy.mesh().is_empty() || self.meshes.contains(proxy.mesh()))
+            && !was_stuck;
+        let mut problems = proxy_problems(zone, proxy, false);
+        if !is_required && !got_update {
+            if is_selected && proxy.r#type == ReportedProxyType::BuiltinGateway {
+                problems.retain(ReportedProblem::is_error);
+                problems
+                    .into_iter()
+                    .for_each(|problem| verdict.warn(problem));
+            }
+            if verdict.required.contains(&id) {
+                verdict.served_by.push(format!("{zone} {}", proxy.id));
+            }
+            return;
+        }
+        verdict.is_waiting |= proxy.state == ProxyState::Pending
+            || evidence.is_within(proxy.disconnected_since_unix_ms, CONNECT_WAIT_MS);
+        if !problems.iter().any(ReportedProblem::is_error) {
+            let reason = format!(
+                "is pending (sent {}, acknowledged {})",
+                proxy.sent, proxy.acknowledged
+            );
+            problems.push(ReportedProblem {
+                proxy: proxy.id.clone(),
+                ..ReportedProblem::error(ProblemCode::ProxyPending, reason).in_zone(zone)
+            });
+        }
+        verdict
+            .findings
+            .extend(problems.into_iter().map(Finding::new));
+    }
+}
+
+/// Returns whether a finding keeps a change from succeeding. A policy that has no target yet does
+/// not: it is often applied before the service that it protects.
+fn blocks(finding: &Finding) -> bool {
+    finding.problem.is_error() || finding.state == ServedState::Pending
+}
+
+/// Returns whether a finding would end if a backend or gateway started.
+fn may_recover(finding: &Finding) -> bool {
+    use ProblemCategory::{Endpoints, NoEffect, Traffic};
+    matches!(finding.problem.category(), NoEffect | Endpoints | Traffic)
+}

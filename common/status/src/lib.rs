@@ -1,0 +1,25 @@
+//! The one evaluation of whether a resource is served (decision 034). Both control planes run it.
+//! `--wait`, `torii status`, Kubernetes conditions, metrics and the console display its results.
+//!
+//! - [`Evidence`] is what zones and proxies have reported, indexed by resource.
+//! - [`ResourceScope`] says which proxies and problems concern a resource.
+//! - [`StatusTracker`] keeps the state of every resource, and evaluates only those that a change
+//!   affects.
+//! - [`Change`] applies the same evaluation to the resources of one write.
+//!
+//! Pure: no I/O, clock or randomness.
+
+mod change;
+mod conditions;
+mod evaluate;
+mod evidence;
+mod scope;
+mod tracker;
+
+pub use change::{Change, WriteKind};
+pub use evidence::Evidence;
+pub use scope::ResourceScope;
+pub use tracker::{ResourceStatuses, StatusTracker};
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,502 @@
+//! Determines which proxies and problems concern a resource.
+
+use std::sync::Arc;
+
+use prost::Message;
+use serde::Deserialize;
+
+use torii_proto::kuma::mesh::v1alpha1::Selector;
+use torii_resource::gateway_api::{self, GATEWAY_TAG, NamespacedName, ParentRef, SourceMeta};
+use torii_resource::kinds::{
+    Dataplane, Mesh, MeshGateway, MeshGatewayRoute, MeshHTTPRoute, MeshTCPRoute, Secret,
+};
+use torii_resource::meta::label;
+use torii_resource::policy::{AnyPolicy, AttachmentPoint};
+use torii_resource::tags::{SERVICE, Tags, match_rank};
+use torii_resource::targetref::{TargetKind, TargetRef};
+use torii_resource::{JsonKind as _, Kind as _, Resource, ResourceKey, name, registry};
+
+use torii_api_types::gateway_api::ApiObjectId;
+use torii_api_types::status::{
+    ControlPlaneRole, ProblemCode, ProxyState, ReportedListener, ReportedProblem, ReportedProxy,
+    ReportedProxyType, original_key,
+};
+
+/// A version of a resource, and the proxies that it configures.
+#[derive(Clone, Debug)]
+pub struct ResourceScope {
+    pub(crate) key: ResourceKey,
+    /// The key under which problems name it.
+    pub(crate) reported_key: ResourceKey,
+    /// The revision that last changed it.
+    pub(crate) revision: u64,
+    /// Whether it was written in a zone.
+    pub(crate) is_local: bool,
+    /// The only zone to which it applies, if there is one.
+    pub(crate) zone: Option<String>,
+    /// Set for an object of Gateway API.
+    pub(crate) object: Option<ApiObjectId>,
+    rule: SelectionRule,
+}
+
+#[derive(Clone, Debug)]
+enum SelectionRule {
+    Gateway(Vec<Selector>),
+    Route(Vec<Selector>),
+    /// A MeshHTTPRoute or MeshTCPRoute, with its reference to a MeshGateway.
+    GatewayRoute(Box<TargetRef>),
+    Secret,
+    Policy(Arc<dyn AnyPolicy>),
+    /// A targetRef policy that restricts access, with the tags that its sidecars have. Labels are
+    /// not reported, so any sidecar with these tags counts.
+    Security(Tags),
+    /// A Gateway, ListenerSet or route of Gateway API, with its Gateways as `NAMESPACE/NAME`.
+    GatewayApi(Vec<String>),
+    /// Another object of Gateway API, which any Gateway may use.
+    GatewayApiReference,
+    /// A targetRef policy, with the name of its MeshGateway.
+    MeshGatewayPolicy(String),
+    /// A targetRef policy that names a Gateway, as `NAMESPACE/NAME`, or a route of any Gateway.
+    GatewayPolicy(Option<String>),
+    /// All proxies of the mesh.
+    Mesh,
+    /// The resource does not say which proxies use it.
+    Unknown,
+}
+
+/// The field that MeshGateways and routes have in common. Decoding only this one keeps a status
+/// with thousands of routes fast.
+#[derive(Message)]
+struct Selectors {
+    #[prost(message, repeated, tag = "1")]
+    selectors: Vec<Selector>,
+}
+
+/// Returns the top-level reference of a route that is in effect, if it is to a MeshGateway.
+fn gateway_target(route: &Resource) -> Option<TargetRef> {
+    #[derive(Deserialize)]
+    #[serde(rename_all = "camelCase")]
+    struct Top {
+        target_ref: TargetRef,
+    }
+    let target = serde_json::from_slice::<Top>(&route.spec).ok()?.target_ref;
+    let is_shadow = route.label(label::EFFECT) == Some("shadow");
+    (target.kind == TargetKind::MeshGateway && !is_shadow).then_some(target)
+}
+
+/// Returns the tags that the top-level reference of a policy requires, if the policy is in effect.
+fn selected_tags(resource: &Resource) -> Option<Tags> {
+    let kind = registry::by_name(resource.key.kind.as_str())?;
+    let policy = kind.decode_target_ref_policy(resource)?;
+    let mut tags = policy.target.tags.clone();
+    if let TargetKind::MeshService | TargetKind::MeshServiceSubset = policy.target.kind {
+        tags.insert(SERVICE.to_owned(), policy.target.name.clone());
+    }
+    (!policy.is_shadow()).then_some(tags)
+}
+
+/// Returns the rule of a policy that names a gateway or a route of Gateway API, if it is in effect.
+fn gateway_policy(resource: &Resource) -> Option<SelectionRule> {
+    let kind = registry::by_name(resource.key.kind.as_str())?;
+    let policy = kind.decode_target_ref_policy(resource)?;
+    let target = &policy.target;
+    if target.kind == TargetKind::MeshGateway && !target.name.is_empty() && !policy.is_shadow() {
+        return Some(SelectionRule::MeshGatewayPolicy(target.name.clone()));
+    }
+    let gateway = (target.kind == TargetKind::Gateway).then(|| target.object_name().to_string());
+    let is_named = gateway.is_some() || target.kind.is_api_route();
+    (is_named && !policy.is_shadow()).then_some(SelectionRule::GatewayPolicy(gateway))
+}
+
+/// Returns the rule of a Gateway API object. Only the status of a route has the Gateways of its
+/// ListenerSets.
+fn api_rule(resource: &Resource, id: &ApiObjectId) -> SelectionRule {
+    #[derive(Deserialize)]
+    #[serde(rename_all = "camelCase")]
+    struct Parents {
+        #[serde(default)]
+        parent_refs: Vec<ParentRef>,
+        parent_ref: Option<ParentRef>,
+    }
+    if &*id.kind == "Gateway" {
+        return SelectionRule::GatewayApi(vec![id.name.to_string()]);
+    }
+    if !id.is_route() && &*id.kind != "ListenerSet" {
+        return SelectionRule::GatewayApiReference;
+    }
+    let gateways = serde_json::from_slice::<Parents>(&resource.spec)
+        .into_iter()
+        .flat_map(|spec| spec.parent_refs.into_iter().chain(spec.parent_ref))
+        .filter_map(|parent| match parent.target(&id.name.namespace)? {
+            ("Gateway", gateway) => Some(gateway.to_string()),
+            _ => None,
+        });
+    SelectionRule::GatewayApi(gateways.collect())
+}
+
+/// Returns the key that a zone's resource has in that zone. Its copy on the global control plane has
+/// a hashed name.
+fn key_in_zone(resource: &Resource) -> ResourceKey {
+    let name = match (
+        resource.label(label::DISPLAY_NAME),
+        resource.label(label::NAMESPACE),
+    ) {
+        (Some(name), Some(namespace)) => format!("{name}.{namespace}"),
+        _ => resource.display_name().to_owned(),
+    };
+    ResourceKey {
+        name,
+        ..resource.key.clone()
+    }
+}
+
+/// Returns the Gateway of Gateway API that a proxy serves, as `NAMESPACE/NAME`.
+pub(crate) fn api_gateway(proxy: &ReportedProxy) -> Option<&String> {
+    proxy.gateway.as_ref()?;
+    proxy.tags.iter().find_map(|tags| tags.get(GATEWAY_TAG))
+}
+
+impl ResourceScope {
+    /// The kinds whose resources can be routes of a builtin gateway.
+    const ROUTE_KINDS: [&str; 3] = [
+        MeshGatewayRoute::DESCRIPTOR.name,
+        MeshHTTPRoute::DESCRIPTOR.name,
+        MeshTCPRoute::DESCRIPTOR.name,
+    ];
+
+    /// Creates the scope of a resource that a control plane of this `role` stores.
+    pub fn new(resource: &Resource, role: ControlPlaneRole) -> Self {
+        let key = &resource.key;
+        let is_global = role == ControlPlaneRole::Global;
+        let object = gateway_api::is_kind(key.kind.as_str()).then(|| {
+            let mut id = ApiObjectId::of(&SourceMeta::of(resource));
+            id.global |= is_global;
+            id
+        });
+        let selectors = || {
+            let decoded = Selectors::decode(&*resource.spec);
+            decoded.map(|spec| spec.selectors).unwrap_or_default()
+        };
+        let kuma_rule = || match key.kind.as_str() {
+            kind if kind == MeshGateway::DESCRIPTOR.name => SelectionRule::Gateway(selectors()),
+            kind if kind == MeshGatewayRoute::DESCRIPTOR.name => SelectionRule::Route(selectors()),
+            kind if Self::ROUTE_KINDS.contains(&kind) => gateway_target(resource)
+                .map_or(SelectionRule::Unknown, |target| {
+                    SelectionRule::GatewayRoute(Box::new(target))
+                }),
+            kind if kind == Secret::DESCRIPTOR.name => SelectionRule::Secret,
+            "MeshTrafficPermission" | "MeshTLS" | "MeshPassthrough" => {
+                selected_tags(resource).map_or(SelectionRule::Unknown, SelectionRule::Security)
+            }
+            kind if kind == Mesh::DESCRIPTOR.name => SelectionRule::Mesh,
+            kind => registry::by_name(kind)
+                .and_then(|kind| kind.policy?.decode(resource).ok())
+                .map(SelectionRule::Policy)
+                .or_else(|| gateway_policy(resource))
+                .unwrap_or(SelectionRule::Unknown),
+        };
+        let is_local = object.as_ref().map_or_else(
+            || resource.label(label::ORIGIN) == Some("zone"),
+            |id| !id.global,
+        );
+        let zone = resource
+            .label(label::ZONE)
+            .filter(|_| is_local && is_global);
+        Self {
+            key: key.clone(),
+            reported_key: if zone.is_some() {
+                key_in_zone(resource)
+            } else {
+                original_key(key)
+            },
+            revision: resource.modified.revision.0,
+            is_local,
+            zone: zone.map(ToOwned::to_owned),
+            rule: object
+                .as_ref()
+                .map_or_else(kuma_rule, |id| api_rule(resource, id)),
+            object,
+        }
+    }
+
+    /// Creates the scope of a Gateway that only `zone` stores.
+    pub(crate) fn of_local_gateway(zone: &str, name: &NamespacedName) -> Self {
+        let id = ApiObjectId {
+            kind: "Gateway".into(),
+            name: name.clone(),
+            global: false,
+        };
+        Self {
+            key: id.key(),
+            reported_key: id.key(),
+            revision: 0,
+            is_local: true,
+            zone: Some(zone.to_owned()),
+            object: Some(id),
+            rule: SelectionRule::GatewayApi(vec![name.to_string()]),
+        }
+    }
+
+    /// Returns the scope of a Gateway API route on these Gateways.
+    pub(crate) fn on_gateways(&self, gateways: Vec<String>) -> Self {
+        Self {
+            rule: SelectionRule::GatewayApi(gateways),
+            ..self.clone()
+        }
+    }
+
+    /// Returns the resource's mesh, the name of a Mesh, or an empty string.
+    pub(crate) fn mesh(&self) -> &str {
+        match self.rule {
+            SelectionRule::Mesh => &self.key.name,
+            _ => &self.key.mesh,
+        }
+    }
+
+    /// Returns whether the resource is a gateway or a route, which some proxy must serve.
+    pub(crate) fn needs_gateway(&self) -> bool {
+        self.is_route()
+            || matches!(
+                self.rule,
+                SelectionRule::Gateway(_) | SelectionRule::GatewayApi(_)
+            )
+    }
+
+    /// Returns whether the resource is a MeshGateway or a Gateway.
+    pub(crate) fn is_gateway(&self) -> bool {
+        [MeshGateway::DESCRIPTOR.name, "Gateway"].contains(&self.key.kind.as_str())
+    }
+
+    /// Returns whether the resource is a route of Gateway API.
+    pub(crate) fn is_api_route(&self) -> bool {
+        self.object.as_ref().is_some_and(ApiObjectId::is_route)
+    }
+
+    /// Returns whether the resource is a route for builtin gateways, in any API.
+    pub(crate) fn is_route(&self) -> bool {
+        self.is_api_route()
+            || matches!(
+                self.rule,
+                SelectionRule::Route(_) | SelectionRule::GatewayRoute(_)
+            )
+    }
+
+    /// Returns whether the resource is a policy, whose effect the zones count.
+    pub(crate) fn is_policy(&self) -> bool {
+        let kind = registry::by_name(self.key.kind.as_str());
+        !self.needs_gateway()
+            && kind.is_some_and(|kind| kind.is_target_ref_policy() || kind.policy.is_some())
+    }
+
+    /// Returns whether [`Self::selects`] only says that the resource might configure `proxy`.
+    pub(crate) fn is_uncertain(&self, proxy: &ReportedProxy) -> bool {
+        match self.rule {
+            SelectionRule::Security(_) => proxy.r#type == ReportedProxyType::BuiltinGateway,
+            SelectionRule::Unknown => {
+                self.key.kind.as_str() != Dataplane::DESCRIPTOR.name
+                    || proxy.key() != self.reported_key
+            }
+            _ => false,
+        }
+    }
+
+    /// Returns whether the resource can apply to `zone`.
+    pub(crate) fn applies_to(&self, zone: &str) -> bool {
+        self.zone.as_ref().is_none_or(|own| own == zone)
+    }
+
+    /// Returns whether the resource configures a proxy of `zone`. The answer errs toward `true` for
+    /// a proxy that has no problem, because a zone reports less about it.
+    pub(crate) fn selects(&self, zone: &str, proxy: &ReportedProxy) -> bool {
+        let is_in_mesh = proxy.mesh() == self.mesh() || self.object.is_some();
+        if !is_in_mesh || !self.applies_to(zone) {
+            return false;
+        }
+        match &self.rule {
+            SelectionRule::Gateway(selectors) => proxy.gateway.as_ref().is_some_and(|gateway| {
+                // A zone's resource has another name on the global control plane.
+                gateway.name == self.key.name
+                    || self.zone.is_some() && proxy.tags.iter().any(|tags| matches(selectors, tags))
+            }),
+            SelectionRule::Route(_) | SelectionRule::GatewayRoute(_) | SelectionRule::Secret => {
+                self.listeners(proxy).next().is_some()
+            }
+            SelectionRule::Policy(policy) if proxy.r#type == ReportedProxyType::BuiltinGateway => {
+                let listeners = proxy.gateway.iter().flat_map(|gateway| &gateway.listeners);
+                let mut tags = listeners.map(|listener| &listener.tags).chain(&proxy.tags);
+                tags.any(|tags| policy.selects(tags).is_some())
+            }
+            SelectionRule::Policy(policy)
+                if policy.attachment_points() == [AttachmentPoint::Gateway] =>
+            {
+                false
+            }
+            SelectionRule::Policy(policy) => {
+                proxy.tags.is_empty()
+                    || proxy
+                        .tags
+                        .iter()
+                        .any(|tags| policy.configures_sidecar(tags))
+            }
+            SelectionRule::Security(selector)
+                if proxy.r#type != ReportedProxyType::BuiltinGateway =>
+            {
+                let mut tags = proxy.tags.iter();
+                proxy.tags.is_empty() || tags.any(|tags| match_rank(selector, tags).is_some())
+            }
+            SelectionRule::GatewayApi(gateways) => {
+                api_gateway(proxy).is_some_and(|served| gateways.contains(served))
+            }
+            SelectionRule::GatewayApiReference => {
+                api_gateway(proxy).is_some() && proxy.state != ProxyState::Disconnected
+            }
+            SelectionRule::MeshGatewayPolicy(target) => proxy
+                .gateway
+                .as_ref()
+                .is_some_and(|gateway| name::is_stored_name(&gateway.name, target)),
+            SelectionRule::GatewayPolicy(gateway) => {
+                let mut served = proxy.tags.iter().filter_map(|tags| tags.get(GATEWAY_TAG));
+                served.any(|served| match gateway {
+                    Some(gateway) => gateway == served,
+                    None => proxy.state != ProxyState::Disconnected,
+                })
+            }
+            SelectionRule::Mesh => true,
+            SelectionRule::Security(_) | SelectionRule::Unknown => {
+                proxy.state != ProxyState::Disconnected || !self.is_uncertain(proxy)
+            }
+        }
+    }
+
+    /// Returns whether `proxy` had the resource before it was deleted.
+    pub(crate) fn selected(&self, zone: &str, proxy: &ReportedProxy) -> bool {
+        let mut tags = proxy.tags.iter();
+        match &self.rule {
+            SelectionRule::Gateway(selectors) => {
+                proxy.mesh() == self.mesh() && tags.any(|tags| matches(selectors, tags))
+            }
+            SelectionRule::GatewayApi(gateways) => tags.any(|tags| {
+                tags.get(GATEWAY_TAG)
+                    .is_some_and(|tag| gateways.contains(tag))
+            }),
+            _ => self.selects(zone, proxy),
+        }
+    }
+
+    /// Returns whether a problem that names the resource means this one, and not another with the
+    /// same name.
+    pub(crate) fn owns(&self, problem: &ReportedProblem) -> bool {
+        let has_namesake =
+            gateway_api::KINDS.contains(&self.key.kind.as_str()) && problem.is_about(&self.key);
+        (problem.zone.is_empty() || self.applies_to(&problem.zone))
+            && (!has_namesake || problem.local == self.is_local)
+    }
+
+    /// Returns whether a problem is in something that the resource depends on: its listeners, their
+    /// certificates, the Dataplanes of its gateways, or the mesh's CA. `proxies` are those that it
+    /// selects in the problem's zone.
+    pub(crate) fn depends_on<'a>(
+        &self,
+        problem: &ReportedProblem,
+        mut proxies: impl Iterator<Item = &'a ReportedProxy>,
+    ) -> bool {
+        let Some(ResourceKey { kind, name, .. }) = &problem.resource else {
+            return false;
+        };
+        let kind = kind.as_str();
+        if kind == Mesh::DESCRIPTOR.name {
+            let is_mtls = matches!(
+                problem.code,
+                ProblemCode::CaUnavailable | ProblemCode::InvalidMtls
+            );
+            return name == self.mesh() && (problem.field.is_empty() || is_mtls);
+        }
+        proxies.any(|proxy| {
+            let mut listeners = self.listeners(proxy);
+            if proxy.mesh() != problem.mesh() {
+                false
+            } else if kind == Secret::DESCRIPTOR.name {
+                // The problems of a Secret's listeners do not include their other Secrets.
+                self.needs_gateway()
+                    && listeners.any(|(_, listener)| listener.secrets.contains(name))
+            } else if kind == MeshGateway::DESCRIPTOR.name {
+                let index = problem.listener.map(|index| index as usize);
+                proxy
+                    .gateway
+                    .as_ref()
+                    .is_some_and(|gateway| gateway.name == *name)
+                    && listeners.any(|(own, _)| index.is_none_or(|index| index == own))
+            } else {
+                self.needs_gateway()
+                    && problem.code != ProblemCode::DuplicateProxyName
+                    && problem.is_about(&proxy.key())
+            }
+        })
+    }
+
+    /// Returns the error of a gateway or route that no proxy serves, although it selects `selected`.
+    pub(crate) fn unserved(&self, selected: usize) -> ReportedProblem {
+        let reason = match &self.rule {
+            SelectionRule::GatewayApi(_) => "no proxy of a connected zone serves it",
+            _ if selected > 0 => {
+                "no gateway serves it: select a listener that has the route's protocol and hostnames"
+            }
+            SelectionRule::Gateway(_) => {
+                "no gateway serves it: start a builtin gateway with matching tags, or correct the selectors"
+            }
+            SelectionRule::GatewayRoute(_) => {
+                "no gateway serves it: start a gateway for this MeshGateway, or correct the name or tags"
+            }
+            _ => {
+                "no gateway serves it: start a gateway with a listener that has matching tags, or correct the selectors"
+            }
+        };
+        let code = match selected {
+            0 => ProblemCode::NoProxies,
+            _ => ProblemCode::NoMatchingListener,
+        };
+        let field = match self.rule {
+            SelectionRule::GatewayApi(_) => "",
+            SelectionRule::GatewayRoute(_) => "spec.targetRef",
+            _ => "selectors",
+        };
+        ReportedProblem {
+            field: field.to_owned(),
+            ..ReportedProblem::error(code, reason).about(&self.key)
+        }
+    }
+
+    /// Returns the proxy's listeners that use the resource, each with its index.
+    fn listeners<'a>(
+        &self,
+        proxy: &'a ReportedProxy,
+    ) -> impl Iterator<Item = (usize, &'a ReportedListener)> {
+        let listeners = proxy.gateway.iter().flat_map(|gateway| &gateway.listeners);
+        listeners
+            .enumerate()
+            .filter(move |(_, listener)| match &self.rule {
+                SelectionRule::Gateway(_) => true,
+                SelectionRule::Route(selectors) => matches(selectors, &listener.tags),
+                SelectionRule::GatewayRoute(target) => {
+                    let mut gateway = proxy.gateway.iter();
+                    gateway.any(|gateway| name::is_stored_name(&gateway.name, &target.name))
+                        && match_rank(&target.tags, &listener.tags).is_some()
+                }
+                SelectionRule::Secret => listener.secrets.contains(&self.key.name),
+                SelectionRule::Policy(_)
+                | SelectionRule::Security(_)
+                | SelectionRule::GatewayApi(_)
+                | SelectionRule::GatewayApiReference
+                | SelectionRule::MeshGatewayPolicy(_)
+                | SelectionRule::GatewayPolicy(_)
+                | SelectionRule::Mesh
+                | SelectionRule::Unknown => false,
+            })
+    }
+}
+
+fn matches(selectors: &[Selector], tags: &Tags) -> bool {
+    selectors
+        .iter()
+        .any(|selector| match_rank(&selector.r#match, tags).is_some())
+}
