@@ -89,6 +89,7 @@ impl BatchArgs {
     ) -> Result<BatchResponse, Failure> {
         let options = ApplyOptions {
             dry_run,
+            skip_references: false,
             owner: self.owner.clone(),
             prune: self.prune,
             take_over: self.take_over,

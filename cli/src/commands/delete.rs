@@ -51,7 +51,7 @@ pub(crate) struct Delete {
     #[arg(short = 'A', long, requires = "selector", conflicts_with = "name")]
     all_meshes: bool,
 
-    /// With --selector, list the resources without deleting them
+    /// With --selector, list the resources and warn about references to them, without deleting them
     #[arg(long, requires = "selector", conflicts_with_all = ["wait", "name", "files"])]
     dry_run: bool,
 
@@ -91,6 +91,9 @@ impl Delete {
             (self.keys(terminal)?, connect(&self.connection, terminal)?)
         };
         if self.dry_run {
+            for warning in client.preview_delete(&keys).await? {
+                error::warn(&warning, terminal);
+            }
             for key in &keys {
                 print(&format!("{key} would be deleted"))?;
             }

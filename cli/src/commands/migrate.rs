@@ -305,6 +305,8 @@ async fn dry_run(client: &RestClient, plan: &mut ImportPlan<'_>) -> Result<Batch
     while let Some(batch) = plan.batch() {
         let options = ApplyOptions {
             dry_run: true,
+            // The proxies move after their configuration.
+            skip_references: true,
             ..ApplyOptions::default()
         };
         let error = match client

@@ -2,8 +2,8 @@
 //! planes fill them in and the CLI reads them.
 
 mod code;
-mod policy_effect;
 mod collect;
+mod policy_effect;
 mod problem;
 mod propagation;
 mod raft;
@@ -24,8 +24,8 @@ use torii_resource::ResourceKey;
 use crate::{is_default, known_or_default};
 
 pub use code::ProblemCode;
-pub use policy_effect::{PolicyEffect, policy_effects};
 pub use collect::proxy_problems;
+pub use policy_effect::{PolicyEffect, policy_effects};
 pub use problem::{ProblemCategory, ReportedProblem, Severity, original_key, wire_name};
 pub use propagation::{PropagationStatus, WaitRequest};
 pub use raft::{NodeDisk, RaftTiming};

@@ -15,10 +15,10 @@ use torii_api_types::proxy_config::ProxyConfig;
 use torii_api_types::resources::{ResourceList, WriteResponse};
 use torii_api_types::status::{SecretPlacement, Status};
 use torii_resource::Outcome;
-use torii_resource::Scope;
 use torii_resource::http_path::encode_segment;
 use torii_resource::kind::Descriptor;
 use torii_resource::labels::{LabelSelector, OwnerName};
+use torii_resource::{ResourceKey, Scope};
 
 use super::rest::RestResponse;
 use super::{ClientError, HttpRequest, RestClient};
@@ -31,6 +31,8 @@ const PAGE_SIZE: usize = 1_000;
 pub struct ApplyOptions {
     /// Returns each resource before and after, and writes nothing.
     pub dry_run: bool,
+    /// Omits the warnings of a dry run about references that match nothing.
+    pub skip_references: bool,
     /// Owner of the resources.
     pub owner: Option<OwnerName>,
     /// Deletes the owner's other resources.
@@ -43,6 +45,7 @@ impl ApplyOptions {
     fn path(&self) -> String {
         let flags = [
             ("dryRun", self.dry_run),
+            ("skipReferences", self.skip_references),
             ("prune", self.prune),
             ("takeOver", self.take_over),
         ];
@@ -157,6 +160,16 @@ impl RestClient {
         };
         let request = HttpRequest::new(Method::PUT, "/torii/resources");
         self.call(request.json(&list)?).await
+    }
+
+    /// Returns warnings about the references that deleting these resources would break.
+    ///
+    /// # Errors
+    /// Fails if the caller may not read a resource or the request fails.
+    pub async fn preview_delete(&self, keys: &[ResourceKey]) -> Result<Vec<String>, ClientError> {
+        let request = HttpRequest::idempotent_post("/torii/delete-preview");
+        let response: WriteResponse = self.call(request.json(&keys)?).await?;
+        Ok(response.warnings)
     }
 
     /// Returns the changes in `revisions`, with each resource before and after. `revisions` is a

@@ -35,7 +35,8 @@ impl RestClient {
                 encode_segment(&key.name)
             )
         });
-        self.call(HttpRequest::get(format!("/torii/status/resources{query}"))).await
+        self.call(HttpRequest::get(format!("/torii/status/resources{query}")))
+            .await
     }
 
     /// Passes the states of all resources of `kinds` to `on_event`, and then each change.

@@ -7,6 +7,7 @@
 
 mod hostnames;
 mod policies;
+pub mod references;
 mod related;
 #[cfg(test)]
 mod tests;

@@ -100,6 +100,8 @@ def make_valid(case):
         case "applyResources":
             case.query = {"dryRun": "true"}
             body = copy_of("meshtraces", "batch")
+        case "previewDelete":
+            body = [{"kind": "Mesh", "mesh": "", "name": "default"}]
         case "listChanges":
             case.path_parameters = {"revisions": f"1..{write('changed')}"}
         case "undoChanges":

@@ -66,6 +66,7 @@ pub(crate) async fn execute(
     mut batch: ParsedBatch,
 ) -> Result<Response, Problem> {
     let is_dry_run = parse_flag(request, "dryRun")?;
+    let skips_references = parse_flag(request, "skipReferences")?;
     let before = request.api.store.view();
     batch
         .warnings
@@ -94,6 +95,14 @@ pub(crate) async fn execute(
             let outcomes = results.iter().map(|result| (&result.key, result.outcome));
             batch.add_outcomes(request, &before, outcomes);
             batch.add_gateway_warnings(request).await;
+            if !skips_references && batch.violations.is_empty() {
+                let changes = results
+                    .iter()
+                    .map(|result| (result.key.clone(), result.after.clone()))
+                    .collect();
+                let warnings = gateway_warnings::for_references(request, changes).await;
+                batch.warnings.extend(warnings);
+            }
         }
         results.map(|results| dry_run_response(request, &batch, results))
     } else {
@@ -428,7 +437,7 @@ impl ParsedBatch {
 
 /// Truncates `list` so that the response cannot grow much larger than the request. Appends
 /// `summary(omitted)` if anything was dropped.
-fn truncate_list<T>(list: &mut Vec<T>, summary: impl FnOnce(usize) -> T) {
+pub(super) fn truncate_list<T>(list: &mut Vec<T>, summary: impl FnOnce(usize) -> T) {
     let omitted = list.len().saturating_sub(MAX_LISTED);
     if omitted > 0 {
         list.truncate(MAX_LISTED);

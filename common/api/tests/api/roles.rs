@@ -5,6 +5,7 @@ mod granting;
 mod kong_mesh;
 mod prune;
 mod reads;
+mod references;
 mod writes;
 
 use axum::body::Body;

@@ -338,7 +338,7 @@ fn render_feedback(feedback: &Feedback) -> Markup {
                     (callout(Tone::Neutral, "Nothing to apply", &html! { p { "The text is the same as the stored resource." } }))
                 } @else {
                     @for change in &batch.documents { (code::change(change)) }
-                    div.buttons { button.primary name="action" value="apply" { "Apply" } span.muted { "The change is valid. Nothing is stored until you apply it." } }
+                    div.buttons { button.primary name="action" value="apply" { "Apply" } span.muted { "The change is valid" @if !batch.warnings.is_empty() { ", but has warnings" } ". Nothing is stored until you apply it." } }
                 }
             },
         }

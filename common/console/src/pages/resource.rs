@@ -1,13 +1,13 @@
 //! One resource: its YAML, what it affects, what refers to it, and its deletion.
 
 use axum::Form;
-use axum::http::header::IF_MATCH;
+use axum::http::header::{CONTENT_TYPE, IF_MATCH};
 use axum::http::{HeaderMap, Request};
 use axum::response::Redirect;
 use maud::{Markup, html};
 use serde::Deserialize;
-use serde_json::Value;
-use torii_api_types::resources::ResourceList;
+use serde_json::{Value, json};
+use torii_api_types::resources::{ResourceList, WriteResponse};
 use torii_api_types::status::{ResourceScope, Status};
 use torii_auth::AccessVerb;
 use torii_resource::format::{ReadOptions, from_text};
@@ -234,7 +234,18 @@ pub(super) async fn confirm_delete(request: PageRequest) -> PageResult {
         .check_access(AccessVerb::Delete, &address)
         .await?
         .allowed;
+    let mesh = match address.kind.scope {
+        Scope::Mesh => address.mesh.as_str(),
+        Scope::Global => "",
+    };
+    let keys = json!([{ "kind": address.kind.name, "mesh": mesh, "name": address.name }]);
+    let post = Request::post("/torii/delete-preview").header(CONTENT_TYPE, "application/json");
+    let (_, preview) = request
+        .rest
+        .call::<WriteResponse>(post, keys.to_string())
+        .await?;
     let body = html! {
+        @for warning in &preview.warnings { (callout(Tone::Warn, "Warning", &html! { p { (warning) } })) }
         @if address.kind.name == "Mesh" {
             (callout(Tone::Warn, "This also deletes the resources of the mesh", &html! {}))
         }

@@ -358,6 +358,12 @@ pub(crate) const ROUTES: &[(ServedBy, Method, &str, Action)] = &[
     ),
     (
         ServedBy::Both,
+        Method::POST,
+        "/torii/delete-preview",
+        Action::ReadResource(Access::Open),
+    ),
+    (
+        ServedBy::Both,
         Method::GET,
         "/torii/watch",
         Action::ReadResource(Access::Open),

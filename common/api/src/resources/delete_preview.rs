@@ -1,0 +1,40 @@
+//! `POST /torii/delete-preview`: the dry run of deleting resources.
+
+use axum::response::Response;
+use http::StatusCode;
+use torii_api_types::resources::WriteResponse;
+use torii_resource::ResourceKey;
+
+use crate::authn::authz;
+use crate::authn::request::AuthenticatedRequest;
+use crate::resources::{decode, gateway_warnings};
+use crate::server::http_errors::{self, RequestRejection};
+use crate::server::{json, problem::Problem};
+
+/// Warns about the references that deleting these resources together would break.
+///
+/// Nothing is written. The caller must be allowed to read the resources, which need not exist.
+#[utoipa::path(
+    post, path = "/torii/delete-preview", operation_id = "previewDelete", tag = "Changes",
+    request_body = Vec<ResourceKey>,
+    responses(
+        (status = 200, description = "The warnings.", body = WriteResponse),
+        (status = 415),
+    ),
+)]
+pub(crate) async fn preview(request: AuthenticatedRequest) -> Result<Response, RequestRejection> {
+    http_errors::require_json(&request.headers)?;
+    let keys = decode::parse_on_blocking_pool(&request.body, |body| {
+        serde_json::from_slice::<Vec<ResourceKey>>(body)
+            .map_err(|error| Problem::bad_request(format!("invalid list of resources: {error}")))
+    })
+    .await?;
+    let (view, permissions) = (request.api.store.view(), request.permissions());
+    for key in &keys {
+        authz::check_get(&permissions, key, view.get(key).map(|stored| &**stored))?;
+    }
+    let stored = keys.into_iter().filter(|key| view.get(key).is_some());
+    let changes = stored.map(|key| (key, None)).collect();
+    let warnings = gateway_warnings::for_references(&request, changes).await;
+    Ok(json::response(StatusCode::OK, &WriteResponse { warnings }))
+}

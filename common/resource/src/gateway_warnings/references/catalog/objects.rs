@@ -1,0 +1,123 @@
+//! Looks up the objects of Gateway API, of which a control plane may store only some.
+
+use std::collections::BTreeMap;
+
+use serde::Deserialize as _;
+
+use super::{Catalog, Entry, UNLESS_IN_ZONES, certain, whole};
+use crate::ResourceKey;
+use crate::gateway_api::{self, NamespacedName, ReferenceGrant, SourceMeta};
+use crate::gateway_warnings::references::{Absence, ObjectReference, Unmatched};
+
+const UNLESS_IN_KUBERNETES: &str = "unless Kubernetes has it, ";
+
+impl<'a> Catalog<'a> {
+    /// Returns the object that a reference finds. The zone's own object wins.
+    pub(super) fn object(&self, reference: &ObjectReference) -> Option<&Entry<'a>> {
+        let named = self.named(&reference.kind, &reference.name.resource_name());
+        let visible = named.iter().filter(|entry| {
+            reference
+                .is_global
+                .is_none_or(|wanted| wanted == self.is_global(entry.resource))
+        });
+        visible.min_by_key(|entry| self.is_global(entry.resource))
+    }
+
+    pub(super) fn check_object(&self, reference: &ObjectReference) -> Option<Unmatched> {
+        let (kind, name) = (reference.kind.as_str(), &reference.name);
+        let searched = vec![ResourceKey::new(kind, "", &name.resource_name())];
+        let title = match kind {
+            "BackendService" => "Service",
+            "TLSSecret" => "Secret",
+            "CABundle" => "ConfigMap",
+            kind => kind,
+        };
+        if let Some(entry) = self.object(reference) {
+            let missing = self.missing_section(entry, reference)?;
+            return Some(certain(
+                format!("{title} {name} has no {missing}"),
+                searched,
+            ));
+        }
+        let may_be_in_zones = self.zone().is_none() && reference.is_global != Some(true);
+        let (absence, unless) = match kind {
+            "BackendService" | "TLSSecret" | "CABundle" if self.input.is_kubernetes => {
+                (Absence::Unknown, UNLESS_IN_KUBERNETES)
+            }
+            "TLSSecret" | "CABundle" if may_be_in_zones => (Absence::Likely, UNLESS_IN_ZONES),
+            _ if may_be_in_zones => (Absence::Unknown, UNLESS_IN_ZONES),
+            _ if self.input.is_kubernetes => {
+                (Absence::Likely, "unless another controller serves it, ")
+            }
+            _ => (Absence::Certain, ""),
+        };
+        let fix = if absence == Absence::Unknown {
+            "keep it, or correct the reference".to_owned()
+        } else {
+            let stored = self.entries.get(kind).into_iter().flat_map(BTreeMap::keys);
+            let siblings =
+                stored.filter_map(|other| other.strip_suffix(&*name.namespace)?.strip_suffix('.'));
+            self.fix(&name.name, siblings)
+        };
+        Some(Unmatched {
+            reason: format!("{unless}{title} {name} is not found: {fix}"),
+            absence,
+            searched,
+        })
+    }
+
+    /// Describes the listener, rule or port that `object` lacks, and the fix.
+    fn missing_section(&self, object: &Entry<'_>, reference: &ObjectReference) -> Option<String> {
+        let (name, port) = (reference.section.as_deref(), reference.port);
+        let (noun, all) = object.sections();
+        let mut named = all
+            .iter()
+            .filter(|one| name.is_none_or(|name| one["name"] == name))
+            .peekable();
+        if let Some(name) = name
+            && named.peek().is_none()
+        {
+            let fix = self.fix(name, all.iter().filter_map(|one| one["name"].as_str()));
+            return Some(format!("{noun} {name:?}: {fix}"));
+        }
+        let port = port?;
+        let within = name
+            .map(|name| format!(" in {noun} {name:?}"))
+            .unwrap_or_default();
+        named
+            .all(|one| one["port"] != port)
+            .then(|| format!("port {port}{within}: add it, or correct the reference"))
+    }
+
+    pub(super) fn check_grant(
+        &self,
+        from: &SourceMeta,
+        group: &str,
+        kind: &str,
+        to: &NamespacedName,
+    ) -> Option<Unmatched> {
+        let namespace = &*to.namespace;
+        let is_granted = self.all("ReferenceGrant", "").into_iter().any(|grant| {
+            let name = gateway_api::original_name("ReferenceGrant", &grant.resource.key.name);
+            name.rsplit('.').next() == Some(namespace)
+                && (from.is_global || !self.is_global(grant.resource))
+                && ReferenceGrant::deserialize(grant.json())
+                    .is_ok_and(|spec| spec.allows(from, group, kind, &to.name))
+        });
+        // `torii-kube` forwards the grants of a namespace together with the namespace.
+        let (absence, unless) = if self.input.is_kubernetes
+            && self.named("KubernetesNamespace", namespace).is_empty()
+        {
+            (Absence::Unknown, UNLESS_IN_KUBERNETES)
+        } else if self.zone().is_none() {
+            (Absence::Likely, UNLESS_IN_ZONES)
+        } else {
+            (Absence::Certain, "")
+        };
+        (!is_granted).then(|| Unmatched {
+            reason: format!("{unless}no ReferenceGrant allows the reference to {kind} {to}: create one in namespace {namespace}"),
+            absence,
+            searched: whole(&["ReferenceGrant"], ""),
+        })
+    }
+}
