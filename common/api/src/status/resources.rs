@@ -1,5 +1,6 @@
 //! The endpoints that list and stream the states of resources, and the conditions of Gateway API.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use axum::response::{IntoResponse as _, Response};
@@ -11,7 +12,6 @@ use torii_resource::ResourceKey;
 use torii_resource::gateway_api::{NamespacedName, original_name};
 use torii_runtime::blocking_pool;
 use torii_status::ResourceStatuses;
-use utoipa::IntoParams;
 
 use super::{StatusEvaluator, json_lines};
 use crate::ReportFilter;
@@ -23,15 +23,17 @@ use crate::server::problem::{Problem, title};
 const BATCH_DELAY: Duration = Duration::from_millis(20);
 
 /// Selects resources.
-#[derive(IntoParams)]
+#[derive(utoipa::IntoParams)]
 #[into_params(parameter_in = Query)]
 struct Selection {
     /// Only these kinds, separated by commas, such as `Gateway,HTTPRoute`.
     kind: Option<String>,
     /// Only the resources of this mesh.
     mesh: Option<String>,
-    /// Only the resources with this name. For Gateway API, that is `NAME.NAMESPACE`.
-    name: Option<String>,
+    /// Only the resources with these names, separated by commas. For Gateway API, a name is
+    /// `NAME.NAMESPACE`.
+    #[param(value_type = Option<String>)]
+    name: Option<BTreeSet<String>>,
 }
 
 impl Selection {
@@ -47,6 +49,7 @@ impl Selection {
                 "must list kinds of gateways, routes or policies, such as Gateway,HTTPRoute";
             return Err(Problem::invalid_field(title::REQUEST, "kind", reason));
         }
+        let name = name.map(|names| names.split(',').map(str::to_owned).collect());
         Ok(Self { kind, mesh, name })
     }
 
@@ -56,10 +59,9 @@ impl Selection {
             .as_ref()
             .is_none_or(|kinds| kinds.split(',').any(|wanted| wanted == kind))
             && self.mesh.as_ref().is_none_or(|mesh| *mesh == key.mesh)
-            && self
-                .name
-                .as_ref()
-                .is_none_or(|name| *name == key.name || name == original_name(kind, &key.name))
+            && self.name.as_ref().is_none_or(|names| {
+                names.contains(&key.name) || names.contains(original_name(kind, &key.name))
+            })
     }
 }
 
@@ -116,7 +118,7 @@ pub(super) async fn watch(
     let (api, caller) = (request.api.clone(), request.identity.clone());
     let mut last: Option<ResourceStatuses> = None;
     // Whether the caller could read a resource cannot be decided once it is deleted.
-    let mut shown = std::collections::BTreeSet::new();
+    let mut shown = BTreeSet::new();
     let events = evaluator.watch(api.store.clone(), BATCH_DELAY, move |evaluated| {
         if evaluated.is_starting && last.is_none() {
             return None;
