@@ -41,6 +41,13 @@ pub struct HostnamePort {
     pub provider: String,
     /// Meshes whose applications reach this target.
     pub meshes: Vec<String>,
+    /// Whether the provider is a cross-mesh gateway.
+    #[serde(
+        default,
+        rename = "crossMesh",
+        skip_serializing_if = "std::ops::Not::not"
+    )]
+    pub cross_mesh: bool,
 }
 
 /// A hostname that a provider requested but did not get.

@@ -235,7 +235,7 @@ fn list_hostnames(view: &View) -> HostnameList {
     let meshes = meshes.map(|mesh| mesh.key.name.as_str());
     let meshes: BTreeSet<&str> = meshes.collect();
     let mut entries: BTreeMap<String, HostnameEntry> = BTreeMap::new();
-    let mut ports: BTreeMap<(String, u16, String), Vec<String>> = BTreeMap::new();
+    let mut ports: BTreeMap<(String, u16, String, bool), Vec<String>> = BTreeMap::new();
     let mut conflicts: BTreeMap<(String, u16, String, String), Vec<String>> = BTreeMap::new();
     for mesh in meshes {
         let table = sources.hostname_table(mesh);
@@ -255,7 +255,13 @@ fn list_hostnames(view: &View) -> HostnameList {
                 entry.aliases.extend(new_aliases);
             }
             for (port, target) in &resolved.ports {
-                let key = (name.to_string(), *port, target.provider.to_string());
+                let cross_mesh = matches!(target.provider, HostnameProvider::Gateway { .. });
+                let key = (
+                    name.to_string(),
+                    *port,
+                    target.provider.to_string(),
+                    cross_mesh,
+                );
                 ports.entry(key).or_default().push(mesh.to_owned());
             }
         }
@@ -269,12 +275,13 @@ fn list_hostnames(view: &View) -> HostnameList {
             }
         }
     }
-    for ((name, port, provider), meshes) in ports {
+    for ((name, port, provider, cross_mesh), meshes) in ports {
         if let Some(entry) = entries.get_mut(&name) {
             entry.ports.push(HostnamePort {
                 port,
                 provider,
                 meshes,
+                cross_mesh,
             });
         }
     }

@@ -48,6 +48,7 @@ pub(crate) fn add_generated_hostnames(view: &View, mode: &Mode, list: &mut Hostn
                 port: port["port"].as_u64()?.try_into().ok()?,
                 provider: provider.clone(),
                 meshes: meshes.clone(),
+                cross_mesh: false,
             })
         });
         let lease = service_lease_name(service).unwrap_or_default();

@@ -260,7 +260,7 @@ fn hostname_table(request: &PageRequest, hostnames: &HostnameList) -> Markup {
                                 @for port in &entry.ports {
                                     div {
                                         (port.port) " → " (port.provider) " "
-                                        @if port.provider.starts_with("MeshGateway ") { span.chip.accent { "cross-mesh" } " " }
+                                        @if port.cross_mesh { span.chip.accent { "cross-mesh" } " " }
                                         span.muted { "for " (if port.meshes.len() == 1 { "mesh " } else { "meshes " }) (port.meshes.join(", ")) }
                                     }
                                 }
