@@ -360,6 +360,12 @@ async fn streams_follow_writes_until_token_is_revoked() {
         .await
         .unwrap();
     read_until(&mut streams[0], "x-live").await;
+    // No proxy runs, so the route cannot be served.
+    for path in [&format!("/gui/resource{ROUTE}"), "/gui/resources"] {
+        let page = reader.page(path).await;
+        assert!(page.contains("data-state="), "{page}");
+        assert!(!page.contains(r#"data-state="Served""#), "{page}");
+    }
     let history = reader.page("/gui/history").await;
     assert!(history.contains("default/edge-gateway-route"), "{history}");
     assert!(!history.contains("GlobalSecret"), "{history}");

@@ -37,7 +37,7 @@ async function pageLoad(page, url) {
   for (let round = 0; round < ROUNDS; round++) {
     await page.goto("about:blank");
     await page.goto(url);
-    await page.locator("table.grid, table.routes").waitFor();
+    await page.locator("table.grid, table.routes").first().waitFor();
     const sample = await page.waitForFunction(() => {
       // The script requests the content at the URL of the document.
       const [[paint], [content]] = [performance.getEntriesByName("first-contentful-paint"), performance.getEntriesByName(location.href, "resource")];

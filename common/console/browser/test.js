@@ -48,8 +48,28 @@ const stored = () => demo.torii(["get", "meshgatewayroute", "shop", "-o", "yaml"
 
 /** Sends requests until the row of a route on the Gateway page has figures. */
 async function seeTraffic(condition, ...request) {
-  const latency = page.locator("table.routes tr", { hasText: condition }).getByText(/ ms$/);
+  const latency = page.locator("table.routes tr", { hasText: condition }).getByText(/ ms$/).first();
   await waitUntil(`${condition} has traffic`, async () => (await get(...request)) === 200 && latency.isVisible());
+}
+
+/** Sends requests to the demo's route at `host` until each selector matches on the page. */
+function sendUntil(host, ...selectors) {
+  return waitUntil(`the page has ${selectors.join(" and ")}`, async () => {
+    await Promise.all(Array.from({ length: 5 }, () => get(host, 8080, "/")));
+    return (await Promise.all(selectors.map((selector) => page.locator(selector).count()))).every(Boolean);
+  });
+}
+
+/** Returns the IDs of the processes whose command line contains all `parts`. */
+function findProcesses(...parts) {
+  return fs.readdirSync("/proc").filter((pid) => {
+    try {
+      const line = fs.readFileSync(`/proc/${pid}/cmdline`, "utf8");
+      return parts.every((part) => line.includes(part));
+    } catch {
+      return false;
+    }
+  });
 }
 
 async function edit(from, to) {
@@ -107,6 +127,48 @@ describe("console", () => {
       await inspect(name);
     });
   }
+
+  // The demo restarts a killed process after 25 s, so these two tests do the slow `inspect` last.
+  it("turns the overview red while an application is down, and then green again", async () => {
+    const green = [".title .badge.good", "[data-zone=east] .badge.good", "[data-zone=east] .cell.good"];
+    await page.goto("/gui");
+    await sendUntil(EAST, ...green);
+    process.kill(demo.pid("app-east"), "SIGKILL");
+    await sendUntil(EAST, ...green.map((selector) => selector.replace("good", "bad")), "[data-zone=west] .cell.good");
+    await inspect("overview-backend-down");
+    await sendUntil(EAST, ...green);
+    await inspect("overview-backend-recovered");
+  });
+
+  it("shows each zone of a backend, the failing one first", async () => {
+    // West is the last zone by name.
+    const applications = findProcesses("\0demo-app\0", `${WEST}:5000`);
+    assert.equal(applications.length, 1);
+    const zonesOf = (rows) => rows.evaluateAll((all) => all.map((row) => row.dataset.zone));
+    await page.goto(GATEWAY);
+    process.kill(applications[0], "SIGKILL");
+    await sendUntil(
+      WEST,
+      ...[".title .badge.bad", "table.routes .badge.bad", ".backends [data-zone=west] .badge.bad", ".backends [data-zone=west] td.failing"],
+      ...[".node.bad:has-text('Not served in west')", ".node.bad:has-text('west: failing · east: 1 endpoint')"],
+    );
+    const rows = page.locator(".backends tr", { hasText: SERVICE });
+    assert.deepEqual(await zonesOf(rows), ["west", "east"]);
+    await see(`${EAST}:5000`, rows.last());
+    const other = await page.context().newPage();
+    for (const [name, url] of [
+      ["resource", "/gui/resource?kind=MeshGatewayRoute&mesh=default&name=edge-gateway-route"],
+      ["explain", "/gui/explain?url=http://foo.example.com:8080/"],
+    ]) {
+      await other.goto(url);
+      await other.locator("[data-zone=west] .badge.bad").waitFor();
+      assert.deepEqual(await zonesOf(other.locator("[data-zone]")), ["west", "east"]);
+      await other.screenshot({ path: `${SCREENSHOTS}/${name}-failing.png`, fullPage: true, caret: "initial" });
+    }
+    await other.close();
+    await inspect("gateway-failing");
+    await sendUntil(WEST, ".title .badge.good");
+  });
 
   it("leads back from an unknown address", async () => {
     await page.goto("/gui/meshes/default");
@@ -207,7 +269,8 @@ describe("console", () => {
     await demo.apply([{ type: "MeshHTTPRoute", mesh: "default", name: "modern", spec }], []);
     await seeTraffic("prefix /modern", EAST, 8080, "/modern");
     await inspect("gateway-meshhttproute");
-    await page.locator("table.routes").getByRole("link", { name: "modern" }).click();
+    await page.locator("table.routes").getByRole("link", { name: "modern" }).first().click();
+    await page.locator(".title [data-state=Served]").waitFor();
     await follow("Affects");
     await see("default/gateway-west");
     await demo.torii(["delete", "meshhttproute", "modern"]);
@@ -220,6 +283,8 @@ describe("console", () => {
       { matches: [{ path: { value: "/app" } }], backendRefs: [{ name: "demo-app", port: 5000 }] },
     ];
     const gateway = object("Gateway", { gatewayClassName: "torii-global", listeners: [{ name: "http", port: 8081, protocol: "HTTP" }] });
+    // Only west gets a proxy.
+    gateway.metadata.annotations = { "torii.io/zones": "west" };
     await demo.apply([gateway, object("HTTPRoute", { parentRefs: [{ name: "web" }], hostnames: ["foo.example.com"], rules })], []);
     const tags = { "torii.io/gateway": "kuma-demo/web", "kuma.io/service": "web_kuma-demo_gateway" };
     const proxy = await demo.startProxy("west", gatewayProxy("web", WEST, tags));
@@ -298,16 +363,6 @@ describe("console", () => {
     await see("Serving", page.locator(".title"));
   });
 
-  it("marks the route and the backend of a killed application", async () => {
-    await page.goto(GATEWAY);
-    process.kill(demo.pid("app-east"), "SIGKILL");
-    await waitUntil("both are marked", async () => {
-      await Promise.all(Array.from({ length: 10 }, () => get(EAST, 8080, "/")));
-      return (await page.locator(".node.bad").count()) === 2;
-    });
-    await inspect("gateway-failing");
-  });
-
   it("shows a killed gateway fail and recover", async () => {
     await page.goto("/gui");
     process.kill(demo.pid("gateway-east"), "SIGKILL");
@@ -325,6 +380,7 @@ describe("console", () => {
     assert.doesNotMatch(await zone.innerText(), /Serving|Healthy|req\/s/);
     await inspect("overview-zone-down");
     await see("Healthy", zone);
+    await see("Serving", zone);
   });
 
   it("offers a read-only user no writes, refuses a forged one, and ends with the token", async () => {
@@ -414,14 +470,7 @@ describe("console", () => {
   it("serves a zone's console without the global, whose own page shows the lost connection", async () => {
     await page.goto("/gui");
     await see("Live");
-    const nodes = fs.readdirSync("/proc").filter((pid) => {
-      try {
-        const line = fs.readFileSync(`/proc/${pid}/cmdline`, "utf8");
-        return line.includes("\0global\0run\0") && line.includes(demo.dir);
-      } catch {
-        return false;
-      }
-    });
+    const nodes = findProcesses("\0global\0run\0", demo.dir);
     assert.equal(nodes.length, 3);
     for (const pid of nodes) process.kill(pid, "SIGSTOP");
     try {

@@ -1,14 +1,18 @@
-//! Summarizes a status for display: the state of each zone, proxy and gateway.
+//! Groups and labels the states that the control plane reports for zones, proxies and gateways.
 
-use std::collections::BTreeMap;
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::Timestamp;
 use torii_api_types::status::{
-    ControlPlaneRole, ProxyState, ReportedProxy, ReportedProxyType, ReportedZone, Severity, Status,
-    ZoneKind,
+    ControlPlaneRole, ProxyState, ReportedProxy, ReportedProxyType, ReportedZone, ServedState,
+    Severity, Status, ZoneKind,
 };
 
 use crate::view::widgets::Tone;
+
+/// Number of zones that one page sends queries to.
+pub(crate) const MAX_QUERIED_ZONES: usize = 5;
 
 /// A state, in color and in words.
 pub(crate) type StateLabel = (Tone, &'static str);
@@ -22,7 +26,7 @@ pub(crate) struct GatewayInstances<'a> {
 
 impl GatewayInstances<'_> {
     pub(crate) fn state(&self) -> StateLabel {
-        group_state(&Vec::from_iter(self.zones.values().flatten().copied()))
+        gateway_state(&Vec::from_iter(self.zones.values().flatten().copied()))
     }
 }
 
@@ -45,6 +49,88 @@ pub(crate) fn gateways(zones: &[ReportedZone]) -> Vec<GatewayInstances<'_>> {
         .collect()
 }
 
+/// The proxies of a gateway in one zone.
+pub(crate) struct GatewayZone<'a> {
+    pub(crate) zone: &'a ReportedZone,
+    pub(crate) state: StateLabel,
+    pub(crate) proxies: Vec<&'a ReportedProxy>,
+}
+
+/// Returns the zones that run the gateway with this mesh and name, or any gateway, failing ones
+/// first. Those that do not report are last, because they cannot be queried.
+pub(crate) fn gateway_zones<'a>(
+    status: &'a Status,
+    wanted: Option<(&str, &str)>,
+) -> Vec<GatewayZone<'a>> {
+    let mut found = Vec::new();
+    for zone in &status.zones {
+        let proxies = Vec::from_iter(zone.proxies.iter().filter(|proxy| {
+            proxy.gateway.as_ref().is_some_and(|gateway| {
+                wanted.is_none_or(|(mesh, name)| proxy.mesh() == mesh && gateway.name == name)
+            })
+        }));
+        if !proxies.is_empty() {
+            found.push(GatewayZone {
+                zone,
+                state: gateway_state(&proxies),
+                proxies,
+            });
+        }
+    }
+    found.sort_by_key(|own| (!is_reporting(status, own.zone), Reverse(own.state.0)));
+    found
+}
+
+/// Returns the zone and the entry of each proxy in a change's `served_by`.
+pub(crate) fn served_by<'a>(
+    status: &'a Status,
+    names: &[String],
+) -> Vec<(&'a str, &'a ReportedProxy)> {
+    let names = BTreeSet::from_iter(names.iter().map(String::as_str));
+    status
+        .zones
+        .iter()
+        .flat_map(|zone| {
+            zone.proxies
+                .iter()
+                .map(move |proxy| (zone.name.as_str(), proxy))
+        })
+        .filter(|(zone, proxy)| names.contains(format!("{zone} {}", proxy.id).as_str()))
+        .collect()
+}
+
+pub(crate) fn state_label(state: ServedState) -> StateLabel {
+    match state {
+        ServedState::Served => (Tone::Good, "Served"),
+        ServedState::Pending => (Tone::Warn, "Pending"),
+        ServedState::Unknown => (Tone::Unknown, "Unknown"),
+        ServedState::NotServed => (Tone::Bad, "Not served"),
+    }
+}
+
+/// Returns the worst state of the gateways that the proxies serve, if they serve any.
+pub(crate) fn worst_gateway<'a>(
+    proxies: impl IntoIterator<Item = &'a ReportedProxy>,
+) -> Option<ServedState> {
+    proxies
+        .into_iter()
+        .filter_map(|proxy| Some(proxy.gateway.as_ref()?.state))
+        .max()
+}
+
+/// Labels the state of the gateway that the proxies serve.
+pub(crate) fn gateway_state(proxies: &[&ReportedProxy]) -> StateLabel {
+    let is_down = proxies
+        .iter()
+        .all(|proxy| proxy.state == ProxyState::Disconnected);
+    match worst_gateway(proxies.iter().copied()).unwrap_or_default() {
+        ServedState::Served => (Tone::Good, "Serving"),
+        ServedState::NotServed if is_down => (Tone::Bad, "Disconnected"),
+        ServedState::NotServed => (Tone::Bad, "Failing"),
+        state => state_label(state),
+    }
+}
+
 pub(crate) fn proxy_state(proxy: &ReportedProxy) -> StateLabel {
     match proxy.state {
         ProxyState::Unknown => (Tone::Unknown, "Unknown"),
@@ -52,18 +138,19 @@ pub(crate) fn proxy_state(proxy: &ReportedProxy) -> StateLabel {
         ProxyState::Rejected => (Tone::Bad, "Rejected"),
         ProxyState::Pending if proxy.is_unresponsive() => (Tone::Bad, "Unresponsive"),
         ProxyState::Pending => (Tone::Warn, "Pending"),
-        ProxyState::Acknowledged if proxy.is_serving() => (Tone::Good, "Serving"),
+        ProxyState::Acknowledged if proxy.is_serving() => match worst_gateway([proxy]) {
+            None | Some(ServedState::Served) => (Tone::Good, "Serving"),
+            Some(ServedState::NotServed) => (Tone::Bad, "Gateway failing"),
+            Some(state) => state_label(state),
+        },
         ProxyState::Acknowledged => (Tone::Warn, "Idle"),
     }
 }
 
-/// Returns the worst state of the proxies, or "Degraded" if others still serve.
+/// Returns the worst state of the proxies.
 pub(crate) fn group_state(proxies: &[&ReportedProxy]) -> StateLabel {
     let worst = proxies.iter().map(|proxy| proxy_state(proxy)).max();
-    match worst.unwrap_or((Tone::Unknown, "No proxies")) {
-        (Tone::Bad, _) if proxies.iter().any(|proxy| proxy.is_serving()) => (Tone::Bad, "Degraded"),
-        worst => worst,
-    }
+    worst.unwrap_or((Tone::Unknown, "No proxies"))
 }
 
 pub(crate) fn zone_state(status: &Status, zone: &ReportedZone) -> StateLabel {
@@ -71,7 +158,7 @@ pub(crate) fn zone_state(status: &Status, zone: &ReportedZone) -> StateLabel {
         .problems
         .iter()
         .filter(|problem| problem.zone == zone.name);
-    match (
+    let own = match (
         zone.connected,
         problems.map(|problem| problem.severity).max(),
     ) {
@@ -84,6 +171,20 @@ pub(crate) fn zone_state(status: &Status, zone: &ReportedZone) -> StateLabel {
         (_, Some(Severity::Warning)) => (Tone::Warn, "Has warnings"),
         (_, None) if zone.kind == ZoneKind::Kuma => (Tone::Neutral, "Connected"),
         (_, None) => (Tone::Good, "Healthy"),
+    };
+    with_gateways(own, &zone.proxies)
+}
+
+/// Returns `own`, or the state of a gateway of the proxies if that is worse. Problems alone do not
+/// show that, because a user may not be allowed to read them.
+pub(crate) fn with_gateways<'a>(
+    own: StateLabel,
+    proxies: impl IntoIterator<Item = &'a ReportedProxy>,
+) -> StateLabel {
+    match worst_gateway(proxies).map(state_label) {
+        Some((Tone::Bad, _)) if own.0 < Tone::Bad => (Tone::Bad, "Gateway failing"),
+        Some(worst) if own.0 < worst.0 => worst,
+        _ => own,
     }
 }
 
@@ -109,25 +210,58 @@ pub(crate) fn from_unix_ms(millis: u64) -> Option<Timestamp> {
 }
 
 #[cfg(test)]
-mod tests {
+pub(crate) mod tests {
+    use torii_api_types::status::ReportedGateway;
+
     use super::*;
 
+    /// Returns a status without problems, in which each zone has one proxy that is in sync.
+    pub(crate) fn status_with(gateways: &[(&str, ServedState)]) -> Status {
+        let zones = gateways.iter().map(|&(name, state)| ReportedZone {
+            name: name.to_owned(),
+            connected: Some(true),
+            proxies: vec![ReportedProxy {
+                id: "default/edge-1".to_owned(),
+                state: ProxyState::Acknowledged,
+                gateway: Some(ReportedGateway {
+                    name: "edge".to_owned(),
+                    state,
+                    ..ReportedGateway::default()
+                }),
+                ..ReportedProxy::default()
+            }],
+            ..ReportedZone::default()
+        });
+        Status {
+            zones: zones.collect(),
+            ..Status::default()
+        }
+    }
+
     #[test]
-    fn only_serving_proxies_make_group_healthy() {
-        let proxy = |state| ReportedProxy {
-            state,
-            ..ReportedProxy::default()
-        };
-        let serving = proxy(ProxyState::Acknowledged);
-        assert_eq!(group_state(&[&serving]), (Tone::Good, "Serving"));
-        assert_eq!(group_state(&[]).0, Tone::Unknown);
-        assert_eq!(
-            group_state(&[&serving, &proxy(ProxyState::Unknown)]).0,
-            Tone::Unknown
-        );
-        assert_eq!(
-            group_state(&[&serving, &proxy(ProxyState::Rejected)]),
-            (Tone::Bad, "Degraded")
-        );
+    fn state_of_gateway_colors_its_proxies_and_zone() {
+        let tones = [Tone::Good, Tone::Warn, Tone::Unknown, Tone::Bad];
+        for (state, tone) in ServedState::ALL.into_iter().zip(tones) {
+            let status = status_with(&[("east", ServedState::Served), ("west", state)]);
+            let west = &status.zones[1];
+            assert_eq!(gateways(&status.zones)[0].state().0, tone);
+            assert_eq!(group_state(&[&west.proxies[0]]).0, tone);
+            assert_eq!(zone_state(&status, west).0, tone);
+            assert_eq!(zone_state(&status, &status.zones[0]).0, Tone::Good);
+        }
+    }
+
+    #[test]
+    fn failing_zones_are_queried_first() {
+        let mut status = status_with(&[
+            ("down", ServedState::Unknown),
+            ("east", ServedState::Served),
+            ("west", ServedState::NotServed),
+        ]);
+        status.zones[0].connected = Some(false);
+        let zones = gateway_zones(&status, Some(("default", "edge")));
+        let names = Vec::from_iter(zones.iter().map(|own| own.zone.name.as_str()));
+        assert_eq!(names, ["west", "east", "down"]);
+        assert!(gateway_zones(&status, Some(("other", "edge"))).is_empty());
     }
 }

@@ -2,6 +2,7 @@
 
 use std::fmt::Display;
 use std::sync::Arc;
+use std::time::Duration;
 
 use axum::Extension;
 use axum::extract::{FromRequestParts, Query};
@@ -134,6 +135,20 @@ impl<S: Sync> FromRequestParts<S> for PageRequest {
             .cloned()
             .ok_or(StatusCode::UNAUTHORIZED)
     }
+}
+
+/// Limits the time of a query to a zone, so that one that hangs does not hold up the whole page.
+pub(crate) async fn query_zone<T>(
+    query: impl Future<Output = Result<T, ConsoleError>>,
+) -> Result<T, ConsoleError> {
+    const TIMEOUT: Duration = Duration::from_secs(5);
+    tokio::time::timeout(TIMEOUT, query).await.map_err(|_| {
+        ConsoleError::new(
+            StatusCode::GATEWAY_TIMEOUT,
+            "Zone unreachable",
+            "the zone did not respond in time",
+        )
+    })?
 }
 
 /// The result of a page handler.

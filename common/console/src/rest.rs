@@ -1,18 +1,23 @@
 //! Calls the control plane's REST router in process, with a user's token.
 
+use std::collections::BTreeSet;
+
 use axum::Router;
 use axum::body::{Body, to_bytes};
 use axum::http::header::{AUTHORIZATION, CONTENT_TYPE};
 use axum::http::request::Builder;
-use axum::http::{Extensions, HeaderMap, Request};
+use axum::http::{Extensions, HeaderMap, Request, StatusCode};
 use axum::response::Response;
+use futures::StreamExt as _;
 use serde::de::DeserializeOwned;
 use torii_api_types::problem::ProblemDocument;
-use torii_api_types::status::Status;
+use torii_api_types::status::{PropagationStatus, ResourceStatus, Status, has_status};
 use torii_api_types::tokens::WhoAmI;
+use torii_resource::ResourceKey;
 use torii_runtime::PeerInfo;
 use tower::ServiceExt as _;
 
+use crate::links;
 use crate::page::ConsoleError;
 
 /// A REST client for one request of a browser.
@@ -100,6 +105,57 @@ impl LocalRestClient {
 
     pub(crate) async fn status(&self) -> Result<Status, ConsoleError> {
         self.get("/torii/status").await
+    }
+
+    /// Returns the states of those `keys` that have one and that the user may read. The result can
+    /// include other resources with the same names.
+    pub(crate) async fn resource_statuses(
+        &self,
+        keys: &[ResourceKey],
+    ) -> Result<Vec<ResourceStatus>, ConsoleError> {
+        let (mut kinds, mut meshes, mut names) =
+            (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
+        for key in keys {
+            if has_status(key.kind.as_str()) {
+                kinds.insert(key.kind.as_str());
+                meshes.insert(key.mesh.as_str());
+                names.insert(key.name.as_str());
+            }
+        }
+        let mesh = match Vec::from_iter(meshes)[..] {
+            [] => return Ok(Vec::new()),
+            [mesh] => mesh,
+            _ => "",
+        };
+        let (kinds, names) = (
+            Vec::from_iter(kinds).join(","),
+            Vec::from_iter(names).join(","),
+        );
+        let query = [
+            ("kind", kinds.as_str()),
+            ("mesh", mesh),
+            ("name", names.as_str()),
+        ];
+        let path = links::with_query("/torii/status/resources", &query);
+        match self.get(&path).await {
+            Err(error) if error.status == StatusCode::FORBIDDEN => Ok(Vec::new()),
+            result => result,
+        }
+    }
+
+    /// Sends a request to `/torii/propagation/{revision}` and returns its first line.
+    pub(crate) async fn propagation(
+        &self,
+        request: Builder,
+        body: String,
+    ) -> Result<PropagationStatus, ConsoleError> {
+        let mut lines = self
+            .send(request, body)
+            .await?
+            .into_body()
+            .into_data_stream();
+        let line = lines.next().await.and_then(Result::ok);
+        serde_json::from_slice(&line.unwrap_or_default()).map_err(ConsoleError::internal)
     }
 }
 

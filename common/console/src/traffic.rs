@@ -9,8 +9,8 @@ use crate::view::chart::figure;
 use crate::view::chart::{self, ChartSeries};
 use crate::view::widgets::{Tone, callout, count, time};
 
-/// The share of errors from which traffic is marked as failing, as in the alert ToriiGatewayErrors.
-const FAILING_PERCENT: f64 = 5.0;
+/// The share of errors that is pointed out, as in the alert ToriiGatewayErrors. It changes no state.
+const NOTABLE_PERCENT: f64 = 5.0;
 
 pub(crate) async fn read(
     request: &PageRequest,
@@ -35,10 +35,10 @@ pub(crate) fn current(row: Option<&TrafficRow>) -> Option<&TrafficRow> {
     row.filter(|row| !row.stale)
 }
 
-/// Returns a text such as `12.5% errors` if the current traffic of a row is failing.
-pub(crate) fn failure(row: Option<&TrafficRow>) -> Option<String> {
+/// Returns a text such as `12.5% errors` if the current traffic of a row has many errors.
+pub(crate) fn error_note(row: Option<&TrafficRow>) -> Option<String> {
     let share = error_percent(&current(row)?.recent);
-    (share >= FAILING_PERCENT).then(|| format!("{}% errors", figure(share)))
+    (share >= NOTABLE_PERCENT).then(|| format!("{}% errors", figure(share)))
 }
 
 /// Renders the headers of [`cells`].
@@ -113,7 +113,7 @@ pub(crate) fn tiles(report: &TrafficReport) -> Markup {
             ChartSeries {
                 class: "bad",
                 unit: "%",
-                min_top: FAILING_PERCENT,
+                min_top: NOTABLE_PERCENT,
                 values: series(&|step| {
                     Some(percent(
                         sum(step, OutcomeCounts::errors),

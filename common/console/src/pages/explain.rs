@@ -4,16 +4,18 @@ use axum::Form;
 use axum::extract::Query;
 use axum::http::Request;
 use axum::response::{IntoResponse as _, Redirect, Response};
+use futures::future::join_all;
 use maud::{Markup, html};
 use serde::Deserialize;
 use torii_api_types::explain::{
     Choice, EditTrace, ExplainRequest, Explanation, Forwarded, GatewayRequest, GatewaySelector,
     RequestOutcome, RouteChoice,
 };
+use torii_api_types::status::Status;
 
-use super::routes::{backend_name, endpoints};
-use crate::page::{ConsoleError, ConsolePage, PageRequest, PageResult};
-use crate::view::widgets::{Tone, callout, card, empty};
+use super::routes::{backend_name, endpoints, is_failing};
+use crate::page::{ConsoleError, ConsolePage, PageRequest, PageResult, query_zone};
+use crate::view::widgets::{Tone, badge, callout, card, count, empty};
 use crate::{fleet, links};
 
 const METHODS: [&str; 7] = ["GET", "POST", "PUT", "PATCH", "DELETE", "HEAD", "OPTIONS"];
@@ -37,10 +39,9 @@ pub(super) async fn page(request: PageRequest, Query(form): Query<ExplainForm>) 
     let result = if form.url.is_empty() {
         html! { section.card { (empty("Enter the URL of a request", "The gateway's configuration is evaluated. No request is sent.")) } }
     } else {
-        explain(&request, &form).await.map_or_else(
-            |error| error.markup(),
-            |explanation| render(&explanation, &form.zone),
-        )
+        explain_in_zones(&request, &form, &status)
+            .await
+            .unwrap_or_else(|error| error.markup())
     };
     let body = html! {
         form.card.explain method="post" action="/gui/explain" {
@@ -59,7 +60,7 @@ pub(super) async fn page(request: PageRequest, Query(form): Query<ExplainForm>) 
             label {
                 "Zone"
                 select name="zone" {
-                    option value="" { "Any" }
+                    option value="" { "All zones" }
                     @for zone in &status.zones { option selected[zone.name == form.zone] { (zone.name) } }
                 }
             }
@@ -112,7 +113,48 @@ pub(super) async fn submit(request: PageRequest, Form(form): Form<ExplainForm>) 
     Redirect::to(&links::with_query("/gui/explain", &query)).into_response()
 }
 
-async fn explain(user: &PageRequest, form: &ExplainForm) -> Result<Explanation, ConsoleError> {
+/// Explains the request in the selected zone, or else in the zones of the gateway, failing ones first.
+async fn explain_in_zones(
+    user: &PageRequest,
+    form: &ExplainForm,
+    status: &Status,
+) -> Result<Markup, ConsoleError> {
+    let body = request_body(form)?;
+    let mut zones = fleet::gateway_zones(status, form.gateway.split_once('/'));
+    zones.retain(|own| form.zone.is_empty() || own.zone.name == form.zone);
+    if zones.is_empty() {
+        // The API knows why no proxy matches.
+        return Ok(render(&explain(user, &body, &form.zone).await?));
+    }
+    let omitted = zones.len().saturating_sub(fleet::MAX_QUERIED_ZONES);
+    zones.truncate(fleet::MAX_QUERIED_ZONES);
+    let queries = Vec::from_iter(zones.iter().map(|own| explain(user, &body, &own.zone.name)));
+    let results = join_all(queries).await;
+    let mut results = Vec::from_iter(zones.iter().zip(results));
+    results.sort_by_key(|(_, result)| {
+        result
+            .as_ref()
+            .is_ok_and(|explanation| explanation.outcome.is_served())
+    });
+    Ok(html! {
+        @for (own, result) in &results {
+            div.inline data-zone=(own.zone.name) { h2 { "Gateway in zone " (own.zone.name) } (badge(own.state)) }
+            @match result {
+                Ok(explanation) => (render(explanation)),
+                Err(error) => (error.markup()),
+            }
+        }
+        @if omitted > 0 { p.muted { "The gateway runs in " (count(omitted, "more zone", "more zones")) ". Select one to explain the request there." } }
+    })
+}
+
+async fn explain(user: &PageRequest, body: &str, zone: &str) -> Result<Explanation, ConsoleError> {
+    let post = Request::post(links::with_query("/torii/explain", &[("zone", zone)]));
+    let query = Box::pin(user.rest.call::<Explanation>(post, body.to_owned()));
+    Ok(query_zone(query).await?.1)
+}
+
+fn request_body(form: &ExplainForm) -> Result<String, ConsoleError> {
     let request = GatewayRequest::get(form.url.trim());
     let mut request = request.map_err(|error| ConsoleError::bad_request(error.to_string()))?;
     if !form.method.is_empty() {
@@ -145,13 +187,10 @@ async fn explain(user: &PageRequest, form: &ExplainForm) -> Result<Explanation, 
         gateway: gateway.map(str::to_owned),
         proxy: None,
     };
-    let body = serde_json::to_string(&ExplainRequest { selector, request })
-        .map_err(ConsoleError::internal)?;
-    let post = Request::post(links::with_query("/torii/explain", &[("zone", &form.zone)]));
-    Ok(user.rest.call(post, body).await?.1)
+    serde_json::to_string(&ExplainRequest { selector, request }).map_err(ConsoleError::internal)
 }
 
-fn render(explanation: &Explanation, zone: &str) -> Markup {
+fn render(explanation: &Explanation) -> Markup {
     let outcome = &explanation.outcome;
     let backends = Vec::from_iter(outcome.backends().iter().map(backend_name)).join(", ");
     let (title, detail) = match outcome {
@@ -198,11 +237,11 @@ fn render(explanation: &Explanation, zone: &str) -> Markup {
             (step("Route", route.0.as_ref(), &route.1))
             @if let RequestOutcome::Forwarded(forwarded) = outcome { li.good { h3 { "Filters and limits" } div { (limits(forwarded)) } } }
             @for backend in outcome.backends() {
-                li class=(if backend.problem.is_some() { "bad" } else { "good" }) {
+                li class=(if is_failing(backend) { "bad" } else { "good" }) {
                     h3 { "Backend" }
                     div {
                         p { strong { (backend_name(backend)) } " " span.muted { (format!("{:.0}% of requests", backend.percentage)) } }
-                        (endpoints(backend, if zone.is_empty() { "local" } else { zone }))
+                        (endpoints(backend))
                     }
                 }
             }

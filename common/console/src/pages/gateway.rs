@@ -1,25 +1,27 @@
 //! Gateways: where does traffic go?
 
-use std::time::Duration;
+use std::cmp::Reverse;
+use std::collections::BTreeSet;
 
 use axum::http::StatusCode;
+use futures::future::join_all;
 use maud::{Markup, html};
 use torii_api_types::gateway_routes::GatewayRouteList;
-use torii_api_types::status::{ControlPlaneRole, ReportedProxy, Status};
+use torii_api_types::status::{ControlPlaneRole, Status};
 use torii_api_types::traffic::{RouteName, TrafficReport};
 use torii_resource::ResourceKey;
 use torii_resource::http_path::encode_segment;
 
-use super::routes::{self, RouteTraffic};
+use super::routes::{self, RouteStates, RouteTraffic, ZoneRoutes};
 use super::zone::proxy_table;
-use crate::fleet::{self, GatewayInstances};
-use crate::page::{ConsoleError, ConsolePage, PageRequest, PageResult};
-use crate::view::widgets::{self, PAGE_SIZE, Tone, badge, card, count, empty, paged, pager};
+use crate::fleet::{self, GatewayInstances, GatewayZone};
+use crate::page::{ConsoleError, ConsolePage, PageRequest, PageResult, query_zone};
+use crate::view::widgets::{
+    self, PAGE_SIZE, Tone, badge, callout, card, count, empty, paged, pager,
+};
 use crate::{links, traffic};
 
 const ROUTES_PER_PAGE: usize = 10;
-/// A zone that hangs must not keep the rest of the page from updating.
-const ZONE_TIMEOUT: Duration = Duration::from_secs(5);
 
 pub(super) async fn list(request: PageRequest) -> PageResult {
     let status = request.rest.status().await?;
@@ -27,6 +29,7 @@ pub(super) async fn list(request: PageRequest) -> PageResult {
     let search = request.parameter("q");
     let mut gateways = fleet::gateways(&status.zones);
     gateways.retain(|gateway| gateway.name.contains(&search));
+    gateways.sort_by_cached_key(|gateway| Reverse(gateway.state().0));
     let (shown, pager) = paged(&request, "offset", PAGE_SIZE, &gateways);
     let body = html! {
         section.card {
@@ -64,13 +67,21 @@ pub(super) async fn page(request: PageRequest) -> PageResult {
     let gateway = gateways.find(|gateway| gateway.mesh == mesh && gateway.name == name);
     let gateway = gateway
         .ok_or_else(|| ConsoleError::not_found(format!("no proxy serves gateway {mesh}/{name}")))?;
-    let zones = gateway
-        .zones
-        .iter()
-        .filter(|(own, _)| zone.is_empty() || **own == zone);
-    let proxies = Vec::from_iter(
-        zones.flat_map(|(zone, proxies)| proxies.iter().map(|proxy| (*zone, *proxy))),
-    );
+    let mut zones = fleet::gateway_zones(&status, Some((mesh.as_str(), name.as_str())));
+    zones.retain(|own| zone.is_empty() || own.zone.name == zone);
+    if zones.is_empty() {
+        return Err(ConsoleError::not_found(format!(
+            "{name} has no proxy in zone {zone}"
+        )));
+    }
+    let mut proxies = Vec::new();
+    for own in &zones {
+        proxies.extend(
+            own.proxies
+                .iter()
+                .map(|proxy| (own.zone.name.as_str(), *proxy)),
+        );
+    }
 
     let scope = [("mesh", &*mesh), ("gateway", &name), ("zone", &zone)];
     let read = |extra: &[(&str, &str)]| {
@@ -79,38 +90,56 @@ pub(super) async fn page(request: PageRequest) -> PageResult {
         async move { rest.get::<TrafficReport>(&path).await }
     };
 
-    // All proxies of a zone route alike. The healthiest one has the best view of the endpoints.
-    let source = proxies.iter().min_by_key(|(_, proxy)| {
-        let (tone, _) = fleet::proxy_state(proxy);
-        (tone == Tone::Unknown, tone)
-    });
-    let (source_zone, source) = *source
-        .ok_or_else(|| ConsoleError::not_found(format!("{name} has no proxy in zone {zone}")))?;
-    let list = read_routes(&request, source_zone, source).await;
-    // After the zone has responded, so that all figures are of the same moment.
+    let (shown, zone_pager) = paged(&request, "zones", fleet::MAX_QUERIED_ZONES, &zones);
+    let queries = Vec::from_iter(shown.iter().map(|own| read_routes(&request, own)));
+    let results = join_all(queries).await;
+    // After the zones have responded, so that all figures are of the same moment.
     let mut totals = read(&[("history", "true")]).await?;
     // The other zones have no traffic of this gateway that could be missing.
     totals
         .zones
         .retain(|zone| gateway.zones.contains_key(zone.name.as_str()));
-    let listed = list.iter().flat_map(|list| &list.routes);
-    let listed = Vec::from_iter(listed.map(|route| RouteName::parse(&route.id).name)).join(",");
+    let by_zone = read(&[("byZone", "true")]).await?;
+    let (mut keys, mut names) = (Vec::new(), BTreeSet::new());
+    for own in results.iter().flatten() {
+        for route in &own.list.routes {
+            keys.push(routes::resource_key(route));
+            names.insert(RouteName::parse(&route.id).name);
+        }
+    }
     let mut route_traffic = RouteTraffic::default();
-    if list.as_ref().is_ok_and(|list| !list.routes.is_empty()) {
+    if !names.is_empty() {
+        let names = Vec::from_iter(names).join(",");
         route_traffic.listeners = read(&[("level", "listener")]).await?.rows;
-        route_traffic.routes = read(&[("level", "route"), ("route", &listed)]).await?.rows;
+        route_traffic.routes = read(&[("level", "route"), ("route", &names)]).await?.rows;
         route_traffic.backends = read(&[("level", "backend")]).await?.rows;
     }
-    let definition = list.as_ref().ok().and_then(|list| list.gateway.as_ref());
-    let keys = [
+    let statuses = request.rest.resource_statuses(&keys).await?;
+    let states = RouteStates {
+        statuses: &statuses,
+        problems: &status.problems,
+    };
+    let definition = results
+        .iter()
+        .flatten()
+        .find_map(|own| own.list.gateway.as_ref());
+    let denial = results
+        .iter()
+        .filter_map(|result| result.as_ref().err())
+        .find(|error| error.status == StatusCode::FORBIDDEN);
+    let ids = BTreeSet::from_iter(
+        proxies
+            .iter()
+            .map(|(zone, proxy)| (*zone, proxy.id.as_str())),
+    );
+    keys.extend([
         ResourceKey::new("MeshGateway", &mesh, &name),
         ResourceKey::new("Gateway", "", &name),
-    ];
+    ]);
     let problems = status.problems.iter().filter(|problem| {
-        let is_own = |(zone, proxy): &(&str, &ReportedProxy)| {
-            problem.zone == *zone && problem.proxy == proxy.id
-        };
-        proxies.iter().any(is_own) || keys.iter().any(|key| problem.is_about(key))
+        let is_in_view = zone.is_empty() || problem.zone.is_empty() || problem.zone == zone;
+        ids.contains(&(problem.zone.as_str(), problem.proxy.as_str()))
+            || is_in_view && keys.iter().any(|key| problem.is_about(key))
     });
     let body = html! {
         (widgets::problems(&request, &Vec::from_iter(problems)))
@@ -118,10 +147,14 @@ pub(super) async fn page(request: PageRequest) -> PageResult {
         @if let Some(row) = traffic::current(totals.rows.first()).filter(|row| row.recent.requests() > 0) {
             (traffic::outcomes(&row.recent))
         }
-        @match &list {
-            Ok(list) => (route_cards(&request, list, &route_traffic, source_zone)),
-            Err(error) => (error.markup()),
+        @if zones.len() > 1 { (card("Zones", &html! {}, &html! { (zone_table(&gateway, shown, &by_zone)) (zone_pager) })) }
+        @if let Some(error) = denial { (error.markup()) }
+        @for (own, result) in shown.iter().zip(&results) {
+            @if let Some(error) = result.as_ref().err().filter(|error| error.status != StatusCode::FORBIDDEN) {
+                (callout(Tone::Unknown, &format!("The routes of zone {} are unknown", own.zone.name), &html! { p { (error.detail) } }))
+            }
         }
+        @for group in routes::group_by_routing(results.iter().flatten()) { (route_cards(&request, &group, &route_traffic, &states)) }
         (card("Proxies", &html! {}, &proxy_table(&request, &proxies)))
     };
     let flag = if zone.is_empty() { "" } else { "--zone" };
@@ -137,7 +170,7 @@ pub(super) async fn page(request: PageRequest) -> PageResult {
         &zone,
     ]);
     let page = ConsolePage {
-        summary: badge(fleet::group_state(&Vec::from_iter(
+        summary: badge(fleet::gateway_state(&Vec::from_iter(
             proxies.iter().map(|(_, proxy)| *proxy),
         ))),
         actions: html! {
@@ -149,11 +182,38 @@ pub(super) async fn page(request: PageRequest) -> PageResult {
     Ok(page.below("Gateways", "/gui/gateways"))
 }
 
+fn zone_table(
+    gateway: &GatewayInstances<'_>,
+    zones: &[GatewayZone<'_>],
+    report: &TrafficReport,
+) -> Markup {
+    html! {
+        table {
+            thead { tr { th { "Zone" } th { "State" } (traffic::headers()) } }
+            tbody {
+                @for own in zones {
+                    tr {
+                        th scope="row" { a href=(links::gateway(gateway.mesh, &gateway.name, &own.zone.name)) { (own.zone.name) } }
+                        td { (badge(own.state)) }
+                        (traffic::cells(report.rows.iter().find(|row| row.key.zone.as_ref() == Some(&own.zone.name))))
+                    }
+                }
+            }
+        }
+    }
+}
+
 async fn read_routes(
     request: &PageRequest,
-    zone: &str,
-    proxy: &ReportedProxy,
-) -> Result<GatewayRouteList, ConsoleError> {
+    own: &GatewayZone<'_>,
+) -> Result<ZoneRoutes, ConsoleError> {
+    let zone = own.zone.name.as_str();
+    // All proxies of a zone route alike. One that is in sync has the best view of the endpoints.
+    let proxy = own
+        .proxies
+        .iter()
+        .min_by_key(|proxy| (!proxy.is_serving(), proxy.state));
+    let proxy = proxy.ok_or_else(|| ConsoleError::not_found("the zone has no proxy"))?;
     let (mesh, name) = proxy.id.split_once('/').unwrap_or_default();
     let path = format!(
         "/torii/proxies/{}/{}/routes",
@@ -172,21 +232,33 @@ async fn read_routes(
         ("search", &search),
     ];
     let path = links::with_query(&path, &query);
-    let list = tokio::time::timeout(ZONE_TIMEOUT, request.rest.get(&path)).await;
-    list.map_err(|_| {
-        let detail = format!("zone {zone} did not list its routes in time; select another zone");
-        ConsoleError::new(StatusCode::GATEWAY_TIMEOUT, "Zone unreachable", detail)
-    })?
+    let list = query_zone(Box::pin(request.rest.get::<GatewayRouteList>(&path))).await?;
+    let gateway = request.parameter("name");
+    let query = [
+        ("level", "backend"),
+        ("mesh", mesh),
+        ("gateway", gateway.as_str()),
+        ("zone", zone),
+    ];
+    let backends = traffic::read(request, &query).await?.rows;
+    Ok(ZoneRoutes {
+        zone: zone.to_owned(),
+        list,
+        backends,
+    })
 }
 
+/// Renders the routes of one or more zones that route alike.
 fn route_cards(
     request: &PageRequest,
-    list: &GatewayRouteList,
+    zones: &[&ZoneRoutes],
     traffic: &RouteTraffic,
-    zone: &str,
+    states: &RouteStates<'_>,
 ) -> Markup {
+    let list = &zones[0].list;
+    let names = Vec::from_iter(zones.iter().map(|own| own.zone.as_str())).join(", ");
     let aside = html! {
-        span.muted { (count(list.total, "route", "routes")) " as zone " (zone) " serves them" }
+        span.muted { (count(list.total, "route", "routes")) " in " (names) }
         (widgets::search(request, "Host, path or backend", &["mesh", "name", "zone"]))
     };
     let pager = pager(request, "routes", ROUTES_PER_PAGE, list.total);
@@ -195,9 +267,9 @@ fn route_cards(
             @let advice = "Clear the search, or attach a MeshGatewayRoute, a MeshHTTPRoute or an HTTPRoute to this gateway.";
             (card("Routing", &aside, &html! { (empty("No routes found", advice)) (pager) }))
         } @else {
-            (card("Routing", &aside, &html! { (routes::diagram(list, traffic)) (pager) }))
-            (card("Routes in match order", &html! {}, &routes::table(list, traffic)))
-            (card("Backends", &html! { span.muted { "endpoints as zone " (zone) " sees them" } }, &routes::backends(list, traffic, zone)))
+            (card("Routing", &aside, &html! { (routes::diagram(zones, traffic, states)) (pager) }))
+            (card("Routes in match order", &html! {}, &routes::table(zones, traffic, states)))
+            (card("Backends", &html! {}, &routes::backends(zones)))
         }
     }
 }

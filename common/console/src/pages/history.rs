@@ -1,12 +1,13 @@
 //! History: who changed what, where it is served, and undo.
 
+use std::collections::BTreeMap;
+
 use axum::http::{Request, StatusCode};
 use axum::response::Redirect;
-use futures::StreamExt as _;
 use maud::{Markup, html};
 use torii_api_types::audit::AuditPage;
 use torii_api_types::batch::AppliedBatch;
-use torii_api_types::status::{PropagationStatus, ReportedZone};
+use torii_api_types::status::{PropagationStatus, ReportedZone, ServedState, Status};
 use torii_resource::audit::AuditRecord;
 use torii_resource::{Outcome, ResourceKey};
 
@@ -203,7 +204,7 @@ pub(super) async fn revision(request: PageRequest) -> PageResult {
     let (state, receipt) = delivery(&request, number).await?;
     let (shown, pager) = paged(&request, "offset", 10, &changes.documents);
     let body = html! {
-        (card("Delivery", &html! {}, &receipt))
+        (receipt)
         @for change in shown { (code::change(change)) }
         @if changes.documents.is_empty() { section.card { (empty("No resources to show", "This revision changed only internal records, or resources that you cannot read.")) } }
         (pager)
@@ -228,72 +229,79 @@ async fn delivery(
     request: &PageRequest,
     number: u64,
 ) -> Result<(StateLabel, Markup), ConsoleError> {
-    // A zone's proxies count in revisions of the global control plane. One that is in sync has
-    // everything that the zone has stored.
-    let (zones, position) = if request.is_zone() {
-        (request.rest.status().await?.zones, None)
-    } else {
-        let stream = request
-            .rest
-            .send(
-                Request::get(format!("/torii/propagation/{number}")),
-                String::new(),
-            )
-            .await?;
-        let line = stream
-            .into_body()
-            .into_data_stream()
-            .next()
-            .await
-            .and_then(Result::ok);
-        let status: PropagationStatus =
-            serde_json::from_slice(&line.unwrap_or_default()).map_err(ConsoleError::internal)?;
-        (status.zones, Some((status.epoch, number)))
-    };
-    let mut zones = Vec::from_iter(
-        zones
-            .iter()
-            .map(|zone| (zone_delivery(zone, position), zone)),
-    );
-    zones.sort_by_key(|((tone, _), _)| std::cmp::Reverse(*tone));
-    let total = match zones.first().map(|((tone, _), _)| *tone) {
-        Some(Tone::Good) => (Tone::Good, "Served everywhere"),
-        Some(Tone::Neutral) | None => (Tone::Neutral, "Stored"),
-        Some(Tone::Warn) => (Tone::Warn, "In progress"),
-        Some(tone) => (tone, "Not confirmed everywhere"),
-    };
+    let get = Request::get(format!("/torii/propagation/{number}"));
+    let change = request.rest.propagation(get, String::new()).await?;
+    let status = request.rest.status().await?;
+    let (total, zones) = label_delivery(&change, &status);
     let (shown, pager) = paged(request, "zones", 10, &zones);
     let table = html! {
         @if zones.is_empty() { (empty("No zone has connected", "Zones receive this revision when they connect.")) }
         table.receipt { tbody {
-            @for (state, zone) in shown {
+            @for (state, zone, confirmed) in shown {
                 tr data-zone=(zone.name) {
                     th scope="row" { a href=(links::zone(&zone.name)) { (zone.name) } }
                     td { (badge(*state)) }
                     td {
-                        @if state.0 == Tone::Unknown { (widgets::data_age(zone)) } @else {
-                            (zone.proxies.iter().filter(|proxy| proxy.is_serving()).count()) " of " (zone.proxies.len()) " proxies confirmed"
-                            @for rejection in zone.proxies.iter().flat_map(|proxy| &proxy.rejections).take(1) { small { (rejection.message) } }
-                        }
+                        @if zone.reports_proxies() { (widgets::count(*confirmed, "proxy", "proxies")) " confirmed" } @else { (widgets::data_age(zone)) }
                     }
                 }
             }
         } }
         (pager)
     };
-    Ok((total, table))
+    // While a change is pending, its errors only say what it waits for.
+    let problems = change
+        .problems
+        .iter()
+        .filter(|problem| change.state != ServedState::Pending || !problem.is_error());
+    let content = html! {
+        (widgets::problems(request, &Vec::from_iter(problems)))
+        (card("Delivery", &html! {}, &table))
+    };
+    Ok((total, content))
 }
 
-/// `position` is the epoch and the revision, or `None` if the zone is the responding one.
-fn zone_delivery(zone: &ReportedZone, position: Option<(u64, u64)>) -> StateLabel {
-    match position {
-        Some(_) if !zone.reports_proxies() => (Tone::Unknown, "Unknown"),
-        Some((epoch, revision)) if !zone.has_revision(epoch, revision) => {
-            (Tone::Warn, "Not stored yet")
-        }
-        _ if zone.proxies.is_empty() => (Tone::Neutral, "Stored"),
-        _ => fleet::group_state(&Vec::from_iter(&zone.proxies)),
+/// The state of a change in a zone, and the number of proxies that have confirmed it.
+type ZoneDelivery<'a> = (StateLabel, &'a ReportedZone, usize);
+
+/// Labels a change in total and in each zone, worst first. A change can succeed although a zone was
+/// skipped or a gateway fails for another reason, but it is then not served everywhere.
+fn label_delivery<'a>(
+    change: &'a PropagationStatus,
+    status: &Status,
+) -> (StateLabel, Vec<ZoneDelivery<'a>>) {
+    let mut confirmed: BTreeMap<&str, Vec<_>> = BTreeMap::new();
+    for (zone, proxy) in fleet::served_by(status, &change.served_by) {
+        confirmed.entry(zone).or_default().push(proxy);
     }
+    let mut zones: Vec<ZoneDelivery<'a>> = Vec::new();
+    for zone in &change.zones {
+        let proxies = confirmed.remove(zone.name.as_str()).unwrap_or_default();
+        let is_blocked = change.problems.iter().any(|problem| {
+            problem.is_error() && (problem.zone.is_empty() || problem.zone == zone.name)
+        });
+        let state = if !zone.reports_proxies() {
+            fleet::state_label(ServedState::Unknown)
+        } else if is_blocked {
+            fleet::state_label(change.state)
+        } else if proxies.is_empty() {
+            (Tone::Neutral, "Stored")
+        } else {
+            fleet::with_gateways((Tone::Good, "Served"), proxies.iter().copied())
+        };
+        zones.push((state, zone, proxies.len()));
+    }
+    zones.sort_by_key(|((tone, _), ..)| std::cmp::Reverse(*tone));
+    let total = match (change.state, zones.first().map(|((tone, _), ..)| *tone)) {
+        (ServedState::Served, Some(Tone::Bad)) => (Tone::Bad, "Delivered to a failing gateway"),
+        (ServedState::Served, Some(tone @ (Tone::Warn | Tone::Unknown))) => {
+            (tone, "Not confirmed everywhere")
+        }
+        (ServedState::Served, _) if change.served_by.is_empty() => (Tone::Neutral, "Stored"),
+        (ServedState::Served, _) => (Tone::Good, "Served everywhere"),
+        (state, _) => fleet::state_label(state),
+    };
+    (total, zones)
 }
 
 pub(super) async fn confirm_undo(request: PageRequest) -> PageResult {
@@ -341,4 +349,35 @@ pub(super) async fn undo(request: PageRequest) -> Result<Redirect, ConsoleError>
     Ok(to_revision(
         request.rest.send(post, String::new()).await?.headers(),
     ))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::fleet::tests::status_with;
+
+    #[test]
+    fn revision_is_green_only_if_every_zone_serves_it() {
+        use ServedState::{NotServed, Served};
+        for (state, gateway, is_connected, tone) in [
+            (Served, Served, true, Tone::Good),
+            (NotServed, Served, true, Tone::Bad),
+            (Served, NotServed, true, Tone::Bad),
+            (Served, Served, false, Tone::Unknown),
+        ] {
+            let mut status = status_with(&[("east", Served), ("west", gateway)]);
+            status.zones[1].connected = Some(is_connected);
+            let change = PropagationStatus {
+                state,
+                served_by: vec![
+                    "east default/edge-1".to_owned(),
+                    "west default/edge-1".to_owned(),
+                ],
+                zones: status.zones.clone(),
+                ..PropagationStatus::default()
+            };
+            let (total, _) = label_delivery(&change, &status);
+            assert_eq!(total.0, tone, "{state:?} {gateway:?} {is_connected}");
+        }
+    }
 }

@@ -29,6 +29,7 @@ pub(super) async fn page(request: PageRequest) -> PageResult {
         (0, _) => (Tone::Warn, "Warnings"),
         _ => (Tone::Bad, "Needs attention"),
     };
+    let state = fleet::with_gateways(state, status.zones.iter().flat_map(|zone| &zone.proxies));
     let proxies = status.zones.iter().map(|zone| zone.proxies.len()).sum();
     let body = html! {
         (widgets::problems(&request, &Vec::from_iter(&status.problems)))
@@ -89,10 +90,10 @@ fn grid(request: &PageRequest, status: &Status, report: &TrafficReport) -> Marku
                                     None if fleet::is_reporting(status, zone) => td.muted { "Not deployed" },
                                     None => td.muted { "Unknown" },
                                     Some(proxies) => td {
-                                        @let (tone, label) = fleet::group_state(proxies);
+                                        @let (tone, label) = fleet::gateway_state(proxies);
                                         a class={ "cell " (tone.class()) } href=(links::gateway(gateway.mesh, &gateway.name, &zone.name)) {
                                             strong { (tone.symbol()) (label) }
-                                            @if tone == Tone::Unknown {
+                                            @if !fleet::is_reporting(status, zone) {
                                                 span { "traffic unknown" }
                                             } @else {
                                                 span {
@@ -101,7 +102,7 @@ fn grid(request: &PageRequest, status: &Status, report: &TrafficReport) -> Marku
                                                 }
                                                 // The rate of the last 30 s would suggest that a dead gateway still serves.
                                                 @if proxies.iter().any(|proxy| proxy.state != ProxyState::Disconnected) {
-                                                    @if let Some(failure) = traffic::failure(row) { span.failure { (failure) } }
+                                                    @if let Some(failure) = traffic::error_note(row) { span.failure { (failure) } }
                                                     @if let Some(row) = traffic::current(row) { span.rate { (chart::figure(row.rate)) " req/s" } }
                                                 }
                                             }

@@ -1,4 +1,4 @@
-//! One resource: its YAML, what it affects, what refers to it, and its deletion.
+//! One resource: its state, its YAML, what it affects, what refers to it, and its deletion.
 
 use axum::Form;
 use axum::http::header::{CONTENT_TYPE, IF_MATCH};
@@ -8,20 +8,20 @@ use maud::{Markup, html};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use torii_api_types::resources::{ResourceList, WriteResponse};
-use torii_api_types::status::{ResourceScope, Status};
+use torii_api_types::status::{ResourceStatus, ServedState, WaitRequest, has_status};
 use torii_auth::AccessVerb;
 use torii_resource::format::{ReadOptions, from_text};
 use torii_resource::http_path::encode_segment;
 use torii_resource::meta::label;
-use torii_resource::{Access, ParsedResource, Scope};
+use torii_resource::{Access, ResourceKey, Scope, gateway_api};
 
 use super::resources::readable_kinds;
 use super::zone::proxy_table;
 use crate::document::ResourceAddress;
-use crate::links;
 use crate::page::{ConsoleError, ConsolePage, PageRequest, PageResult};
 use crate::view::code;
-use crate::view::widgets::{self, PAGE_SIZE, Tone, callout, card, empty, paged};
+use crate::view::widgets::{self, PAGE_SIZE, Tone, callout, card, empty, paged, state_badge};
+use crate::{fleet, links};
 
 /// Size of the pages in which resources are searched for references.
 const SCAN_SIZE: usize = 1000;
@@ -42,17 +42,28 @@ pub(super) fn to_revision(headers: &HeaderMap) -> Redirect {
 pub(super) async fn page(request: PageRequest) -> PageResult {
     let address = ResourceAddress::from_request(&request)?;
     let stored = address.read(&request, "").await?;
-    let status = request.rest.status().await?;
+    let mesh = match address.kind.scope {
+        Scope::Mesh => address.mesh.as_str(),
+        Scope::Global => "",
+    };
+    let key = ResourceKey::new(address.kind.name, mesh, &address.name);
+    let statuses = request
+        .rest
+        .resource_statuses(std::slice::from_ref(&key))
+        .await?;
+    // As in `read`, a zone's own object precedes its copy of a global one.
+    let status = statuses.iter().min_by_key(|status| status.resource != key);
+    let problems = if let Some(status) = status {
+        status.problems.clone()
+    } else {
+        let mut problems = request.rest.status().await?.problems;
+        problems.retain(|problem| problem.involves(&key));
+        problems
+    };
     let parsed = from_text(&stored.yaml, "", &ReadOptions::default()).ok();
     let parsed = parsed
         .and_then(|mut documents| documents.pop())
         .map(|document| document.resource);
-    let scope = parsed.as_ref().map(ResourceScope::from_parsed);
-    let problems = status.problems.iter().filter(|problem| {
-        scope
-            .as_ref()
-            .is_some_and(|scope| scope.is_affected_by(problem, &status.zones))
-    });
     let origin = parsed
         .as_ref()
         .and_then(|parsed| parsed.labels.get(label::ORIGIN));
@@ -73,7 +84,7 @@ pub(super) async fn page(request: PageRequest) -> PageResult {
     let view = request.parameter("view");
     let content = match view.as_str() {
         "kubernetes" => code::listing(&address.read(&request, "kubernetes").await?.yaml),
-        "affects" => affected(&request, &address, parsed.as_ref(), &status).await?,
+        "affects" => affected(&request, &address, status).await?,
         "references" => references(&request, &address).await?,
         _ => code::listing(&stored.yaml),
     };
@@ -84,7 +95,8 @@ pub(super) async fn page(request: PageRequest) -> PageResult {
         ("references", "Referenced by"),
     ];
     let body = html! {
-        (widgets::problems(&request, &Vec::from_iter(problems)))
+        (widgets::problems(&request, &Vec::from_iter(&problems)))
+        @if let Some(status) = status { (state_card(&request, status)) }
         @if stored.is_masked {
             (callout(Tone::Neutral, "Secret values are masked", &html! { p { "To read or change them, use the CLI." } }))
         }
@@ -100,6 +112,7 @@ pub(super) async fn page(request: PageRequest) -> PageResult {
     };
     let page = ConsolePage {
         summary: html! {
+            @if has_status(address.kind.name) { (state_badge(status.map_or(ServedState::Unknown, |status| status.state))) }
             @if !address.mesh.is_empty() { span.chip { "mesh " (address.mesh) } }
             @if is_foreign { span.chip { "owned by " @if request.is_zone() { "the global control plane" } @else { "its zone" } } }
         },
@@ -107,30 +120,80 @@ pub(super) async fn page(request: PageRequest) -> PageResult {
             @if can_delete { a.button href=(address.url("/gui/resource/delete")) { "Delete" } }
             @if can_update && !stored.is_masked { a.button.primary href=(address.url("/gui/edit")) { "Edit" } }
         },
-        is_static: view == "references",
+        is_static: matches!(view.as_str(), "affects" | "references"),
         ..ConsolePage::new(address.shown_name(), address.command("describe"), body)
     };
     Ok(below_kind(page, &address))
 }
 
+/// Renders the reason of a state, the effect of a policy, and the state in each zone.
+fn state_card(request: &PageRequest, status: &ResourceStatus) -> Markup {
+    let (zones, pager) = paged(request, "zones", 10, &status.zones);
+    let table = html! {
+        table {
+            thead { tr { th { "Zone" } th { "State" } th { "Reason" } th.number { "Acknowledged" } } }
+            tbody {
+                @for zone in zones {
+                    tr data-zone=(zone.zone) {
+                        th scope="row" { a href=(links::zone(&zone.zone)) { (zone.zone) } }
+                        td { (state_badge(zone.state)) }
+                        td { (zone.reason.as_str()) }
+                        td.number { (zone.acknowledged) " of " (zone.expected) }
+                    }
+                }
+            }
+        }
+        (pager)
+    };
+    html! {
+        dl.card.facts {
+            div { dt { "Reason" } dd { (status.reason.as_str()) } }
+            div { dt { "Acknowledged" } dd { (status.acknowledged) " of " (status.expected) " proxies" } }
+            @if let Some(effect) = &status.effect { div { dt { "Changes" } dd { (effect) } } }
+        }
+        @if !status.zones.is_empty() { (card("State by zone", &html! {}, &table)) }
+    }
+}
+
+/// Lists the proxies that have acknowledged the current version of a resource.
+async fn acknowledging_proxies(
+    request: &PageRequest,
+    resource: &ResourceStatus,
+) -> Result<Markup, ConsoleError> {
+    let change = WaitRequest {
+        resources: vec![resource.resource.clone()],
+        ..WaitRequest::default()
+    };
+    let body = serde_json::to_string(&change).map_err(ConsoleError::internal)?;
+    let post = Request::post(format!("/torii/propagation/{}", resource.revision));
+    let change = request.rest.propagation(post, body).await?;
+    let status = request.rest.status().await?;
+    Ok(html! {
+        p.padded.muted { "The proxies that have acknowledged revision " (resource.revision) "." }
+        (proxy_table(request, &fleet::served_by(&status, &change.served_by)))
+    })
+}
+
 async fn affected(
     request: &PageRequest,
     address: &ResourceAddress,
-    parsed: Option<&ParsedResource>,
-    status: &Status,
+    status: Option<&ResourceStatus>,
 ) -> Result<Markup, ConsoleError> {
-    let scope = parsed.map(ResourceScope::from_parsed);
-    if let Some(scope) = scope.filter(|scope| {
-        scope.needs_gateway() || scope.is_gateway_api() || address.kind.name == "Mesh"
-    }) {
-        return Ok(proxy_table(
-            request,
-            &Vec::from_iter(scope.proxies(&status.zones)),
-        ));
-    }
-    if !parsed
-        .is_some_and(|parsed| parsed.kind.policy.is_some() || parsed.kind.is_target_ref_policy())
-    {
+    const KINDS_WITH_PROXIES: [&str; 5] = [
+        "Mesh",
+        "MeshGateway",
+        "MeshGatewayRoute",
+        "MeshHTTPRoute",
+        "MeshTCPRoute",
+    ];
+    let is_policy = status.is_some_and(|status| status.effect.is_some());
+    if !is_policy {
+        let kind = address.kind.name;
+        if let Some(status) = status
+            && (gateway_api::is_kind(kind) || KINDS_WITH_PROXIES.contains(&kind))
+        {
+            return acknowledging_proxies(request, status).await;
+        }
         return Ok(empty(
             "This kind selects no proxies",
             "It takes effect through the resources that refer to it.",

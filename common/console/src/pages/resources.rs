@@ -3,15 +3,16 @@
 use maud::{Markup, html};
 use serde_json::Value;
 use torii_api_types::resources::ResourceList;
+use torii_api_types::status::{ResourceStatus, ServedState, has_status};
 use torii_resource::gateway_api::original_name;
 use torii_resource::http_path::encode_segment;
 use torii_resource::meta::label;
-use torii_resource::{KindEntry, Scope, registry};
+use torii_resource::{KindEntry, ResourceKey, Scope, registry};
 
 use crate::document::find_kind;
 use crate::links;
 use crate::page::{ConsoleError, ConsolePage, PageRequest, PageResult};
-use crate::view::widgets::{PAGE_SIZE, empty, pager, time};
+use crate::view::widgets::{PAGE_SIZE, empty, pager, state_badge, time};
 
 const GROUPS: [&str; 3] = [
     "Gateways and routes",
@@ -78,6 +79,12 @@ pub(super) async fn list(request: PageRequest) -> PageResult {
             .get::<ResourceList<Value>>(&links::with_query(&path, &query))
             .await
     };
+    let keys = Vec::from_iter(
+        list.iter()
+            .flat_map(|list| &list.items)
+            .map(|item| key_of(kind.name, item)),
+    );
+    let statuses = request.rest.resource_statuses(&keys).await?;
     let body = html! {
         div.browser {
             (kinds(&request, kind.name).await?)
@@ -95,7 +102,7 @@ pub(super) async fn list(request: PageRequest) -> PageResult {
                 @match &list {
                     Err(error) => div.padded { (error.markup()) },
                     Ok(list) if list.items.is_empty() => (empty("No resources found", "Change the filter, or create one here or with `torii apply -f FILE`.")),
-                    Ok(list) => { (table(kind.name, has_mesh, &list.items)) (pager(&request, "offset", PAGE_SIZE, list.total)) },
+                    Ok(list) => { (table(kind.name, has_mesh, &list.items, &statuses)) (pager(&request, "offset", PAGE_SIZE, list.total)) },
                 }
             }
         }
@@ -148,16 +155,29 @@ async fn kinds(request: &PageRequest, selected: &str) -> Result<Markup, ConsoleE
     })
 }
 
-fn table(kind: &str, has_mesh: bool, items: &[Value]) -> Markup {
+fn key_of(kind: &str, item: &Value) -> ResourceKey {
+    let [mesh, name] = ["mesh", "name"].map(|field| item[field].as_str().unwrap_or_default());
+    ResourceKey::new(kind, mesh, name)
+}
+
+fn table(kind: &str, has_mesh: bool, items: &[Value], statuses: &[ResourceStatus]) -> Markup {
     html! {
         table {
-            thead { tr { th { "Name" } @if has_mesh { th { "Mesh" } } th { "Origin" } th.number { "Modified" } } }
+            thead { tr { th { "Name" } @if has_mesh { th { "Mesh" } } @if has_status(kind) { th { "State" } } th { "Origin" } th.number { "Modified" } } }
             tbody {
                 @for item in items {
                     @let [mesh, name, modified] = ["mesh", "name", "modificationTime"].map(|field| item[field].as_str().unwrap_or_default());
                     tr {
                         th scope="row" { a href=(links::resource(kind, mesh, name)) { (original_name(kind, name)) } }
                         @if has_mesh { td { (mesh) } }
+                        @if has_status(kind) {
+                            @let key = key_of(kind, item);
+                            @let status = statuses.iter().find(|status| status.resource == key);
+                            td {
+                                (state_badge(status.map_or(ServedState::Unknown, |status| status.state)))
+                                @if let Some(status) = status.filter(|status| status.state > ServedState::Pending) { small { (status.reason.as_str()) } }
+                            }
+                        }
                         td { @match item["labels"][label::ZONE].as_str() {
                             Some(zone) => { "zone " (zone) },
                             None => (item["labels"][label::ORIGIN].as_str().unwrap_or("global")),

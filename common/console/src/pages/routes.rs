@@ -1,12 +1,16 @@
 //! A page of a gateway's routes, as a diagram and as tables.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use maud::{Markup, html};
 use torii_api_types::explain::{BackendTrace, EndpointTrace};
 use torii_api_types::gateway_routes::{GatewayRouteList, ListedRoute};
+use torii_api_types::status::{ReportedProblem, ResourceStatus, original_key};
 use torii_api_types::traffic::TrafficRow;
+use torii_resource::ResourceKey;
 
+use crate::fleet::{self, StateLabel};
 use crate::view::chart;
 use crate::view::chart::{DiagramNode, edge};
 use crate::view::widgets::{Tone, badge, count};
@@ -44,11 +48,98 @@ impl RouteTraffic {
             row.key.listener == Some(route.port) && row.key.route.as_ref() == Some(&route.id)
         })
     }
+}
 
-    fn backend(&self, backend: &BackendTrace) -> Option<&TrafficRow> {
-        self.backends.iter().find(|row| {
-            !backend.service.is_empty() && row.key.backend.as_ref() == Some(&backend.service)
-        })
+fn backend_row<'a>(rows: &'a [TrafficRow], backend: &BackendTrace) -> Option<&'a TrafficRow> {
+    rows.iter().find(|row| {
+        !backend.service.is_empty() && row.key.backend.as_ref() == Some(&backend.service)
+    })
+}
+
+/// A page of the routes in one zone, and the counters of its backends there.
+pub(super) struct ZoneRoutes {
+    pub(super) zone: String,
+    pub(super) list: GatewayRouteList,
+    pub(super) backends: Vec<TrafficRow>,
+}
+
+/// Groups the zones that differ only in their endpoints, and keeps their order. No group is empty.
+pub(super) fn group_by_routing<'a>(
+    zones: impl Iterator<Item = &'a ZoneRoutes>,
+) -> Vec<Vec<&'a ZoneRoutes>> {
+    let mut groups: Vec<(GatewayRouteList, Vec<&ZoneRoutes>)> = Vec::new();
+    for zone in zones {
+        let mut routing = zone.list.clone();
+        for listener in &mut routing.listeners {
+            listener.name.clear();
+        }
+        for backend in routing
+            .routes
+            .iter_mut()
+            .flat_map(|route| &mut route.backends)
+        {
+            backend.cluster.clear();
+            backend.addresses.clear();
+            (backend.endpoints, backend.problem, backend.gateway) = (0, None, None);
+        }
+        match groups.iter().position(|(known, _)| *known == routing) {
+            Some(index) => groups[index].1.push(zone),
+            None => groups.push((routing, vec![zone])),
+        }
+    }
+    groups.into_iter().map(|(_, zones)| zones).collect()
+}
+
+/// Returns the key with which the resource of a route was written.
+pub(super) fn resource_key(route: &ListedRoute) -> ResourceKey {
+    let listed = &route.resource;
+    original_key(&ResourceKey::new(&listed.kind, &listed.mesh, &listed.name))
+}
+
+/// What the control plane reports about the routes of a page.
+pub(super) struct RouteStates<'a> {
+    pub(super) statuses: &'a [ResourceStatus],
+    pub(super) problems: &'a [ReportedProblem],
+}
+
+impl RouteStates<'_> {
+    fn in_zone(&self, key: &ResourceKey, zone: &str) -> StateLabel {
+        let state = self
+            .statuses
+            .iter()
+            .filter(|status| original_key(&status.resource) == *key)
+            .filter_map(|status| Some(status.zones.iter().find(|own| own.zone == zone)?.state))
+            .max();
+        // For a route that was written in a zone, the global control plane has only problems under
+        // this key.
+        let has_error = self.problems.iter().any(|problem| {
+            (state.is_none() || problem.local)
+                && problem.is_error()
+                && problem.zone == zone
+                && problem.is_about(key)
+        });
+        match state.map(fleet::state_label) {
+            Some(label) if !has_error || label.0 == Tone::Bad => label,
+            _ if has_error => (Tone::Bad, "Has errors"),
+            _ => (Tone::Neutral, "No errors reported"),
+        }
+    }
+
+    /// Returns the worst state of a route, and the names of the zones in which it has that state.
+    fn worst(&self, route: &ListedRoute, zones: &[&ZoneRoutes]) -> (StateLabel, String) {
+        let key = resource_key(route);
+        let mut states: BTreeMap<StateLabel, Vec<&str>> = BTreeMap::new();
+        for own in zones {
+            states
+                .entry(self.in_zone(&key, &own.zone))
+                .or_default()
+                .push(&own.zone);
+        }
+        let (state, names) = states.pop_last().unzip();
+        (
+            state.unwrap_or((Tone::Unknown, "Unknown")),
+            names.unwrap_or_default().join(", "),
+        )
     }
 }
 
@@ -79,23 +170,68 @@ pub(super) fn backend_name(backend: &BackendTrace) -> String {
     }
 }
 
-/// Summarizes the endpoints of a backend. Envoy knows the health only of those that it has used.
-fn backend_state(backend: &BackendTrace) -> (Tone, String) {
-    let failing = backend
-        .addresses
-        .iter()
-        .filter(|endpoint| endpoint.answers == Some(false));
-    let endpoints = count(backend.addresses.len(), "endpoint", "endpoints");
-    match (&backend.problem, failing.count()) {
-        (Some(problem), _) => (Tone::Bad, problem.reason.clone()),
-        (None, 0) => (Tone::Neutral, endpoints),
-        (None, failing) => (Tone::Bad, format!("{failing} of {endpoints} failing")),
-    }
+/// Returns whether a zone reports a failure of the backend or of one of its endpoints.
+pub(super) fn is_failing(backend: &BackendTrace) -> bool {
+    backend.problem.is_some()
+        || backend
+            .addresses
+            .iter()
+            .any(|endpoint| endpoint.answers == Some(false))
+}
+
+/// Returns a backend of a group's first zone as each of its zones sees it, failing ones first.
+fn in_each_zone<'a>(
+    zones: &[&'a ZoneRoutes],
+    backend: &BackendTrace,
+) -> Vec<(&'a ZoneRoutes, &'a BackendTrace)> {
+    let all = |own: &'a ZoneRoutes| own.list.routes.iter().flat_map(|route| &route.backends);
+    let index = all(zones[0]).position(|known| known.cluster == backend.cluster);
+    let mut found = Vec::from_iter(
+        zones
+            .iter()
+            .filter_map(|&own| Some((own, all(own).nth(index?)?))),
+    );
+    found.sort_by_cached_key(|(own, backend)| {
+        let has_errors = traffic::error_note(backend_row(&own.backends, backend)).is_some();
+        Reverse((is_failing(backend), has_errors))
+    });
+    found
+}
+
+/// Returns whether a backend fails in any zone, and a summary of its endpoints in each.
+fn backend_summary(zones: &[&ZoneRoutes], backend: &BackendTrace) -> (bool, String) {
+    let found = in_each_zone(zones, backend);
+    let parts = found.iter().map(|(own, backend)| {
+        if is_failing(backend) {
+            format!("{}: failing", own.zone)
+        } else {
+            format!(
+                "{}: {}",
+                own.zone,
+                count(backend.addresses.len(), "endpoint", "endpoints")
+            )
+        }
+    });
+    let summary = Vec::from_iter(parts).join(" · ");
+    (
+        found.iter().any(|(_, backend)| is_failing(backend)),
+        summary,
+    )
 }
 
 /// Renders listeners, hosts, routes and backends from left to right, one route per row.
-pub(super) fn diagram(list: &GatewayRouteList, counters: &RouteTraffic) -> Markup {
+pub(super) fn diagram(
+    zones: &[&ZoneRoutes],
+    counters: &RouteTraffic,
+    states: &RouteStates<'_>,
+) -> Markup {
+    let list = &zones[0].list;
     let backends = distinct_backends(list);
+    let summaries = Vec::from_iter(
+        backends
+            .iter()
+            .map(|backend| backend_summary(zones, backend)),
+    );
     let height = list.routes.len().max(backends.len()) as f64 * ROW_HEIGHT;
     let center = |index: f64, of: usize| TOP + (index + 0.5) * height / of as f64;
     // Routes are sorted by port and host, so those of a port or host are adjacent.
@@ -164,10 +300,12 @@ pub(super) fn diagram(list: &GatewayRouteList, counters: &RouteTraffic) -> Marku
                 let effects = route.policies.iter().map(|policy| policy.effect.as_str());
                 let effects = route.response.as_deref().into_iter().chain(effects);
                 let effects = Vec::from_iter(effects).join(" · ");
-                let failure = traffic::failure(counters.route(route));
+                let failure = traffic::error_note(counters.route(route));
+                let ((tone, label), names) = states.worst(route, zones);
                 let (class, detail) = match (&route.shadowed, failure) {
+                    _ if tone >= Tone::Unknown => (tone.class(), format!("{label} in {names}")),
                     (Some(_), _) => ("warn shadowed", "Shadowed: never matches".to_owned()),
-                    (None, Some(failure)) => ("bad", format!("{failure} · {effects}")),
+                    (None, Some(failure)) => ("warn", format!("{failure} · {effects}")),
                     (None, None) => ("", effects),
                 };
                 let shown = DiagramNode {
@@ -185,9 +323,7 @@ pub(super) fn diagram(list: &GatewayRouteList, counters: &RouteTraffic) -> Marku
                         .iter()
                         .position(|known| known.cluster == backend.cluster);
                     let to = center(index.unwrap_or(0) as f64, backends.len());
-                    let is_failing = backend.problem.is_some()
-                        || traffic::failure(counters.backend(backend)).is_some();
-                    let class = if is_failing {
+                    let class = if index.is_some_and(|index| summaries[index].0) {
                         "failing"
                     } else {
                         flow(is_active(route))
@@ -202,19 +338,14 @@ pub(super) fn diagram(list: &GatewayRouteList, counters: &RouteTraffic) -> Marku
             }
         }
     }
-    for (index, backend) in backends.iter().enumerate() {
-        let (tone, detail) = backend_state(backend);
-        let (class, detail) = match traffic::failure(counters.backend(backend)) {
-            _ if tone == Tone::Bad => ("bad", detail),
-            Some(failure) => ("bad", format!("{failure} · {detail}")),
+    for (index, (backend, (fails, detail))) in backends.iter().zip(summaries).enumerate() {
+        let row = backend_row(&counters.backends, backend);
+        let (class, detail) = match traffic::error_note(row) {
+            _ if fails => ("bad", detail),
+            Some(failure) => ("warn", format!("{failure} · {detail}")),
             None => ("", detail),
         };
-        let shown = node(
-            class,
-            backend_name(backend),
-            detail,
-            rate(counters.backend(backend)),
-        );
+        let shown = node(class, backend_name(backend), detail, rate(row));
         parts.push(draw(3, center(index as f64, backends.len()), shown));
     }
     html! {
@@ -225,7 +356,12 @@ pub(super) fn diagram(list: &GatewayRouteList, counters: &RouteTraffic) -> Marku
     }
 }
 
-pub(super) fn table(list: &GatewayRouteList, counters: &RouteTraffic) -> Markup {
+pub(super) fn table(
+    zones: &[&ZoneRoutes],
+    counters: &RouteTraffic,
+    states: &RouteStates<'_>,
+) -> Markup {
+    let list = &zones[0].list;
     html! {
         table.routes {
             thead { tr { th { "#" } th { "Match" } th { "Policies" } th { "Destination" } (traffic::headers()) } }
@@ -237,6 +373,9 @@ pub(super) fn table(list: &GatewayRouteList, counters: &RouteTraffic) -> Markup 
                             td.muted { (route.position) }
                             td {
                                 code { (route.condition) }
+                                @let (state, names) = states.worst(route, zones);
+                                @if route.shadowed.is_none() || state.0 > Tone::Neutral { " " (badge(state)) }
+                                @if state.0 > Tone::Neutral { span.muted { " in " (names) } }
                                 @if route.shadowed.is_some() { " " (badge((Tone::Warn, "Shadowed"))) }
                                 small { (route.resource.kind) " " a href=(links::listed(&route.resource)) { (route.resource.name) } ", rule " (route.rule) }
                                 @if let Some(reason) = &route.shadowed { small { (reason) } }
@@ -264,16 +403,21 @@ pub(super) fn table(list: &GatewayRouteList, counters: &RouteTraffic) -> Markup 
     }
 }
 
-pub(super) fn backends(list: &GatewayRouteList, counters: &RouteTraffic, zone: &str) -> Markup {
+/// Renders a row for each backend and zone, failing ones first.
+pub(super) fn backends(zones: &[&ZoneRoutes]) -> Markup {
+    let distinct = distinct_backends(&zones[0].list).into_iter();
+    let mut all = Vec::from_iter(distinct.map(|backend| in_each_zone(zones, backend)));
+    all.sort_by_key(|rows| !rows.iter().any(|(_, backend)| is_failing(backend)));
     html! {
-        table {
-            thead { tr { th { "Service" } th { "Endpoints" } (traffic::headers()) } }
+        table.backends {
+            thead { tr { th { "Service" } th { "From zone" } th { "Endpoints" } (traffic::headers()) } }
             tbody {
-                @for backend in distinct_backends(list) {
-                    tr {
+                @for (own, backend) in all.into_iter().flatten() {
+                    tr data-zone=(own.zone) {
                         th scope="row" { (backend_name(backend)) }
-                        td { (endpoints(backend, zone)) }
-                        (traffic::cells(counters.backend(backend)))
+                        td { (own.zone) }
+                        td { (endpoints(backend)) }
+                        (traffic::cells(backend_row(&own.backends, backend)))
                     }
                 }
             }
@@ -282,7 +426,7 @@ pub(super) fn backends(list: &GatewayRouteList, counters: &RouteTraffic, zone: &
 }
 
 /// Renders the endpoints of a backend by zone, failing ones first.
-pub(super) fn endpoints(backend: &BackendTrace, local_zone: &str) -> Markup {
+pub(super) fn endpoints(backend: &BackendTrace) -> Markup {
     let mut zones: BTreeMap<&str, Vec<&EndpointTrace>> = BTreeMap::new();
     for endpoint in &backend.addresses {
         zones.entry(&endpoint.zone).or_default().push(endpoint);
@@ -294,7 +438,7 @@ pub(super) fn endpoints(backend: &BackendTrace, local_zone: &str) -> Markup {
         @if let Some(problem) = &backend.problem { p { (badge((Tone::Bad, "Failing"))) " " (problem.reason) } }
         @for (zone, endpoints) in &zones {
             div.chips {
-                span.muted { @if zone.is_empty() { (local_zone) } @else { (zone) } }
+                @if !zone.is_empty() { span.muted { "in " (zone) } }
                 @for endpoint in endpoints.iter().take(MAX_ENDPOINTS) {
                     @let (tone, health) = match endpoint.answers {
                         Some(true) => (Tone::Good, "responding"),

@@ -1,5 +1,7 @@
 //! Topology: how do zones and meshes connect?
 
+use std::cmp::Reverse;
+
 use maud::{Markup, html};
 use serde_json::Value;
 use torii_api_types::hostnames::HostnameList;
@@ -73,7 +75,9 @@ pub(super) async fn page(request: PageRequest) -> PageResult {
         .get("/torii/hostnames?consistency=stale")
         .await?;
     let ingresses = Vec::from_iter(documents.items.iter().map(Ingress::from_document));
-    let (zones, pager) = paged(&request, "zones", ZONES_PER_PAGE, &status.zones);
+    let mut zones = Vec::from_iter(&status.zones);
+    zones.sort_by_cached_key(|zone| Reverse(fleet::zone_state(&status, zone).0));
+    let (zones, pager) = paged(&request, "zones", ZONES_PER_PAGE, &zones);
     let picture = html! {
         @if zones.is_empty() {
             (empty("No zone has connected", "Start one with `torii zone run`."))
@@ -90,7 +94,7 @@ pub(super) async fn page(request: PageRequest) -> PageResult {
     Ok(ConsolePage::new("Topology", "torii get hostnames", body))
 }
 
-fn diagram(status: &Status, zones: &[ReportedZone], ingresses: &[Ingress<'_>]) -> Markup {
+fn diagram(status: &Status, zones: &[&ReportedZone], ingresses: &[Ingress<'_>]) -> Markup {
     let distance = (WIDTH / zones.len() as f64).min(MAX_ZONE_DISTANCE);
     let center =
         |index: usize| WIDTH / 2.0 + (index as f64 - (zones.len() - 1) as f64 / 2.0) * distance;

@@ -33,7 +33,7 @@ pub(super) async fn list(request: PageRequest) -> PageResult {
                 (empty("No zones found", "Run `torii generate zone-token --zone NAME`, and then `torii zone run` with that token."))
             } @else {
                 table {
-                    thead { tr { th { "Zone" } th { "State" } th { "Connection" } th { "Version" } th.number { "Revision" } th.number { "Proxies serving" } } }
+                    thead { tr { th { "Zone" } th { "State" } th { "Connection" } th { "Version" } th.number { "Revision" } th.number { "Proxies in sync" } } }
                     tbody {
                         @for zone in shown {
                             tr {

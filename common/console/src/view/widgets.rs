@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use jiff::Timestamp;
 use maud::{Markup, html};
-use torii_api_types::status::{ReportedProblem, ReportedZone};
+use torii_api_types::status::{ReportedProblem, ReportedZone, ServedState};
 use torii_resource::ResourceKey;
 use torii_resource::kinds::Zone;
 
@@ -54,6 +54,12 @@ pub(crate) fn icon(shape: &str) -> Markup {
 
 pub(crate) fn badge((tone, label): StateLabel) -> Markup {
     html! { span class={ "badge " (tone.class()) } { (tone.symbol()) (label) } }
+}
+
+/// Renders the state of a resource. `data-state` has its name in the REST API.
+pub(crate) fn state_badge(state: ServedState) -> Markup {
+    let (tone, label) = fleet::state_label(state);
+    html! { span class={ "badge " (tone.class()) } data-state=(state.as_str()) { (tone.symbol()) (label) } }
 }
 
 pub(crate) fn callout(tone: Tone, title: &str, content: &Markup) -> Markup {
