@@ -1,0 +1,141 @@
+//! Collects the inputs of connected proxies, renders them and publishes their snapshots.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Instant;
+
+use torii_ads::DesiredConfig;
+use torii_index::ProxyId;
+use torii_pipeline::PerProxyInput;
+use torii_resource::Revision;
+
+use super::render::{self, GatewayJob, RenderedProxy, SidecarJob};
+use super::{Engine, EngineProgress};
+use crate::metrics;
+
+impl Engine {
+    /// Renders and publishes proxies, and then advances the engine's progress.
+    pub(super) async fn render(&mut self, proxies: BTreeSet<ProxyId>, progress: EngineProgress) {
+        self.render_and_publish(proxies.clone(), &progress).await;
+        self.publish_policy_effects(&proxies, progress.local_revision)
+            .await;
+        self.publish_resolved_statuses(progress.local_revision);
+        self.progress.send_if_modified(|previous| {
+            let changed = *previous != progress;
+            *previous = progress;
+            changed
+        });
+    }
+
+    /// Renders and publishes proxies without advancing the engine's progress.
+    pub(super) async fn render_and_publish(
+        &mut self,
+        proxies: BTreeSet<ProxyId>,
+        progress: &EngineProgress,
+    ) {
+        let revision = progress
+            .checkpoint
+            .as_ref()
+            .map_or(Revision::ZERO, |checkpoint| checkpoint.revision);
+        let started = Instant::now();
+        let (connected, disconnected): (Vec<_>, Vec<_>) = proxies
+            .into_iter()
+            .partition(|id| self.snapshots.is_connected(id));
+        // Drop the errors of disconnected proxies. They may be fixed now, and are not checked again
+        // until the proxy reconnects.
+        let errors_cleared = disconnected
+            .iter()
+            .filter(|id| self.config_errors.remove(id))
+            .count()
+            > 0;
+        let results = self.render_connected(connected).await;
+        if !results.is_empty() {
+            metrics::record_render(started.elapsed());
+        }
+        // Publish problems first, so that a reader who sees a proxy at a revision also sees that
+        // revision's problems.
+        let errors_changed = self.record_results(&results) || errors_cleared;
+        self.track_hostnames(&results, progress.local_revision);
+        self.refresh_problems(errors_changed);
+        self.publish(results, revision, progress.local_revision);
+    }
+
+    /// Renders connected proxies. Those whose Mesh is missing keep their last configuration,
+    /// because rendering without it would disable mTLS and traffic permissions.
+    async fn render_connected(&mut self, mut connected: Vec<ProxyId>) -> Vec<RenderedProxy> {
+        connected.retain(|id| self.index.has_mesh_of(id));
+        let store_view = self.store.view();
+        let with_mtls = connected.iter().filter(|id| self.index.has_mtls(&id.mesh));
+        let with_mtls: Vec<ProxyId> = with_mtls.cloned().collect();
+        if with_mtls.len() > 1 {
+            self.certificates.prepare(&store_view, with_mtls).await;
+        }
+        let (mut gateways, mut results) = (Vec::new(), Vec::new());
+        for id in connected {
+            let identity = || {
+                if !self.index.has_mtls(&id.mesh) {
+                    self.certificates.forget(&id);
+                    return None;
+                }
+                let issued = self.certificates.identity(&store_view, &id)?;
+                Some(render::to_proxy_identity(&issued))
+            };
+            if let Some(view) = self.index.view(&id) {
+                let Some(input) = self.snapshots.take_render_input(&id) else {
+                    continue;
+                };
+                gateways.push(GatewayJob {
+                    proxy_input: PerProxyInput {
+                        identity: identity(),
+                        log_pipe: input.features.log_pipe,
+                        extra_addresses: input.features.extra_listen_addresses,
+                        system_ca: input.features.system_ca,
+                        telemetry: input.features.telemetry,
+                        proxy: view.proxy,
+                    },
+                    group_view: view.group,
+                    renderer: input.renderer,
+                });
+            } else if let Some(view) = self.index.sidecar(&id) {
+                let Some(input) = self.snapshots.take_render_input(&id) else {
+                    continue;
+                };
+                let job = SidecarJob {
+                    identity: identity(),
+                    features: input.features,
+                    renderer: input.renderer,
+                    view,
+                };
+                results.push(job.run(&self.interner));
+            } else {
+                results.extend(self.render_zone_proxy(&id, &store_view));
+            }
+        }
+        let known_groups = self.groups.count();
+        results.extend(self.groups.render(gateways).await);
+        if self.groups.count() > known_groups {
+            // A gateway whose tags changed may have left its previous group empty.
+            let index = &self.index;
+            self.groups
+                .retain(|mesh, group| index.has_group(mesh, group));
+        }
+        results
+    }
+
+    fn publish(&self, results: Vec<RenderedProxy>, revision: Revision, local_revision: Revision) {
+        for RenderedProxy {
+            id,
+            rendered,
+            renderer,
+            ..
+        } in results
+        {
+            let desired = DesiredConfig {
+                revision,
+                local_revision,
+                snapshot: Arc::new(rendered.resources),
+            };
+            self.snapshots.publish(&id, desired, renderer);
+        }
+    }
+}
