@@ -33,7 +33,8 @@ forwards the query to --zone NAME, or to the first zone with a matching gateway.
 query the zone directly with --context ZONE. With -f, only the given files are used, as in `torii translate`.
 
 The outcome accounts for proxies that are down, TrafficPermissions, the hostnames and dates of certificates, what a
-ProxyTemplate removes, and backends that fail according to Envoy's load reports. Other ProxyTemplate changes are only listed.
+ProxyTemplate removes, backends that fail according to Envoy's load reports, and routes whose requests mostly fail.
+Other ProxyTemplate changes are only listed.
 A URL without a port selects the gateway's port 80 or 443, or else its only HTTP or HTTPS port.
 With --from, the request comes from the application behind a sidecar and can use mesh hostnames. It is followed
 into a cross-mesh gateway.

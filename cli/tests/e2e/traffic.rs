@@ -5,6 +5,7 @@ mod prometheus;
 use std::cell::Cell;
 use std::time::Duration;
 
+use torii_api_types::explain::{ExplainRequest, GatewayRequest, GatewaySelector};
 use torii_api_types::status::ProblemCode;
 use torii_api_types::traffic::{OutcomeCounts, TrafficLevel, TrafficQuery, TrafficReport};
 use torii_client::RestClient;
@@ -343,6 +344,18 @@ spec: {parentRefs: [{name: edge}], rules: [{backendRefs: [{name: demo-app, port:
     };
     app.kill9().await;
     wait_for_failing(&["Gateway", "HTTPRoute", "TCPRoute"]).await;
+    for port in [8081, 8082] {
+        let query = ExplainRequest {
+            selector: GatewaySelector::default(),
+            request: GatewayRequest::get(&format!("http://{address}:{port}/")).unwrap(),
+        };
+        let outcome = client.explain(&query, None).await.unwrap().outcome;
+        let text = format!("{outcome:?}");
+        assert!(
+            !outcome.is_served() && text.contains("most requests fail"),
+            "{text}"
+        );
+    }
     app.start().await.unwrap();
     wait_for_failing(&[]).await;
     deployment.stop().await;

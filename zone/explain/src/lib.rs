@@ -38,7 +38,7 @@ mod traffic_policies;
 mod truncate;
 mod view;
 
-pub use observations::{EndpointFailure, Observations};
+pub use observations::{EndpointFailure, Observations, RouteFailure};
 pub use outbound::{OutboundContext, OutboundQueryError, explain_outbound};
 pub use route_list::list_routes;
 pub use view::{

@@ -3,12 +3,17 @@
 
 use torii_api_types::explain::{BackendProblem, GatewayRequest, RequestOutcome};
 use torii_ir::{self as ir, Diagnostic};
+use torii_resource::ResourceKey;
 
 use crate::gateway::Reached;
 use crate::{backend, certificate};
 
 /// Returns why the proxy's traffic to an endpoint of the named service fails, if it does.
 pub type EndpointFailure<'a> = &'a dyn Fn(&str, &ir::Endpoint) -> Option<String>;
+
+/// Takes the stored keys of a gateway and a route, and returns the reason of the route's
+/// `RequestsFailing` problem on that gateway, if it has one.
+pub type RouteFailure<'a> = &'a dyn Fn(&ResourceKey, &ResourceKey) -> Option<String>;
 
 /// What is known about a proxy beyond its IR. By default, nothing is.
 #[derive(Default)]
@@ -24,6 +29,8 @@ pub struct Observations<'a> {
     pub rejections: Vec<(String, String)>,
     /// Reports failing endpoints.
     pub endpoint_failure: Option<EndpointFailure<'a>>,
+    /// Reports routes whose requests mostly fail.
+    pub route_failure: Option<RouteFailure<'a>>,
 }
 
 impl Observations<'_> {
@@ -51,6 +58,38 @@ impl Observations<'_> {
                     .or_else(|| self.backend_failure(&cluster.service, endpoints));
                 trace.problem = reason.map(BackendProblem::new);
             }
+        }
+        self.add_route_failure(gateway, reached, outcome);
+    }
+
+    /// Adds the problem that status reports if most requests of the chosen route fail.
+    fn add_route_failure(
+        &self,
+        gateway: &ir::Gateway,
+        reached: &Reached<'_>,
+        outcome: &mut RequestOutcome,
+    ) {
+        let failure = |route: &ir::ResourceRef| {
+            let (find, gateway) = (self.route_failure?, gateway.source.as_ref()?);
+            let reason = find(&gateway.resource.key(), &route.key())?;
+            Some(format!("{route}: {reason}"))
+        };
+        let http_route = reached.route.map(|route| &route.id.resource);
+        for (backend, trace) in reached.backends.iter().zip(outcome.backends_mut()) {
+            // A TCP or TLS route is known only as the source of its backends.
+            let Some(reason) = failure(http_route.unwrap_or(&backend.source.resource)) else {
+                continue;
+            };
+            match &mut trace.problem {
+                Some(problem) => problem.reason = format!("{}; {reason}", problem.reason),
+                None => trace.problem = Some(BackendProblem::new(reason)),
+            }
+        }
+        // The problem is that of the whole resource, including its rules without backends.
+        if outcome.is_served()
+            && let Some(reason) = http_route.and_then(failure)
+        {
+            *outcome = RequestOutcome::NotServed { reason };
         }
     }
 

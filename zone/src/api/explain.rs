@@ -55,6 +55,7 @@ impl ProxyQueryHandler {
             }
             GatewaySelectorError::Ambiguous(_) => Problem::bad_request(error.to_string()),
         })?;
+        let traffic = self.engine.traffic_health.clone();
         let endpoint_health = self.endpoint_health.clone();
         let (statuses, degraded) = (self.status_table.clone(), self.degraded_services().await?);
         run_explain(move || {
@@ -75,6 +76,7 @@ impl ProxyQueryHandler {
                         .or_else(|| dns.failure(id, service, endpoint))
                         .or_else(|| traffic_failure(&degraded, id, service, endpoint))
                 }),
+                route_failure: Some(&|gateway, route| traffic.route_failure(gateway, route)),
             };
             let mut explanation = explain_observed(&view, &request, &observed);
             add_health(&mut explanation, &endpoint_health, &view.proxy.id);

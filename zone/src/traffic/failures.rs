@@ -39,6 +39,15 @@ struct ResourceFailures {
     proxy: (ProxyId, u64),
 }
 
+impl ResourceFailures {
+    fn reason(&self) -> Option<String> {
+        Some(format!(
+            "most requests fail: {}",
+            describe(self.window.cause()?)
+        ))
+    }
+}
+
 impl FailureDetector {
     /// Adds the report of a proxy that serves `served`.
     pub(super) fn record(
@@ -126,11 +135,17 @@ impl FailureDetector {
         });
     }
 
+    /// Returns the reason of a route's problem on a gateway. Both keys are those in the store.
+    pub(super) fn reason(&self, gateway: &ResourceKey, route: &ResourceKey) -> Option<String> {
+        let failures = self.resources.get(&original_key(route))?.get(gateway)?;
+        failures.reason().filter(|_| failures.stored == *route)
+    }
+
     /// Returns an error for each failing gateway, and for each route and gateway on which it fails.
     pub(super) fn problems(&self) -> impl Iterator<Item = Problem> {
         let all = self.resources.values().flat_map(BTreeMap::values);
         all.filter_map(|failures| {
-            let reason = format!("most requests fail: {}", describe(failures.window.cause()?));
+            let reason = failures.reason()?;
             Some(Problem {
                 proxy: failures.proxy.0.to_string(),
                 ..problem(

@@ -40,6 +40,15 @@ impl TrafficHealth {
         problems
     }
 
+    /// Returns the reason of a route's `RequestsFailing` problem on a gateway, if it has one.
+    pub(crate) fn route_failure(
+        &self,
+        gateway: &ResourceKey,
+        route: &ResourceKey,
+    ) -> Option<String> {
+        self.lock().failures.reason(gateway, route)
+    }
+
     /// Drops the counts of resources that were changed or deleted.
     pub(crate) fn record_changes<'a>(&self, keys: impl Iterator<Item = &'a ResourceKey>) {
         let state = &mut *self.lock();

@@ -3,6 +3,7 @@ use torii_api_types::explain::{GatewayRequest, RequestOutcome};
 use torii_index::{GatewayView, Index};
 use torii_ir::Endpoint;
 use torii_pipeline::render_gateway;
+use torii_resource::ResourceKey;
 
 use crate::tests::resource;
 use crate::{Observations, explain, explain_observed};
@@ -22,7 +23,26 @@ fn view(listener: &str, extra: &[&str]) -> GatewayView {
         "{{type: MeshGateway, name: edge, selectors: [{{match: {{kuma.io/service: gw}}}}], conf: {{listeners: [{listener}]}}}}"
     );
     let documents = RESOURCES.into_iter().chain([&*gateway]);
-    let documents = documents.chain(extra.iter().copied()).map(resource);
+    view_of(documents.chain(extra.iter().copied()))
+}
+
+/// Like [`view`], with a Gateway and an HTTPRoute.
+fn gateway_api_view(listener: &str, extra: &[&str]) -> GatewayView {
+    let gateway = format!(
+        "{{type: Gateway, name: edge.shop, spec: {{gatewayClassName: torii, listeners: [{listener}]}}}}"
+    );
+    let documents = [
+        "{type: Mesh, name: default}",
+        "{type: GatewayClass, name: torii, spec: {controllerName: torii.io/gateway-controller}}",
+        "{type: Dataplane, name: gw, networking: {address: 127.0.0.1, gateway: {type: BUILTIN, tags: {kuma.io/service: edge_shop_gateway, torii.io/gateway: shop/edge}}}}",
+        "{type: HTTPRoute, name: all.shop, spec: {parentRefs: [{name: edge}], rules: [{filters: [{type: RequestRedirect, requestRedirect: {hostname: b.com}}]}]}}",
+        gateway.as_str(),
+    ];
+    view_of(documents.into_iter().chain(extra.iter().copied()))
+}
+
+fn view_of<'a>(documents: impl Iterator<Item = &'a str>) -> GatewayView {
+    let documents = documents.map(resource);
     let mut index = Index::new("").with_placeholders();
     index.apply(documents.map(|item| (item.key.clone(), Some(item))));
     index.view(index.proxies().next().unwrap()).unwrap()
@@ -146,7 +166,17 @@ fn certificate_is_checked_for_hostname_and_dates() {
     };
     let inline = view(&listener(&format!("{{inlineString: {pem:?}}}")), &[]);
     let placeholder = view(&listener("{secret: absent}"), &[]);
+    let secret = format!(
+        "{{type: TLSSecret, name: cert.shop, spec: {{certificate: {:?}, key: {:?}}}}}",
+        leaf.pem(),
+        key.serialize_pem()
+    );
+    let https = "{name: https, port: 443, protocol: HTTPS, tls: {certificateRefs: [{name: cert}]}}";
+    let api = gateway_api_view(https, &[&secret]);
     for (view, url, year, failure) in [
+        (&api, "https://shop.a.com", 2025, None),
+        (&api, "https://a.com", 2025, Some("not valid for a.com")),
+        (&api, "https://shop.a.com", 2031, Some("it expired")),
         (&inline, "https://Shop.a.com.", 2025, None),
         (&inline, "https://127.0.0.1", 2025, None),
         (&inline, "https://a.com", 2025, Some("not valid for a.com")),
@@ -197,4 +227,30 @@ fn rate_limit_is_described_per_route() {
     };
     let rate = forwarded.limits.rate.unwrap();
     assert!(rate.contains("per 1s for this route"), "{rate}");
+}
+
+#[test]
+fn failing_route_of_every_api_is_not_served() {
+    let mesh_route = "{type: MeshHTTPRoute, name: api, spec: {targetRef: {kind: MeshGateway, name: edge}, to: [{targetRef: {kind: Mesh}, rules: \
+        [{matches: [{path: {type: PathPrefix, value: /api}}], default: {backendRefs: [{kind: MeshService, name: web}]}}]}]}}";
+    for (view, kind) in [
+        (view(HTTP, &[]), "MeshGatewayRoute"),
+        (view(HTTP, &[mesh_route]), "MeshHTTPRoute"),
+        (
+            gateway_api_view("{name: http, port: 80, protocol: HTTP}", &[]),
+            "HTTPRoute",
+        ),
+    ] {
+        for (failing, failure) in [(kind, Some("most requests fail")), ("GRPCRoute", None)] {
+            let fails = |gateway: &ResourceKey, route: &ResourceKey| {
+                let is_failing = gateway.name.starts_with("edge") && route.kind.as_str() == failing;
+                is_failing.then(|| "most requests fail".to_owned())
+            };
+            let observed = Observations {
+                route_failure: Some(&fails),
+                ..Observations::default()
+            };
+            assert_outcome(&outcome(&view, "http://a.com/api", observed), failure);
+        }
+    }
 }
