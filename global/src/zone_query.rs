@@ -1,6 +1,7 @@
 //! Forwards queries about a proxy to its zone, through whichever node the zone is connected to.
 
 mod connection;
+mod explain;
 mod key_users;
 mod peer;
 mod select_zone;

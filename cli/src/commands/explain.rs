@@ -29,7 +29,8 @@ Examples:
   torii explain https://127.0.0.1:8443/ --sni foo.example.com -H 'host: bar.example.com' -o json
 
 The gateway's zone evaluates the request against the current configuration; no traffic is sent. The global control plane
-forwards the query to --zone NAME, or to the first zone with a matching gateway. If the global control plane is down,
+forwards the query to --zone NAME, or to all zones with a gateway. Of those that have a route for the request, it shows
+one in which the request fails, if any, and the notes say how the others differ. If the global control plane is down,
 query the zone directly with --context ZONE. With -f, only the given files are used, as in `torii translate`.
 
 The outcome accounts for proxies that are down, TrafficPermissions, the hostnames and dates of certificates, what a

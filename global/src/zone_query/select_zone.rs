@@ -8,8 +8,8 @@ use serde_json::Value;
 use torii_api::Problem;
 use torii_api::inspect::proxy_query::ProxyQuerySource;
 use torii_api_types::status::{ReportedZone, ZoneKind};
+use torii_proto::torii::status::v1::Query;
 use torii_proto::torii::status::v1::query::Subject;
-use torii_proto::torii::status::v1::{Query, QueryResult};
 use torii_resource::kinds::{Dataplane, ZoneEgress, ZoneIngress};
 use torii_resource::meta::label;
 use torii_resource::{Kind as _, Resource, ResourceKey};
@@ -45,11 +45,13 @@ impl ProxyQuerySource for ZoneQueryRouter {
                     proxy: Some(proxy),
                 } => (mesh, proxy),
                 _ => {
-                    let zones = match zone {
-                        Some(zone) => vec![self.find_zone(zone)?],
-                        None => self.zones_with_proxies(),
+                    let Some(zone) = zone else {
+                        return self.explain_in_all_zones(&subject).await;
                     };
-                    return self.query_first_match(&zones, &subject).await;
+                    let zone = self.find_zone(zone)?;
+                    return to_http_response(
+                        self.query_zone(&zone, new_query(subject.clone())).await?,
+                    );
                 }
             },
             Subject::ClientRequest(body) => {
@@ -154,15 +156,6 @@ impl ZoneQueryRouter {
         })
     }
 
-    /// Returns the connected Torii zones that have proxies, and so may have gateways.
-    fn zones_with_proxies(&self) -> Vec<ReportedZone> {
-        let zones = self
-            .zones()
-            .into_iter()
-            .filter(|zone| zone.connected == Some(true) && zone.kind == ZoneKind::Torii);
-        zones.filter(|zone| !zone.proxies.is_empty()).collect()
-    }
-
     /// Queries the zone that the proxy belongs to.
     async fn query_owning_zone(
         &self,
@@ -187,46 +180,6 @@ impl ZoneQueryRouter {
         ));
         to_http_response(self.query_zone(&zone, query).await?)
     }
-
-    /// Queries the zones in order and returns the first result other than 404. Most gateways are
-    /// identical in all zones.
-    async fn query_first_match(
-        &self,
-        zones: &[ReportedZone],
-        subject: &Subject,
-    ) -> Result<Response, Problem> {
-        let mut fallback: Option<Result<QueryResult, Problem>> = None;
-        for zone in zones {
-            match self.query_zone(zone, new_query(subject.clone())).await {
-                Ok(result) if result.status != u32::from(StatusCode::NOT_FOUND.as_u16()) => {
-                    return to_http_response(result);
-                }
-                other => {
-                    // Prefer an error to a 404, because the zone that failed may have the gateway.
-                    if other.is_err() || fallback.is_none() {
-                        fallback = Some(other);
-                    }
-                }
-            }
-        }
-        let names: Vec<&str> = zones.iter().map(|zone| &*zone.name).collect();
-        match fallback {
-            None => Err(Problem::new(
-                StatusCode::NOT_FOUND,
-                ERROR_TITLE,
-                "this query requires a connected zone with at least one proxy, and none is available",
-            )),
-            Some(Ok(_)) if zones.len() > 1 => Err(Problem::new(
-                StatusCode::NOT_FOUND,
-                ERROR_TITLE,
-                format!(
-                    "gateway not found in zones {}: it must be selected by a Dataplane with networking.gateway of type BUILTIN",
-                    names.join(", ")
-                ),
-            )),
-            Some(result) => to_http_response(result?),
-        }
-    }
 }
 
 pub(super) fn new_query(subject: Subject) -> Query {
@@ -236,7 +189,7 @@ pub(super) fn new_query(subject: Subject) -> Query {
     }
 }
 
-const ERROR_TITLE: &str = "Could not query a zone";
+pub(super) const ERROR_TITLE: &str = "Could not query a zone";
 
 #[cfg(test)]
 mod tests {

@@ -50,10 +50,10 @@ impl ProxyQueryHandler {
         let (view, request) =
             blocking_pool::run(blocking_pool::MAX_INLINE_BYTES + 1, select).await?;
         let view = view.map_err(|error| match error {
-            GatewaySelectorError::NotFound(_) | GatewaySelectorError::NoListener(_) => {
-                self.not_found(&error)
+            GatewaySelectorError::NotFound(_) => self.not_found(&error),
+            GatewaySelectorError::Ambiguous(_) | GatewaySelectorError::NoListener(_) => {
+                Problem::bad_request(error.to_string())
             }
-            GatewaySelectorError::Ambiguous(_) => Problem::bad_request(error.to_string()),
         })?;
         let traffic = self.engine.traffic_health.clone();
         let endpoint_health = self.endpoint_health.clone();

@@ -14,6 +14,9 @@ use crate::explain::request::GatewayRequest;
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Explanation {
+    /// The zone of the proxy, if the global control plane chose it.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub zone: String,
     /// The proxy, as `MESH/NAME`.
     pub proxy: String,
     /// The proxy's MeshGateway. `None` means that the proxy has no listeners.

@@ -230,6 +230,13 @@ impl ReportFilter {
         explanation.virtual_host.others.clear();
         explanation.notes =
             vec!["Other hosts, and routes that you may not read, are not shown.".to_owned()];
+        if !explanation.zone.is_empty() {
+            let note = format!(
+                "This is the answer of zone {}. Other zones are not shown.",
+                explanation.zone
+            );
+            explanation.notes.push(note);
+        }
         match &explanation.route.chosen {
             Some(chosen) => shows(&chosen.route),
             None => !explanation.route.others.is_empty(),
