@@ -221,9 +221,7 @@ impl Engine {
         if let Some(checkpoint) = replica::checkpoint_in(batch) {
             progress.checkpoint = Some(checkpoint);
         }
-        if replica::recovers_registrations(batch) {
-            self.expect_registered(&self.store.view());
-        }
+        self.expect_restored(batch);
         self.process_affected(affected, progress).await;
     }
 
@@ -270,7 +268,7 @@ impl Engine {
         affected
             .sidecars
             .extend(self.index.set_disconnected(disconnected));
-        self.expect_registered(view);
+        self.expect_recorded(view);
         let stored = replica::checkpoint(view);
         let idle = self.idle_checkpoint.as_ref();
         let idle = idle.filter(|idle| Some(&idle.stored) == stored.as_ref());

@@ -6,6 +6,7 @@ pub(crate) mod attestation;
 pub(crate) mod authn;
 pub(crate) mod aux_stream;
 pub(crate) mod bootstrap;
+pub(crate) mod expected;
 pub(crate) mod grace_period;
 pub(crate) mod instance_id;
 pub(crate) mod inventory;

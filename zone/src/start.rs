@@ -60,6 +60,7 @@ use crate::proxies::admin_stream::{AdminStreamService, AdminStreams};
 use crate::proxies::admission::{NAME_RELEASE_TIMEOUT, ProxyAdmission};
 use crate::proxies::attestation::AttestationTokens;
 use crate::proxies::bootstrap::{self, Bootstrap};
+use crate::proxies::expected;
 use crate::proxies::grace_period::DisconnectTracker;
 use crate::proxies::inventory::ProxyInventory;
 use crate::proxies::name_conflicts::NameConflicts;
@@ -315,6 +316,10 @@ impl Components {
             snapshots.clone(),
             status_table.clone(),
             certificates,
+        );
+        tasks.spawn_loop(
+            "expected proxies",
+            expected::run(store.clone(), handle.status()),
         );
         tasks.spawn_loop("proxy inventory", inventory.clone().run());
         let (proxies, snapshot_cache) = (status_table.clone(), snapshots.clone());

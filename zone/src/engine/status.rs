@@ -6,7 +6,7 @@ use std::sync::Arc;
 use torii_index::ProxyId;
 use torii_proto::torii::status::v1::{PolicyEffects, Problem, ServedGateway};
 use torii_resource::Revision;
-use torii_store::View;
+use torii_store::{Batch, View};
 
 use super::Engine;
 use super::render::RenderedProxy;
@@ -156,18 +156,36 @@ impl Engine {
         connected
     }
 
-    /// Marks self-registered sidecars as expected, so that they are reported as disconnected after
-    /// a restart or disk loss until they reconnect.
-    pub(super) fn expect_registered(&self, view: &View) {
-        let registered = replica::registered(view)
-            .chain(replica::overwriting(view))
-            .filter(|id| self.index.has_sidecar(id));
-        let registered: BTreeSet<_> = registered.collect();
+    /// Marks the sidecars that have registered or connected as expected, so that they are reported
+    /// as disconnected after a restart until they reconnect.
+    pub(super) fn expect_recorded(&self, view: &View) {
+        let registered = replica::registered(view).chain(replica::overwriting(view));
+        self.add_expected(registered.chain(replica::expected(view)));
+    }
+
+    /// Like [`Self::expect_recorded`], for what a batch restores after disk loss or a failover.
+    pub(super) fn expect_restored(&self, batch: &Batch) {
+        let view = self.store.view();
+        if replica::recovers_registrations(batch) {
+            self.expect_recorded(&view);
+        }
+        let created = batch
+            .changes
+            .iter()
+            .filter(|change| change.before.is_none());
+        let ids = created.filter_map(|change| ProxyId::from_key(&change.key));
+        self.add_expected(
+            ids.filter(|id| view.metadata_value(&replica::expected_key(id)).is_some()),
+        );
+    }
+
+    fn add_expected(&self, ids: impl Iterator<Item = ProxyId>) {
+        let ids: BTreeSet<_> = ids.filter(|id| self.index.has_sidecar(id)).collect();
         self.status.send_if_modified(|status| {
-            let changed = !registered.is_subset(&status.sidecars);
+            let changed = !ids.is_subset(&status.sidecars);
             if changed {
-                self.snapshots.mark_changed(&registered);
-                Arc::make_mut(status).sidecars.extend(registered);
+                self.snapshots.mark_changed(&ids);
+                Arc::make_mut(status).sidecars.extend(ids);
             }
             changed
         });

@@ -3,8 +3,11 @@ use torii_render::DataplaneFeatures;
 use torii_resource::ResourceKey;
 use torii_resource::kinds::{Mesh, MeshGateway};
 use torii_runtime::clock;
+use torii_testing::eventually;
 
 use super::*;
+use crate::failover::standby;
+use crate::proxies::expected;
 use crate::proxies::instance_id::ProxyInstanceId;
 use crate::testing::{TestZone, authenticated_proxy, gateway, id, resource, token};
 
@@ -266,5 +269,53 @@ async fn recovered_sidecar_is_expected_before_it_connects() {
     zone.store.propose(proposal).await.unwrap();
     zone.wait_for_engine().await;
     assert!(status.borrow().sidecars.contains(&id("orders")));
+    zone.shutdown().await;
+}
+
+#[tokio::test]
+async fn connected_sidecar_is_expected_after_restart_and_failover_until_deleted() {
+    let zone = TestZone::synced().await;
+    let yaml = "{type: Dataplane, mesh: default, name: orders, networking: {address: 10.0.0.1, inbound: [{port: 80, tags: {kuma.io/service: orders}}]}}";
+    write(&zone, yaml).await;
+    write(&zone, &yaml.replace("orders", "never-connected")).await;
+    let snapshots = SnapshotCache::default();
+    let (mut first, handle) = engine(&zone, &snapshots);
+    let proxy = authenticated_proxy("orders", &token("orders"));
+    let stream = snapshots.open(
+        &proxy,
+        DataplaneFeatures::default(),
+        &ProxyInstanceId::default(),
+    );
+    first.rebuild(&zone.store.view()).await;
+    drop(stream);
+    let recorder = tokio::spawn(expected::run(zone.store.clone(), handle.status()));
+    let records = || replica::expected(&zone.store.view()).count();
+    eventually("the proxy is recorded", async || records() == 1).await;
+
+    let (mut restarted, _handle) = engine(&zone, &SnapshotCache::default());
+    restarted.rebuild(&zone.store.view()).await;
+    let orders = BTreeSet::from([id("orders")]);
+    assert_eq!(restarted.status.borrow().sidecars, orders);
+
+    let dir = tempfile::tempdir().unwrap();
+    let file = std::fs::File::create(dir.path().join("standby.backup")).unwrap();
+    standby::write(file, &zone.store.view(), clock::now()).unwrap();
+    let successor = TestZone::new().await;
+    standby::restore_cluster_objects(&successor.store, dir.path())
+        .await
+        .unwrap();
+    write(&successor, yaml).await;
+    successor.wait_for_engine().await;
+    assert_eq!(
+        successor.admission.engine.status().borrow().sidecars,
+        orders
+    );
+    successor.shutdown().await;
+
+    let stored = zone.store.view().get(&id("orders").key()).cloned().unwrap();
+    zone.commit(vec![remove(&stored)], None).await;
+    first.rebuild(&zone.store.view()).await;
+    eventually("the record is removed", async || records() == 0).await;
+    recorder.abort();
     zone.shutdown().await;
 }

@@ -15,6 +15,7 @@ use bytes::Bytes;
 use jiff::Timestamp;
 
 use torii_api::resources::system_change;
+use torii_index::ProxyId;
 use torii_resource::kinds::Mesh;
 use torii_resource::{Kind as _, Resource, ResourceKey, Stamp, gateway_api};
 use torii_store::backup::{self, Backup, Header};
@@ -143,8 +144,9 @@ pub(crate) async fn restore(store: &Store, dir: &Path) -> io::Result<Option<Time
     Ok(replica::inherited_since(&store.view()))
 }
 
-/// Restores only the cluster's Gateway API objects, into a store that has never synced. `torii-kube`
+/// Restores the cluster's Gateway API objects, into a store that has never synced. `torii-kube`
 /// writes them again, but not the last accepted generation of an object that the zone now rejects.
+/// Also restores which proxies have connected, because the global control plane does not store that.
 ///
 /// # Errors
 /// Fails if the file cannot be read or the store rejects the write.
@@ -152,11 +154,16 @@ pub(crate) async fn restore_cluster_objects(store: &Store, dir: &Path) -> io::Re
     let Some(mut snapshot) = StandbyState::load(dir).await? else {
         return Ok(());
     };
+    snapshot.metadata = snapshot
+        .resources
+        .iter()
+        .filter_map(|resource| ProxyId::from_key(&resource.key))
+        .filter_map(|id| snapshot.metadata.remove_entry(&replica::expected_key(&id)))
+        .collect();
     // The snapshot has no other Gateway API objects of the zone's own.
     snapshot.resources.retain(|resource| {
         gateway_api::is_kind(resource.key.kind.as_str()) && !replica::is_from_global(resource)
     });
-    snapshot.metadata.clear();
     snapshot.restore(store).await
 }
 

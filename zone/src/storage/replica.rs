@@ -26,6 +26,19 @@ pub(crate) const INHERITED_KEY: &str = "inherited";
 const REGISTERED_PREFIX: &str = "registered/";
 /// Metadata key prefix for submitted Dataplanes that replaced an operator-created one.
 const OVERWRITTEN_PREFIX: &str = "overwritten/";
+/// Metadata key prefix for proxies that have connected without registering themselves.
+const EXPECTED_PREFIX: &str = "expected/";
+
+/// Returns the metadata key that records that a proxy has connected.
+pub(crate) fn expected_key(id: &ProxyId) -> String {
+    format!("{EXPECTED_PREFIX}{}/{}", id.mesh, id.name)
+}
+
+/// Returns the proxies that have connected without registering themselves.
+pub(crate) fn expected(view: &View) -> impl Iterator<Item = ProxyId> {
+    let entries = view.metadata_from(EXPECTED_PREFIX);
+    entries.map_while(|(name, _)| parse_proxy_key(EXPECTED_PREFIX, name))
+}
 
 /// Returns the metadata key of a self-registered Dataplane.
 pub(crate) fn registration_key(id: &ProxyId) -> String {
