@@ -6,7 +6,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use axum::Router;
-use axum::extract::{Request, State};
+use axum::extract::{Query, Request, State};
 use axum::middleware::{self, Next};
 use axum::response::{IntoResponse as _, Response};
 use axum::routing::MethodRouter;
@@ -215,9 +215,13 @@ async fn authorize(
         return http_errors::method_not_allowed(&methods.join(", "));
     };
     audit::note_route(route);
+    if ignores_dry_run(route, &request) {
+        let reason = "this endpoint does not support dryRun; nothing was changed. Use it with PUT /torii/resources or POST /torii/undo/REVISIONS, or preview a deletion with POST /torii/delete-preview";
+        return Problem::bad_request(reason).into_response();
+    }
     let mut parameters = request.uri().query().unwrap_or_default().split('&');
     let action = match route.action {
-        // The write path still authorizes a write to a route that ignores the parameter.
+        // The write path still authorizes a request that turns out to be a write.
         Action::WriteResource(access)
             if parameters.any(|pair| matches!(pair, "dryRun=true" | "dryRun=All")) =>
         {
@@ -239,4 +243,16 @@ async fn authorize(
         Ok(()) => next.run(request).await,
         Err(problem) => problem.into_response(),
     }
+}
+
+/// Returns whether the request asks for a dry run, and the route would act on it for real.
+fn ignores_dry_run(route: &RestRoute, request: &Request) -> bool {
+    const SUPPORTED: [&str; 2] = ["/torii/resources", "/torii/undo/{revisions}"];
+    route.method != Method::GET
+        && !SUPPORTED.contains(&route.path.as_str())
+        && Query::<Vec<(String, String)>>::try_from_uri(request.uri()).is_ok_and(|Query(query)| {
+            query
+                .iter()
+                .any(|(name, value)| name == "dryRun" && value != "false")
+        })
 }

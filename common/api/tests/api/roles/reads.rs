@@ -128,12 +128,12 @@ async fn dry_run_needs_only_read_access_and_reveals_nothing_else() {
         .call("POST", &format!("/torii/undo/{revision}?dryRun=true"), None)
         .await;
     assert_eq!(undo.status, 403);
-    // Other routes ignore the parameter.
+    // Other routes reject the parameter.
     assert_eq!(
         ci.call("DELETE", "/httproutes/b.shop?dryRun=true", None)
             .await
             .status,
-        403
+        400
     );
 
     let preview = User::new(&fixture, "wes", &[])

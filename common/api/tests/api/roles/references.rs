@@ -130,3 +130,22 @@ async fn warnings_do_not_depend_on_unreadable_resources() {
     let with = team.dry_run(ROUTES[0]).await;
     assert_eq!(with.json()["warnings"], without.json()["warnings"]);
 }
+
+#[tokio::test]
+async fn dry_run_is_rejected_where_it_is_not_supported() {
+    let fixture = Fixture::global().await;
+    let (admin, revision) = (User::admin(&fixture), fixture.revision());
+    for (method, path, body) in [
+        (
+            "PUT",
+            "/meshes/new?dryRun=true",
+            Some(r#"{"type": "Mesh", "name": "new"}"#),
+        ),
+        ("DELETE", "/meshes/default?dryRun=All", None),
+    ] {
+        let response = admin.call(method, path, body).await;
+        assert_eq!(response.status, 400, "{}", response.text());
+        assert!(response.text().contains("PUT /torii/resources"));
+    }
+    assert_eq!(fixture.revision(), revision);
+}
