@@ -51,8 +51,8 @@ pub(crate) struct Delete {
     #[arg(short = 'A', long, requires = "selector", conflicts_with = "name")]
     all_meshes: bool,
 
-    /// With --selector, list the resources and warn about references to them, without deleting them
-    #[arg(long, requires = "selector", conflicts_with_all = ["wait", "name", "files"])]
+    /// List the resources and warn about references to them, without deleting them
+    #[arg(long, conflicts_with = "wait")]
     dry_run: bool,
 
     #[command(flatten)]
@@ -94,11 +94,6 @@ impl Delete {
             for warning in client.preview_delete(&keys).await? {
                 error::warn(&warning, terminal);
             }
-            for key in &keys {
-                print(&format!("{key} would be deleted"))?;
-            }
-            print("dry run: nothing was written")?;
-            return Ok(Exit::Success);
         }
         let wait = self.wait.prepare(&client).await;
         let mut revision = None;
@@ -111,6 +106,9 @@ impl Delete {
         }
         if !missing.is_empty() && !self.ignore_not_found {
             return Err(Failure::Other(format!("{} not found", missing.join(", "))));
+        }
+        if self.dry_run {
+            print("dry run: nothing was written")?;
         }
         match wait.zip(revision) {
             Some((wait, revision)) => wait
@@ -194,12 +192,18 @@ impl Delete {
     ) -> Result<DeleteOutcome, Failure> {
         let kind = kind_arg::find(key.kind.as_str())?;
         let title = kind_arg::title(kind, &key.mesh, &key.name);
-        match client.delete(kind, &key.mesh, &key.name).await {
+        let (result, verb) = if self.dry_run {
+            let found = client.get(kind, &key.mesh, &key.name).await;
+            (found.map(|_| (None, Vec::new())), "would be deleted")
+        } else {
+            (client.delete(kind, &key.mesh, &key.name).await, "deleted")
+        };
+        match result {
             Ok((revision, warnings)) => {
                 for warning in warnings {
                     error::warn(&format!("{title}: {warning}"), terminal);
                 }
-                print(&format!("{title} deleted"))?;
+                print(&format!("{title} {verb}"))?;
                 Ok(DeleteOutcome::Deleted(revision))
             }
             Err(ClientError::Rejected(problem)) if problem.status == 404 => {

@@ -88,6 +88,11 @@ async fn directory_is_previewed_applied_and_selected() {
         .await
         .unwrap();
     assert_eq!(preview.matches("would be deleted").count(), 2, "{preview}");
+    for arguments in ["delete -f DIR --dry-run", "delete mesh default --dry-run"] {
+        let preview = torii(arguments).await.unwrap();
+        assert!(preview.contains("would be deleted"), "{preview}");
+    }
+    expect_exit_code(1, torii("delete mesh absent --dry-run").await);
 
     expect_exit_code(3, torii(diff).await);
     let applied: Value =
