@@ -13,7 +13,6 @@ use jiff::{SignedDuration, Timestamp};
 use serde_json::{Map, Value};
 
 use torii_api::resources::{default_generators, system_change};
-use torii_proto::kuma::mesh::v1alpha1::mesh::mesh_services::Mode as ServicesMode;
 use torii_reconcile::{BlockedReason, ReconcilePlan, Reconciler};
 use torii_resource::json_kind::JsonKind as _;
 use torii_resource::kinds::{Dataplane, KubernetesService, Mesh, MeshService};
@@ -190,8 +189,7 @@ impl GeneratorState {
 /// Returns whether `meshServices.mode` enables generated MeshServices.
 fn generates(view: &View, mesh: &str) -> bool {
     let mesh = view.get(&ResourceKey::of::<Mesh>("", mesh));
-    let settings = mesh.and_then(|mesh| mesh.decode::<Mesh>().ok()?.mesh_services);
-    settings.is_some_and(|settings| settings.mode() != ServicesMode::Disabled)
+    mesh.is_some_and(|mesh| Mesh::generates_services(mesh))
 }
 
 #[derive(Default)]

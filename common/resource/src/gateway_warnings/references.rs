@@ -5,6 +5,7 @@
 
 mod catalog;
 mod extract;
+mod generated;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -115,7 +116,13 @@ impl ReferenceCheck<'_> {
         let replaced: BTreeMap<_, _> = replaced.into_iter().map(|old| (&old.key, old)).collect();
         let written = || self.changes.values().flatten();
         let before = Catalog::new(*self, stored(), 0);
-        let after = Catalog::new(*self, kept.iter().copied().chain(written()), MAX_LISTED);
+        let remaining: Vec<&Resource> = kept.iter().copied().chain(written()).collect();
+        let services = generated::mesh_services(self, &remaining);
+        let after = Catalog::new(
+            *self,
+            remaining.iter().copied().chain(&services),
+            MAX_LISTED,
+        );
 
         // Creating a resource breaks nothing, and no route refers to another route.
         let is_route = |key: &ResourceKey| key.kind.as_str().ends_with("Route");

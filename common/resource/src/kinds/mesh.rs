@@ -7,9 +7,11 @@ mod unknown_keys;
 mod validate;
 
 use torii_proto::kuma::mesh::v1alpha1::Mesh as Spec;
+use torii_proto::kuma::mesh::v1alpha1::mesh::mesh_services::Mode as ServicesMode;
 
 use crate::kind::{Access, AdmissionContext, Descriptor, Kind, Scope, SyncFlags};
 use crate::mesh_ca;
+use crate::meta::Resource;
 use crate::validation::check_root;
 use crate::violation::Violations;
 
@@ -18,6 +20,17 @@ pub(crate) use validate::check_metrics_backend;
 /// The `Mesh` kind.
 #[derive(Clone, Copy, Debug)]
 pub struct Mesh;
+
+impl Mesh {
+    /// Returns whether `meshServices.mode` of a stored Mesh enables generated MeshServices.
+    pub fn generates_services(mesh: &Resource) -> bool {
+        let settings = mesh
+            .decode::<Self>()
+            .ok()
+            .and_then(|spec| spec.mesh_services);
+        settings.is_some_and(|settings| settings.mode() != ServicesMode::Disabled)
+    }
+}
 
 impl Kind for Mesh {
     type Spec = Spec;
