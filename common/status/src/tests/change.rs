@@ -1,0 +1,351 @@
+//! Tests the rows of the table for `--wait` in `docs/reference/exit-codes.md`.
+
+use torii_api_types::status::ProxyState::{Acknowledged, Disconnected, Pending, Rejected};
+
+use super::*;
+use crate::WriteKind::{Changed, Deleted, Unchanged};
+
+const SECRET: &str = "{type: Secret, name: site-1, data: YQ==}";
+
+fn lines(status: &PropagationStatus) -> Vec<String> {
+    status
+        .problems
+        .iter()
+        .map(|problem| format!("{}: {problem}", problem.severity.as_str()))
+        .collect()
+}
+
+#[test]
+fn route_needs_only_proxies_of_its_gateway() {
+    for route in &routes() {
+        for (proxy, done) in [
+            (gateway("edge", "b", Disconnected), false),
+            (gateway("edge", "b", Pending), false),
+            (gateway("internal", "b", Disconnected), true),
+            (gateway("internal", "b", Rejected), true),
+            (sidecar("web", "default/web", Acknowledged), true),
+            (sidecar("web", "default/web", Disconnected), true),
+            (sidecar("edge", "other/web", Disconnected), true),
+        ] {
+            let status = Reports::new([east_with_proxy(proxy)]).wait_for(route);
+            assert_eq!(status.done, done, "{}: {status:?}", route.key);
+            assert_eq!(status.served_by, ["east default/a"]);
+        }
+    }
+}
+
+#[test]
+fn policy_or_secret_needs_only_proxies_that_it_selects() {
+    let tls = "{type: MeshTLS, mesh: default, name: strict, spec: {}}";
+    for (yaml, write, proxy, done) in [
+        (SECRET, Changed, gateway("edge", "b", Disconnected), false),
+        (
+            PERMISSION,
+            Changed,
+            sidecar("web", "default/web", Disconnected),
+            false,
+        ),
+        (
+            PERMISSION,
+            Unchanged,
+            sidecar("web", "default/web", Disconnected),
+            true,
+        ),
+        (
+            PERMISSION,
+            Changed,
+            sidecar("cart", "default/cart", Disconnected),
+            true,
+        ),
+        (
+            PERMISSION,
+            Changed,
+            sidecar("web", "other/web", Disconnected),
+            true,
+        ),
+        // Only a security policy needs a sidecar that was already failing.
+        (tls, Changed, sidecar("web", "default/web", Rejected), false),
+        (
+            TIMEOUT,
+            Changed,
+            sidecar("web", "default/web", Rejected),
+            true,
+        ),
+    ] {
+        let reports = Reports::new([east_with_proxy(proxy)]);
+        let status = reports.judge(&reports.write(&[(&parse(yaml), write)]));
+        assert_eq!(status.done, done, "{yaml}: {status:?}");
+    }
+}
+
+#[test]
+fn new_rejection_fails_change_even_on_unselected_proxy() {
+    let rejected = |proxy| Reports::new([east_with_proxy(proxy)]);
+    let write = |resource: &Resource| Reports::new([east()]).write(&[(resource, Changed)]);
+    for route in &routes() {
+        let status = rejected(gateway("edge", "b", Rejected)).judge(&write(route));
+        assert!(
+            status.rejected && status.settled && !status.done,
+            "{status:?}"
+        );
+    }
+    let status =
+        rejected(sidecar("cart", "default/cart", Rejected)).judge(&write(&parse(PERMISSION)));
+    assert_eq!(status.state, ServedState::NotServed);
+}
+
+#[test]
+fn older_rejection_fails_routes_of_mesh_gateway() {
+    let reports = Reports::new([east_with_proxy(gateway("edge", "b", Rejected))]);
+    // The zone tells an HTTPRoute in its conditions whether a rejection concerns it.
+    assert_eq!(
+        routes().map(|route| reports.wait_for(&route).done),
+        [false, false, true]
+    );
+}
+
+#[test]
+fn older_error_fails_only_changes_that_depend_on_it() {
+    let invalid = |kind: &str, mesh: &str, name: &str, listener| ReportedProblem {
+        listener,
+        ..error(
+            ProblemCode::InvalidConfiguration,
+            &ResourceKey::new(kind, mesh, name),
+        )
+    };
+    let no_ca = error(
+        ProblemCode::CaUnavailable,
+        &ResourceKey::new("Mesh", "", "default"),
+    );
+    for (problem, fails_route, fails_secret) in [
+        (
+            invalid("MeshGatewayRoute", "default", "cart", None),
+            false,
+            false,
+        ),
+        (
+            invalid("MeshGateway", "default", "edge", Some(0)),
+            true,
+            false,
+        ),
+        (
+            invalid("MeshGateway", "default", "edge", Some(1)),
+            false,
+            true,
+        ),
+        (
+            invalid("MeshGateway", "other", "edge", Some(0)),
+            false,
+            false,
+        ),
+        (invalid("Secret", "default", "site-0", None), true, false),
+        (invalid("Secret", "default", "site-1", None), false, true),
+        (invalid("Dataplane", "default", "a", None), true, false),
+        (no_ca, true, true),
+    ] {
+        let reports = Reports::new([east_with_problem(problem.clone())]);
+        for route in &routes()[..2] {
+            assert_eq!(
+                !reports.wait_for(route).done,
+                fails_route,
+                "{}: {problem:?}",
+                route.key
+            );
+        }
+        assert_eq!(
+            !reports.wait_for(&parse(SECRET)).done,
+            fails_secret,
+            "{problem:?}"
+        );
+    }
+}
+
+#[test]
+fn older_error_of_other_listener_is_warning_unless_nothing_changed() {
+    let [mesh_gateway, api_gateway] = &gateways();
+    let [first, second, api_route] = &routes();
+    // These select all listeners.
+    let [route, policy] = &["MeshHTTPRoute", "MeshTimeout"].map(|kind| {
+        parse(&format!("{{type: {kind}, mesh: default, name: all, spec: {{targetRef: {{kind: MeshGateway, name: edge}}}}}}"))
+    });
+    for (resource, edge) in [
+        (first, mesh_gateway),
+        (second, mesh_gateway),
+        (route, mesh_gateway),
+        (policy, mesh_gateway),
+        (api_route, api_gateway),
+    ] {
+        let problem = ReportedProblem {
+            listener: Some(1),
+            ..error(ProblemCode::ListenerWithoutRoutes, &edge.key)
+        };
+        let reports = Reports::new([east_with_problem(problem)]);
+        let with_gateway =
+            |write| reports.judge(&reports.write(&[(resource, write), (edge, Unchanged)]));
+        for status in [reports.wait_for(resource), with_gateway(Changed)] {
+            assert!(status.done, "{}: {status:?}", resource.key);
+            assert_eq!(
+                lines(&status),
+                [format!("warning: zone east: {}: broken", edge.key)]
+            );
+        }
+        assert!(!with_gateway(Unchanged).done, "{}", resource.key);
+    }
+}
+
+#[test]
+fn new_error_in_other_resource_fails_change_that_can_cause_it() {
+    use ProblemCode::{InvalidConfiguration, NoEndpoints, RequestsFailing};
+    let cart = ResourceKey::new("MeshGatewayRoute", "default", "cart");
+    let [route, ..] = &routes();
+    let policy = &parse(PERMISSION);
+    for (write, code, done) in [
+        ((policy, Changed), InvalidConfiguration, false),
+        ((policy, Deleted), InvalidConfiguration, false),
+        ((policy, Changed), NoEndpoints, false),
+        ((policy, Changed), RequestsFailing, true),
+        ((route, Changed), NoEndpoints, true),
+        ((route, Deleted), InvalidConfiguration, true),
+    ] {
+        let change = Reports::new([east()]).write(&[write]);
+        let after = Reports::new([east_with_problem(error(code, &cart))]);
+        let status = after.judge(&change);
+        assert_eq!(
+            (status.done, status.problems.len()),
+            (done, 1),
+            "{write:?}: {status:?}"
+        );
+        assert!(change.evaluate(&after.evidence(), &[], |_| false).done);
+    }
+}
+
+#[test]
+fn route_without_reporting_gateway_fails_and_may_recover() {
+    let only_sidecar = || zone("east", vec![sidecar("web", "default/web", Acknowledged)]);
+    for route in &routes() {
+        for zones in [
+            vec![only_sidecar()],
+            vec![only_sidecar(), disconnected_west(61)],
+            vec![kuma_west()],
+            Vec::new(),
+        ] {
+            let status = Reports::new(zones).wait_for(route);
+            assert!(!status.done && !status.settled, "{}: {status:?}", route.key);
+            assert_eq!(status.problems[0].code, ProblemCode::NoProxies);
+        }
+    }
+}
+
+#[test]
+fn zone_state_decides_between_skipping_waiting_and_failing() {
+    let west = || zone("west", Vec::new());
+    let behind = ReportedZone {
+        revision: 41,
+        ..west()
+    };
+    let rows = [
+        (
+            disconnected_west(61),
+            disconnected_west(61),
+            true,
+            "warning: zone west: is not connected; skipped",
+        ),
+        (
+            kuma_west(),
+            kuma_west(),
+            true,
+            "warning: zone west: is a Kuma zone",
+        ),
+        (
+            disconnected_west(59),
+            disconnected_west(59),
+            false,
+            "error: zone west: disconnected less than a minute ago",
+        ),
+        (
+            west(),
+            disconnected_west(1),
+            false,
+            "error: zone west: disconnected less than a minute ago",
+        ),
+        (
+            west(),
+            disconnected_west(61),
+            true,
+            "error: zone west: disconnected during the wait",
+        ),
+        (west(), behind, false, "error: zone west: is at revision 41"),
+    ];
+    for (before, after, settled, expected) in rows {
+        let (before, after) = (
+            Reports::new([east(), before]),
+            Reports::new([east(), after]),
+        );
+        for route in &routes() {
+            let status = after.judge(&before.write(&[(route, Changed)]));
+            let lines = lines(&status);
+            assert!(
+                matches!(&lines[..], [line] if line.starts_with(expected)),
+                "{lines:?}"
+            );
+            assert_eq!(
+                (status.done, status.settled),
+                (expected.starts_with("warning"), settled),
+                "{expected}"
+            );
+        }
+    }
+}
+
+#[test]
+fn require_all_zones_fails_instead_of_skipping() {
+    for west in [disconnected_west(61), kuma_west()] {
+        let reports = Reports::new([east(), west]);
+        for route in &routes() {
+            let states = [false, true].map(|required| {
+                let resources = vec![(reports.scope(route), Changed)];
+                reports
+                    .judge(&Change::new(REVISION, resources, None, required))
+                    .state
+            });
+            assert_eq!(states, [ServedState::Served, ServedState::Unknown]);
+        }
+    }
+}
+
+#[test]
+fn revision_without_resources_needs_every_proxy_of_connected_zones() {
+    let web = |state| sidecar("web", "default/web", state);
+    let on_next_revision = ReportedProxy {
+        acknowledged: REVISION,
+        ..web(Pending)
+    };
+    for (zones, done) in [
+        (vec![east(), disconnected_west(61)], true),
+        (vec![east(), kuma_west()], true),
+        (vec![east_with_proxy(on_next_revision)], true),
+        (vec![east_with_proxy(web(Disconnected))], false),
+        (vec![east_with_proxy(web(Rejected))], false),
+        (
+            vec![ReportedZone {
+                revision: 41,
+                ..east()
+            }],
+            false,
+        ),
+        (
+            vec![ReportedZone {
+                epoch: 0,
+                revision: 99,
+                ..east()
+            }],
+            false,
+        ),
+        (vec![zone("east", Vec::new())], false),
+        (vec![kuma_west()], false),
+        (Vec::new(), false),
+    ] {
+        let status = Reports::new(zones).judge(&Change::new(REVISION, Vec::new(), None, false));
+        assert_eq!(status.done, done, "{status:?}");
+    }
+}
