@@ -3,6 +3,7 @@
 
 use std::collections::BTreeSet;
 
+use torii_api_types::status::WaitRequest;
 use torii_local::{HttpProbe, LocalDeployment, LocalError, gateway, route_with_header, wait_until};
 
 use crate::{DEADLINE, wait_for_change_header, with_envoy};
@@ -124,7 +125,23 @@ async fn hung_envoy_fails_wait_until_it_resumes() {
     let stderr = expect_exit_code(3, apply_change(&deployment, "one", "12s").await);
     assert!(stderr.contains("has not responded"), "{stderr}");
     expect_exit_code(3, check_status(&deployment).await);
+    // Without a description of the change, the client sends `GET /torii/propagation/{revision}`.
+    let (client, plain) = (deployment.client().unwrap(), WaitRequest::default());
+    let revision = client.status().await.unwrap().revision;
+    let first = client.watch_propagation(revision, &plain, DEADLINE, |_| true);
+    let first = first.await.unwrap().unwrap();
+    assert!(!first.done && !first.settled, "{first:?}");
+    let mut problems = first.problems.iter();
+    assert!(
+        problems.any(|problem| problem.proxy == "default/gateway-east"),
+        "{first:?}"
+    );
+
     gateway.freeze(false).await;
+    let last = client.watch_propagation(revision, &plain, DEADLINE, |_| false);
+    let last = last.await.unwrap().unwrap();
+    assert!(last.done && last.settled, "{last:?}");
+    assert_eq!(last.served_by, ["east default/gateway-east"]);
     apply_change(&deployment, "two", "60s").await.unwrap();
     wait_for_change_header(&deployment, "the resumed gateway serves the change", "two").await;
     deployment.stop().await;

@@ -268,5 +268,5 @@ spec:
     .unwrap();
     let arguments = ["apply", "-f", "-", "--wait=2s"];
     let stderr = expect_exit_code(3, deployment.torii(&arguments, &shop).await);
-    assert_shows(&stderr, "zone east: is not connected");
+    assert_shows(&stderr, "zone east: disconnected less than a minute ago");
 }
