@@ -3,6 +3,8 @@ kind: Gateway
 metadata:
   name: edge
   namespace: kuma-demo
+  annotations:
+    torii.io/zones: east
 spec:
   gatewayClassName: torii-global
   listeners:
