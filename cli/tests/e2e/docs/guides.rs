@@ -33,6 +33,7 @@ guides! {
     setup: "setup.md", full_demo;
     access_logs: "observability/access-logs.md", one_zone;
     audit_log: "observability/audit-log.md", one_zone;
+    check_a_route: "observability/check-a-route.md", two_zones;
     metrics_and_alerts: "observability/metrics-and-alerts.md", one_zone;
     tracing: "observability/tracing.md", one_zone;
     traffic: "observability/traffic.md", one_zone;
