@@ -158,7 +158,7 @@ async fn status(
     request: AuthenticatedRequest,
 ) -> Result<Response, Problem> {
     request.require(Action::ReadScopedStatus)?;
-    let mut status = state.status(&evaluator).await;
+    let mut status = state.status(evaluator).await?;
     expiry::add_caller_token(&mut status, &request.principal);
     if let Some(filter) = request.api.report_filter(&request.identity) {
         filter.status(&mut status);
@@ -211,7 +211,7 @@ impl GlobalRouteState {
         })
     }
 
-    async fn status(&self, evaluator: &StatusEvaluator) -> Status {
+    async fn status(&self, evaluator: StatusEvaluator) -> Result<Status, Problem> {
         let (inconsistent, unreachable, reads) = tokio::join!(
             self.store.inconsistent_nodes(),
             self.store.unreachable_voters(),
@@ -222,13 +222,13 @@ impl GlobalRouteState {
         let unreachable = unreachable.as_deref().ok();
         let mut problems = to_node_problems(inconsistent, unreachable.unwrap_or_default());
         problems.extend(reads);
-        let mut status = evaluator.status();
+        let mut status = evaluator.status().await?;
         status.add_problems(problems);
         if let Some(raft) = &mut status.raft {
             let tolerance = unreachable.map(|voters| failure_tolerance(&status.nodes, voters));
             raft.failure_tolerance = Some(tolerance.unwrap_or(0));
         }
-        status
+        Ok(status)
     }
 }
 

@@ -110,12 +110,12 @@ pub enum ZoneKind {
     Kuma,
     /// The zone has not connected since the responding node started.
     #[default]
-    #[serde(other, rename = "")]
+    #[serde(other)]
     Unknown,
 }
 
 impl ZoneKind {
-    /// Returns the name used in JSON, in output and between nodes. Empty for `Unknown`.
+    /// Returns the name used in output and between nodes. Empty for `Unknown`.
     pub const fn as_str(self) -> &'static str {
         match self {
             Self::Torii => "torii",
@@ -354,6 +354,9 @@ pub struct ReportedGateway {
 /// A listener of a builtin gateway.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct ReportedListener {
+    /// The port that it listens on.
+    #[serde(default)]
+    pub port: u32,
     /// The merged tags of the proxy, the MeshGateway and the listener, which routes select.
     pub tags: BTreeMap<String, String>,
     /// Names of the Secrets that hold its certificates.
@@ -411,10 +414,17 @@ impl From<wire::ProxyReport> for ReportedProxy {
 
 impl From<wire::ServedGateway> for ReportedGateway {
     fn from(gateway: wire::ServedGateway) -> Self {
-        let listeners = gateway
-            .listeners
-            .into_iter()
-            .map(|wire::ServedListener { tags, secrets }| ReportedListener { tags, secrets });
+        let listeners = gateway.listeners.into_iter().map(
+            |wire::ServedListener {
+                 tags,
+                 secrets,
+                 port,
+             }| ReportedListener {
+                port,
+                tags,
+                secrets,
+            },
+        );
         Self {
             name: gateway.name,
             listeners: listeners.collect(),

@@ -29,6 +29,7 @@ use torii_status::{Evidence, ResourceScope, StatusTracker};
 use torii_store::{Store, View};
 use utoipa_axum::routes;
 
+use crate::Problem;
 use crate::admin::problems;
 use crate::server::routes::Routes;
 
@@ -133,17 +134,20 @@ impl StatusEvaluator {
     }
 
     /// Returns the status, with the problems that follow from the states of resources.
-    pub fn status(&self) -> Status {
-        self.evaluate(
-            |Evaluated {
-                 tracker,
-                 mut status,
-                 ..
-             }| {
-                tracker.complete(&mut status);
-                status
-            },
-        )
+    ///
+    /// # Errors
+    /// Fails if the process is stopping.
+    pub async fn status(self) -> Result<Status, Problem> {
+        let read = move || {
+            self.evaluate(|mut evaluated| {
+                evaluated.tracker.complete(&mut evaluated.status);
+                evaluated.status
+            })
+        };
+        // It can wait for another reader's evaluation.
+        tokio::task::spawn_blocking(read)
+            .await
+            .map_err(|_| Problem::internal("Could not read the status"))
     }
 
     /// Updates the gauges of problems and states.

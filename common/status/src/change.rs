@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use torii_api_types::status::{
     ProblemCategory, ProblemCode, PropagationStatus, ProxyState, ReportedProblem, ReportedProxy,
-    ReportedProxyType, ReportedZone, ServedState, Severity, ZoneKind, proxy_problems,
+    ReportedProxyType, ReportedZone, ServedReason, ServedState, Severity, ZoneKind, proxy_problems,
 };
 use torii_resource::kinds::Mesh;
 use torii_resource::{Kind as _, ResourceKey, gateway_api};
@@ -53,6 +53,8 @@ pub struct Change {
     /// `None` if the client does not know them.
     known: Option<BTreeSet<ProblemId>>,
     require_all_zones: bool,
+    /// Whether it changed routes and nothing else, so that it cannot affect a backend.
+    changes_only_routes: bool,
 }
 
 /// The findings about a change so far.
@@ -65,6 +67,10 @@ struct Verdict<'a> {
     required: BTreeSet<(&'a str, &'a str)>,
     /// Those of them that must have rejected nothing, not even before the change.
     required_in_sync: BTreeSet<(&'a str, &'a str)>,
+    /// The zones that receive a resource.
+    zones: BTreeSet<&'a str>,
+    /// Whether a resource is anything but a policy that changes no proxy.
+    has_effect: bool,
     served_by: Vec<String>,
     /// Whether a zone or proxy is expected to respond.
     is_waiting: bool,
@@ -95,7 +101,14 @@ impl Change {
         for (scope, _) in &mut resources {
             scope.revision = revision;
         }
+        let mut changed = resources
+            .iter()
+            .filter(|(_, write)| *write != WriteKind::Unchanged)
+            .peekable();
+        let changes_only_routes =
+            changed.peek().is_some() && changed.all(|(scope, _)| scope.is_route());
         Self {
+            changes_only_routes,
             revision,
             meshes: resources
                 .iter()
@@ -155,12 +168,24 @@ impl Change {
             verdict.add(ReportedProblem::error(ProblemCode::NoProxies, reason));
         }
 
+        if !verdict.has_effect && !self.resources.is_empty() {
+            verdict.served_by.clear();
+        }
         let blocking = || verdict.findings.iter().filter(|finding| blocks(finding));
         let state = blocking()
             .map(|finding| finding.state)
             .max()
             .unwrap_or(ServedState::Served);
         let done = state == ServedState::Served;
+        let lacks_target = verdict
+            .findings
+            .iter()
+            .any(|finding| finding.reason == ServedReason::TargetNotFound);
+        let state = if done && lacks_target {
+            ServedState::NotServed
+        } else {
+            state
+        };
         let settled = !verdict.is_waiting && (done || !blocking().all(may_recover));
         let mut seen = BTreeSet::new();
         let problems = verdict.findings.into_iter().map(|finding| ReportedProblem {
@@ -235,15 +260,19 @@ impl Change {
             }
             let id = (zone.name.as_str(), proxy.id.as_str());
             verdict.selected.insert(id);
-            if !scope.is_uncertain(proxy) && (write != WriteKind::Unchanged || is_rerun) {
+            if !scope.is_uncertain(proxy)
+                && (write != WriteKind::Unchanged || !self.changes_only_routes)
+            {
                 verdict.required.insert(id);
-                // The zone reports the rejections that concern such a route.
-                if !scope.is_api_route() || write == WriteKind::Deleted {
+                // A deleted route of Gateway API has no conditions that could report a rejection.
+                if scope.uses_rejected(proxy) || write == WriteKind::Deleted && scope.is_api_route()
+                {
                     verdict.required_in_sync.insert(id);
                 }
             }
         };
         if write == WriteKind::Deleted {
+            verdict.has_effect = true;
             for zone in &evidence.zones {
                 for proxy in zone
                     .proxies
@@ -253,10 +282,17 @@ impl Change {
                     select(zone, proxy);
                 }
             }
+            verdict.zones.extend(
+                evidence
+                    .selected(scope)
+                    .into_iter()
+                    .map(|(zone, _)| zone.name.as_str()),
+            );
             return;
         }
         let evaluation = Evaluation::of_content(evidence, scope, None);
         let mut has_proxy = false;
+        verdict.has_effect |= evaluation.has_effect();
         for (zone, proxies) in evaluation
             .selected
             .iter()
@@ -265,6 +301,15 @@ impl Change {
             has_proxy |= !proxies.is_empty();
             for proxy in proxies {
                 select(zone, proxy);
+            }
+        }
+        for (zone, proxies) in &evaluation.selected {
+            if evidence.object(scope).is_none()
+                || !scope.needs_gateway()
+                || !proxies.is_empty()
+                || evaluation.may_be_served_in(zone)
+            {
+                verdict.zones.insert(&zone.name);
             }
         }
         let mut findings = evaluation.findings;
@@ -283,7 +328,16 @@ impl Change {
             && !has_kuma_zone
             && !findings.iter().any(blocks)
         {
-            findings.push(Finding::new(scope.unserved(0)));
+            let mut finding = Finding::new(scope.unserved(0));
+            if evidence
+                .zones
+                .iter()
+                .any(|zone| zone.connected != Some(true))
+            {
+                finding.state = ServedState::Unknown;
+                "no proxy of a connected zone serves it".clone_into(&mut finding.problem.reason);
+            }
+            findings.push(finding);
         }
         for finding in findings {
             if write == WriteKind::Unchanged && !is_rerun && self.is_known(&finding.problem) {
@@ -307,8 +361,8 @@ impl Change {
         });
         // Whoever writes a gateway together with its routes may be replacing the earlier routes.
         let replaces_routes = self.resources.iter().any(|(scope, _)| scope.is_route());
-        let changes_backends = self.changed().any(|(scope, _)| !scope.is_route());
         let is_rerun = self.changed().next().is_none();
+        let changes_backends = !is_rerun && !self.changes_only_routes;
         let mut older = 0;
         for problem in problems {
             let is_on_proxy = verdict
@@ -318,7 +372,8 @@ impl Change {
                 .resource
                 .as_ref()
                 .is_some_and(|key| gateway_api::is_kind(key.kind.as_str()));
-            let is_near = self.meshes.contains(problem.mesh()) || is_api && is_on_proxy;
+            let is_near = self.meshes.contains(problem.mesh())
+                || is_api && (is_on_proxy || problem.proxy.is_empty());
             let category = problem.category();
             // `add_zone` judges these at the revision of the change.
             if !is_near
@@ -336,7 +391,8 @@ impl Change {
                 // The counters are from before the change.
                 ProblemCategory::Traffic => false,
                 ProblemCategory::Endpoints => changes_backends,
-                _ => true,
+                // Nothing says whether somebody wrote a zone's own object at the same time.
+                _ => !problem.local || changes_backends,
             };
             if !is_caused {
                 if problem.is_error()
@@ -346,7 +402,9 @@ impl Change {
                     older += 1;
                     verdict.warn(problem.clone());
                 }
-            } else if removes_traffic || category == ProblemCategory::NoEffect && replaces_routes {
+            } else if removes_traffic && category != ProblemCategory::Endpoints
+                || category == ProblemCategory::NoEffect && replaces_routes
+            {
                 verdict.warn(problem.clone());
             } else {
                 verdict.add(problem.clone());
@@ -372,6 +430,12 @@ impl Change {
             return;
         }
         let is_connected = zone.connected == Some(true);
+        if !is_connected
+            && !self.resources.is_empty()
+            && !verdict.zones.contains(zone.name.as_str())
+        {
+            return;
+        }
         let is_kuma = zone.kind == ZoneKind::Kuma;
         let unavailable = |reason| error(ProblemCode::ZoneUnavailable, reason);
         let was_connected = self.known.is_some()

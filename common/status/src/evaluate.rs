@@ -41,6 +41,10 @@ impl Finding {
                 | Code::ZonePending,
                 _,
             ) => (Pending, Reason::Pending),
+            // Another sidecar has taken over, but this one may still serve without the resource.
+            (Code::ProxyDisconnected | Code::ProxyUnresponsive, _) if !problem.is_error() => {
+                (Unknown, Reason::ProxyDisconnected)
+            }
             _ if !problem.is_error() => (Served, Reason::Served),
             (Code::ReportInvalid | Code::NotConfirmed, _) => (Unknown, Reason::NoEvidence),
             (Code::ZoneUnavailable, _) => (Unknown, Reason::ZoneUnavailable),
@@ -141,7 +145,7 @@ impl<'a> Evaluation<'a> {
             .extend(problems.into_iter().map(Finding::new));
         if evaluation.state() == ServedState::Served && !evaluation.has_confirmation() {
             let problem =
-                ReportedProblem::warning(ProblemCode::NoProxies, "it selects no running proxy");
+                ReportedProblem::warning(ProblemCode::NoProxies, "it changes no running proxy");
             evaluation.findings.push(Finding::unknown(
                 ServedReason::NoProxies,
                 problem.about(&scope.key),
@@ -365,8 +369,13 @@ impl<'a> Evaluation<'a> {
         }
     }
 
-    fn has_confirmation(&self) -> bool {
+    /// Returns `false` for a policy that changes no proxy.
+    pub(crate) fn has_effect(&self) -> bool {
         self.effect.is_none_or(|effect| effect.proxies > 0)
+    }
+
+    fn has_confirmation(&self) -> bool {
+        self.has_effect()
             && self.selected.iter().any(|(zone, proxies)| {
                 proxies
                     .iter()
@@ -399,8 +408,7 @@ impl<'a> Evaluation<'a> {
                     .iter()
                     .any(|rejection| rejection.revision >= revision);
         }
-        // The zone knows which rejected resources such a route uses, and reports those.
-        !self.scope.is_api_route()
+        self.scope.uses_rejected(proxy)
     }
 
     /// Returns why a zone does not confirm the resource.
@@ -440,7 +448,7 @@ impl<'a> Evaluation<'a> {
 
     /// Returns whether a zone that does not report might serve the resource, although its last
     /// report has no such proxy.
-    fn may_be_served_in(&self, zone: &ReportedZone) -> bool {
+    pub(crate) fn may_be_served_in(&self, zone: &ReportedZone) -> bool {
         let Some(status) = self.evidence.object(self.scope) else {
             return zone.revision == 0 || self.proxies_in("").next().is_none();
         };
@@ -470,7 +478,8 @@ impl<'a> Evaluation<'a> {
             };
             match evidence.health(proxy) {
                 ProxyHealth::Starting | ProxyHealth::JustDisconnected if has_replica() => {}
-                ProxyHealth::Rejecting | ProxyHealth::Retrying if !self.is_rejected_by(proxy) => {}
+                ProxyHealth::Rejecting if !self.is_rejected_by(proxy) => {}
+                ProxyHealth::Retrying if scope.is_api_route() => {}
                 ProxyHealth::Unresponsive if scope.is_uncertain(proxy) => {}
                 ProxyHealth::Starting | ProxyHealth::Retrying => pending.push(proxy),
                 ProxyHealth::Working => {
@@ -490,7 +499,11 @@ impl<'a> Evaluation<'a> {
                             .in_zone(&zone.name)
                     })
                 }
-                _ => problems.extend(reported),
+                _ => {
+                    problems.extend(reported.filter(|problem| {
+                        problem.is_error() || proxy.acknowledged < scope.revision
+                    }))
+                }
             }
         }
         if let [first, others @ ..] = &pending[..]

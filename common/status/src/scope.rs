@@ -22,6 +22,8 @@ use torii_api_types::status::{
     ReportedProxyType, original_key,
 };
 
+const LISTENER_TYPE: &str = "type.googleapis.com/envoy.config.listener.v3.Listener";
+
 /// A version of a resource, and the proxies that it configures.
 #[derive(Clone, Debug)]
 pub struct ResourceScope {
@@ -134,22 +136,6 @@ fn api_rule(resource: &Resource, id: &ApiObjectId) -> SelectionRule {
     SelectionRule::GatewayApi(gateways.collect())
 }
 
-/// Returns the key that a zone's resource has in that zone. Its copy on the global control plane has
-/// a hashed name.
-fn key_in_zone(resource: &Resource) -> ResourceKey {
-    let name = match (
-        resource.label(label::DISPLAY_NAME),
-        resource.label(label::NAMESPACE),
-    ) {
-        (Some(name), Some(namespace)) => format!("{name}.{namespace}"),
-        _ => resource.display_name().to_owned(),
-    };
-    ResourceKey {
-        name,
-        ..resource.key.clone()
-    }
-}
-
 /// Returns the Gateway of Gateway API that a proxy serves, as `NAMESPACE/NAME`.
 pub(crate) fn api_gateway(proxy: &ReportedProxy) -> Option<&String> {
     proxy.gateway.as_ref()?;
@@ -205,7 +191,7 @@ impl ResourceScope {
         Self {
             key: key.clone(),
             reported_key: if zone.is_some() {
-                key_in_zone(resource)
+                ResourceKey::new(key.kind.as_str(), &key.mesh, &resource.name_in_zone())
             } else {
                 original_key(key)
             },
@@ -298,6 +284,29 @@ impl ResourceScope {
             }
             _ => false,
         }
+    }
+
+    /// Returns whether the resource may need what `proxy` has rejected.
+    pub(crate) fn uses_rejected(&self, proxy: &ReportedProxy) -> bool {
+        // The zone knows which rejected resources such a route uses, and reports those.
+        if self.is_api_route() {
+            return false;
+        }
+        // Kuma names a listener `GATEWAY:PROTOCOL:PORT`.
+        let is_other_listener = |name: &String| {
+            let port = name
+                .rsplit_once(':')
+                .and_then(|(_, port)| port.parse::<u32>().ok());
+            port.is_some_and(|port| {
+                self.listeners(proxy)
+                    .all(|(_, own)| own.port != port && own.port != 0)
+            })
+        };
+        !self.is_route()
+            || !proxy.rejections.iter().all(|rejection| {
+                rejection.type_url == LISTENER_TYPE
+                    && rejection.resources.iter().all(is_other_listener)
+            })
     }
 
     /// Returns whether the resource can apply to `zone`.

@@ -112,6 +112,7 @@ fn gateway(service: &str, name: &str, state: ProxyState) -> ReportedProxy {
         let mut tags = proxy.tags[0].clone();
         tags.insert("listener".to_owned(), index.to_string());
         ReportedListener {
+            port: 8080 + u32::from(index),
             tags,
             secrets: vec![format!("site-{index}")],
         }

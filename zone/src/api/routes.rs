@@ -99,7 +99,7 @@ async fn get_status(
     request: AuthenticatedRequest,
 ) -> Result<Response, Problem> {
     request.require(Action::ReadScopedStatus)?;
-    let mut status = evaluator.status();
+    let mut status = evaluator.status().await?;
     expiry::add_caller_token(&mut status, &request.principal);
     if let Some(filter) = request.api.report_filter(&request.identity) {
         filter.status(&mut status);

@@ -10,7 +10,7 @@ use utoipa::ToSchema;
 use torii_resource::kinds::{Dataplane, Mesh, Secret};
 use torii_resource::{Kind as _, ResourceKey, Scope, gateway_api, registry};
 
-use super::{PolicyEffect, ReportedProblem};
+use super::{PolicyEffect, ProblemCode, ReportedProblem};
 
 /// Maximum number of problems in [`ResourceStatus::message`].
 const MAX_LISTED_PROBLEMS: usize = 5;
@@ -158,6 +158,10 @@ impl ResourceStatus {
                 problem.resource = None;
                 // Otherwise every replaced pod would rewrite the condition.
                 problem.proxy.clear();
+            }
+            if problem.code == ProblemCode::ProxyUnresponsive {
+                // What Envoy waits for can be the backend of another namespace.
+                "Envoy does not apply its configuration".clone_into(&mut problem.reason);
             }
             format!("{}: {problem}", problem.severity.as_str())
         });

@@ -140,17 +140,28 @@ impl Wait {
     fn evaluate(&mut self, evaluated: &Evaluated<'_>) -> PropagationStatus {
         let (view, evidence) = (&evaluated.view, evaluated.tracker.evidence());
         if self.change.is_none() && view.revision() >= self.revision {
-            self.change = Some(self.read_change(view, evidence.role()));
+            self.change = self.read_change(view, evidence.role());
         }
         let Some(change) = &self.change else {
-            let reason = format!(
-                "{} has yet to store revision {}",
-                evaluated.status.name, self.revision
-            );
+            let (state, reason) = if view.revision() < self.revision {
+                (
+                    ServedState::Pending,
+                    format!(
+                        "{} has yet to store revision {}",
+                        evaluated.status.name, self.revision
+                    ),
+                )
+            } else {
+                (
+                    ServedState::Unknown,
+                    "you may not read the resources of the change, or they do not exist".to_owned(),
+                )
+            };
             return PropagationStatus {
                 revision: self.revision.0,
                 epoch: view.epoch(),
-                state: ServedState::Pending,
+                state,
+                settled: state == ServedState::Unknown,
                 problems: vec![ReportedProblem::error(
                     ProblemCode::StatusUnavailable,
                     reason,
@@ -179,8 +190,9 @@ impl Wait {
         status
     }
 
-    /// Finds the resources of the change that the caller may read.
-    fn read_change(&self, view: &View, role: ControlPlaneRole) -> Change {
+    /// Finds the resources of the change that the caller may read. Returns `None` if they say
+    /// nothing about the change as a whole.
+    fn read_change(&self, view: &View, role: ControlPlaneRole) -> Option<Change> {
         let listed: BTreeSet<&ResourceKey> = self.description.resources.iter().collect();
         let is_included = |key: &ResourceKey| {
             listed.contains(key) || listed.is_empty() && registry::is_user_kind(&key.kind)
@@ -227,20 +239,33 @@ impl Wait {
             None => {}
         }
         let permissions = self.api.permissions(&self.caller);
-        let scopes = resources
+        let is_hidden = resources
+            .values()
+            .any(|(resource, _)| !permissions.can_read(resource));
+        let scopes: Vec<_> = resources
             .into_values()
             .filter(|(resource, _)| permissions.can_read(resource))
-            .map(|(resource, write)| (ResourceScope::new(&resource, role), write));
+            .map(|(resource, write)| (ResourceScope::new(&resource, role), write))
+            .collect();
         let WaitRequest {
             known_problems,
             require_all_zones,
             ..
         } = &self.description;
-        Change::new(
+        // A listed resource that is hidden must look like one that does not exist.
+        let is_unknown = if listed.is_empty() {
+            is_hidden
+        } else {
+            scopes.is_empty()
+        };
+        if is_unknown {
+            return None;
+        }
+        Some(Change::new(
             self.revision.0,
-            scopes.collect(),
+            scopes,
             known_problems.as_deref(),
             *require_all_zones,
-        )
+        ))
     }
 }

@@ -95,7 +95,18 @@ fn new_rejection_fails_change_even_on_unselected_proxy() {
 }
 
 #[test]
-fn older_rejection_fails_routes_of_mesh_gateway() {
+fn older_rejection_fails_only_routes_that_may_use_it() {
+    for (port, done) in [(8080, false), (9000, true)] {
+        let mut proxy = gateway("edge", "b", Rejected);
+        proxy.rejections[0].type_url =
+            "type.googleapis.com/envoy.config.listener.v3.Listener".to_owned();
+        proxy.rejections[0].resources = vec![format!("edge:HTTP:{port}")];
+        let reports = Reports::new([east_with_proxy(proxy)]);
+        assert_eq!(
+            routes().map(|route| reports.wait_for(&route).done),
+            [done, done, true]
+        );
+    }
     let reports = Reports::new([east_with_proxy(gateway("edge", "b", Rejected))]);
     // The zone tells an HTTPRoute in its conditions whether a rejection concerns it.
     assert_eq!(

@@ -380,6 +380,7 @@ impl GatewayGroup {
         let listeners = listeners.map(|(spec, bound)| {
             let secrets = certificates(spec).iter().filter_map(secret_name);
             ServedListener {
+                port: spec.port,
                 tags: Tags::clone(&bound.tags),
                 secrets: secrets.map(|name| name.to_string()).collect(),
             }

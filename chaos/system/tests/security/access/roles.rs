@@ -224,6 +224,14 @@ async fn each_role_gets_only_its_operations_and_nothing_of_other_team() {
         // The zone comes last, because an admin's request there makes it reconnect.
         for ((server, port), cases) in servers.iter().zip(&cases) {
             let user = User::connect(role, port, token.as_deref()).await;
+            if (role, *server) == ("team", "global") {
+                // That revision also has the other team's routes, so it cannot be confirmed.
+                let reply = user
+                    .api
+                    .get(&format!("/torii/propagation/{revision}?timeout=1s"))
+                    .await;
+                assert!(reply.text.contains("StatusUnavailable"), "{}", reply.text);
+            }
             let checks = stream::iter(cases).map(|case| user.check(case));
             let found = checks.buffered(CONCURRENCY).concat().await;
             failures.extend(found.iter().map(|failure| format!("{server}: {failure}")));

@@ -178,10 +178,13 @@ impl ReportFilter {
     }
 
     pub(crate) fn shows_problem(&self, problem: &ReportedProblem, zone: &str) -> bool {
-        let shown = problem
-            .resource
-            .as_ref()
-            .map(|key| self.shows_subject(key, zone));
+        let shown = problem.resource.as_ref().map(|key| {
+            if problem.local {
+                self.shows_stored(key, zone)
+            } else {
+                self.shows_subject(key, zone)
+            }
+        });
         shown.unwrap_or_else(|| problem.category() == ProblemCategory::ControlPlane)
     }
 
