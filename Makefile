@@ -50,7 +50,9 @@ make test-NAME   run a longer test suite:
   package        package the debug binaries and install the Debian package (needs root)
   conformance    compare the route engine with Envoy: 500 gateways, 30,000 requests
   isolation      check that generated objects of one namespace change no other (CASES=400 per kind; SEED=n)
-  status         compare --wait, status and explain with real requests in 200 scenarios (SEED=n replays one)
+  status         compare every status surface with real requests and writes in 300 scenarios with faults
+                 (needs root; SEED=n replays the round of one)
+  status-changes compare --wait, status and explain with real requests in 200 sequences of changes (SEED=n replays one)
   soak           check that memory, file descriptors, threads and disk use level off under churn
                  (MINUTES=60; RATE=15 rounds of churn per minute)
   load           apply changes under load for 60 s
@@ -87,6 +89,7 @@ make bench-NAME  run one benchmark:
   dns            the DNS proxy against dnsmasq, and the propagation of a new hostname
   gateway-api    Gateway API on a real cluster, against Traefik (needs root, apt, micromamba and Go; BIN_DIR=directory)
   access         writes and lists under 1,000 role bindings, and pruning among 5,000 routes (BIN_DIR=directory)
+  status         apply --wait of one route among 5,000 against one among 10 (BIN_DIR=directory)
   services       the CPU cost of a new Kubernetes Service, with 100 and with 1,000 Services
   targetref      a changed MeshHTTPRoute among 500, and a policy for one service among 1,000 sidecars
   fleet          the cost of each zone against commit $(BEFORE), and a change to 1,000 zones (TORII_BENCH_ZONES=n)
@@ -199,6 +202,8 @@ test-conformance = TORII_CONFORMANCE_GATEWAYS=$(or $(TORII_CONFORMANCE_GATEWAYS)
 test-isolation = TORII_ISOLATION_CASES=$(or $(CASES),400) TORII_ISOLATION_SEED=$(or $(SEED),$$(date +%s)) \
 	$(CARGO) test -p torii-pipeline --test render isolation:: -- --nocapture
 test-status = $(BUILD) && $(if $(SEED),TORII_STATUS_SEED=$(SEED)) \
+	$(CARGO) test -p torii-system-tests --test status generated_rounds -- --ignored --nocapture
+test-status-changes = $(BUILD) && $(if $(SEED),TORII_STATUS_SEED=$(SEED)) \
 	$(CARGO) test -p torii-system-tests --test status generated_scenarios -- --ignored --nocapture
 test-load = TORII_LOAD_SECONDS=$(or $(TORII_LOAD_SECONDS),60) $(CARGO) test -p torii-cli --test e2e load:: -- --include-ignored --nocapture
 test-upgrade = CARGO='$(CARGO)' cli/tests/e2e/upgrade/run.sh $(OLD)
@@ -254,6 +259,8 @@ bench-wan = export TORII_BENCH_ONLY=$${TORII_BENCH_ONLY:-wan,elections} && $(ben
 bench-dns = $(BENCH) -p torii-dns --bench against_dnsmasq && $(BUILD_RELEASE) && $(BENCH) -p torii-bench --bench dns
 bench-access = $(if $(BIN_DIR),TORII_BENCH_BINARY='$(abspath $(BIN_DIR))/torii',$(BUILD_RELEASE) &&) \
 	$(BENCH) -p torii-bench --bench access
+bench-status = $(if $(BIN_DIR),TORII_BENCH_BINARY='$(abspath $(BIN_DIR))/torii',$(BUILD_RELEASE) &&) \
+	$(BENCH) -p torii-bench --bench status
 bench-services = $(BUILD_RELEASE) && $(BENCH) -p torii-bench --bench services
 bench-targetref = $(BUILD_RELEASE) && $(BENCH) -p torii-bench --bench targetref
 bench-fleet = $(call against,$(BEFORE)) && $(BUILD_RELEASE) && $(BENCH) -p torii-bench --bench fleet

@@ -70,7 +70,20 @@ SUITES = [
     Suite("load", "make test-load", "routing"),
     Suite("clients", "make test-clients", "routing", ("chromium", "nginx", "Go")),
     Suite("security", "make test-security", "status"),
-    Suite("status", "make test-status", "status", short="make test-status TORII_STATUS_SCENARIOS=24"),
+    Suite(
+        "status",
+        "make test-status",
+        "status",
+        ("root",),
+        # `make test-all` runs the first 30 seeds.
+        short="make test-status SEED=30 TORII_STATUS_SCENARIOS=60 TORII_STATUS_UNTIMED=1",
+    ),
+    Suite(
+        "status-changes",
+        "make test-status-changes",
+        "status",
+        short="make test-status-changes TORII_STATUS_SCENARIOS=24",
+    ),
     Suite("overlap", "make chaos-overlap MINUTES=60", "faults", FAULTS, short="make chaos-overlap MINUTES=1"),
     Suite("mutants", "make chaos-mutants", "mutants"),
     Suite(

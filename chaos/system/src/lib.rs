@@ -12,7 +12,9 @@
 )]
 
 pub mod attacks;
+pub mod disk;
 pub mod raw_client;
+pub mod route_api;
 pub mod support;
 pub mod targets;
 pub mod usage;

@@ -5,8 +5,8 @@ use std::time::{Duration, Instant};
 
 use torii_api_types::status::{NodeDisk, Status};
 use torii_local::{LocalDeployment, route_with_header, wait_until};
+use torii_system_tests::disk::SmallDisk;
 
-use crate::disk::SmallDisk;
 use crate::{DEADLINE, with_envoy};
 
 const NODES: [&str; 3] = ["global-1", "global-2", "global-3"];

@@ -9,7 +9,6 @@
 #![expect(clippy::unwrap_used, reason = "tests and test helpers")]
 
 mod control_plane;
-mod disk;
 mod links;
 mod overlap;
 mod rest;

@@ -1,11 +1,15 @@
-//! Issues the certificates of HTTPS listeners, from a CA that the test's client trusts.
+//! Issues the certificates of listeners and backends, from a CA that the test's client trusts.
 
+use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use rcgen::{
     BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair, date_time_ymd,
 };
-use rustls::pki_types::CertificateDer;
+use rustls::ServerConfig;
+use rustls::pki_types::pem::PemObject as _;
+use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use tokio_rustls::TlsAcceptor;
 
 use crate::model::{Certificate, HOSTNAME, Hostname};
 
@@ -21,6 +25,16 @@ pub(crate) struct Issued {
     pub(crate) leaf: CertificateDer<'static>,
 }
 
+impl Issued {
+    /// Returns a TLS server that presents the certificate.
+    pub(crate) fn acceptor(&self) -> TlsAcceptor {
+        let chain = CertificateDer::pem_slice_iter(self.pem.as_bytes()).map(Result::unwrap);
+        let key = PrivateKeyDer::from_pem_slice(self.pem.as_bytes()).unwrap();
+        let builder = ServerConfig::builder().with_no_client_auth();
+        Arc::new(builder.with_single_cert(chain.collect(), key).unwrap()).into()
+    }
+}
+
 pub(crate) struct Ca(CertifiedIssuer<'static, KeyPair>);
 
 impl Ca {
@@ -31,6 +45,10 @@ impl Ca {
 
     pub(crate) fn root(&self) -> CertificateDer<'static> {
         self.0.der().clone()
+    }
+
+    pub(crate) fn root_pem(&self) -> String {
+        self.0.pem()
     }
 
     /// Issues a certificate through a new intermediate CA.

@@ -58,6 +58,7 @@ struct Reply {
 }
 
 /// A client of one gateway proxy. Each request has a new connection and a full TLS handshake.
+#[derive(Clone)]
 pub(crate) struct Client(reqwest::Client);
 
 impl Client {
@@ -119,6 +120,14 @@ impl Client {
             Outcome::PartlyServed
         };
         (outcome, failures)
+    }
+
+    /// Sends one request, and returns its status code.
+    pub(crate) async fn status(&self, url: &str) -> Result<u16, String> {
+        let response = self.0.get(url).send().await.map_err(root_cause)?;
+        let status = response.status().as_u16();
+        response.bytes().await.map_err(root_cause)?;
+        Ok(status)
     }
 
     async fn get(&self, route: RouteId) -> Result<Reply, String> {

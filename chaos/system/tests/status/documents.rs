@@ -5,6 +5,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use serde_json::{Value, json};
+use torii_system_tests::route_api::selector;
 
 use crate::certificates::Issued;
 use crate::model::{
@@ -138,10 +139,6 @@ pub(crate) fn url(route: RouteId) -> String {
     };
     let (port, index) = (route.protocol.port(), route.index);
     format!("{scheme}://{HOSTNAME}:{port}/route-{index}")
-}
-
-fn selector(service: &str) -> Value {
-    json!([{"match": {"kuma.io/service": service}}])
 }
 
 fn service_tags(service: Service) -> Value {

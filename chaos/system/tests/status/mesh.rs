@@ -13,7 +13,7 @@ use torii_local::{Server, wait_until};
 use torii_system_tests::support::DEADLINE;
 use torii_testing::FaultProxy;
 
-use crate::application::Application;
+use crate::application::{Application, Extent};
 use crate::certificates::{Issued, SHORT_LIFETIME};
 use crate::client::{Client, Outcome, Probe};
 use crate::documents::{Names, UNRELATED_MESH};
@@ -63,7 +63,8 @@ impl<'a> TestMesh<'a> {
         };
         site.deployment.apply(&yaml(&names.base())).await.unwrap();
         for app in App::ALL {
-            let application = Application::start(app.service, names.app_address(app)).await;
+            let application =
+                Application::start(app.service.name(), names.app_address(app), None).await;
             mesh.apps.insert(app, application);
         }
         for proxy in RUNNING {
@@ -85,7 +86,10 @@ impl<'a> TestMesh<'a> {
                 self.secrets = gateways.map(|gateway| self.issue(gateway)).collect();
             }
             Action::SetCertificate(gateway, _) => self.secrets[gateway] = self.issue(gateway),
-            Action::SetApp(app, state) => self.apps.get_mut(&app).unwrap().restart(state).await,
+            Action::SetApp(app, state) => {
+                let application = self.apps.get_mut(&app).unwrap();
+                application.restart(state, Extent::All).await;
+            }
             Action::SetProxy(proxy, state) => {
                 self.set_proxy(proxy, previous.proxy_state(proxy), state)
                     .await;

@@ -85,6 +85,10 @@ pub(crate) enum AppState {
     Hanging,
     /// Responds with status 500.
     Failing,
+    /// Responds with status 503, which gateways may retry.
+    Overloaded,
+    /// Closes the connection instead of responding.
+    Closing,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

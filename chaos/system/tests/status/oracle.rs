@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 
 use crate::client::{Outcome, Probe};
-use crate::model::{Action, Deployment, Proxy, ProxyState, Service};
+use crate::model::{Action, Deployment, Proxy, ProxyState, RouteId, Service};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Expected {
@@ -27,10 +27,23 @@ pub(crate) fn all_served(probes: &[Probe]) -> bool {
     !probes.iter().any(is_defect)
 }
 
+/// Returns whether a gateway counted failed requests. If only some fail, `RequestsFailing` depends on
+/// their share and on earlier steps, because it ends only with a clear majority of successes.
+fn has_counted_failures(state: &Deployment, probe: &Probe) -> bool {
+    let is_running = |proxy| state.proxy_state(proxy) == ProxyState::Running;
+    !probe.failures.is_empty() && probe.proxy.is_some_and(is_running)
+}
+
 /// `status --check` fails exactly if something that is declared does not work.
 pub(crate) fn status(state: &Deployment, probes: &[Probe]) -> Expected {
     if !all_served(probes) {
         return Expected::Red;
+    }
+    if probes
+        .iter()
+        .any(|probe| has_counted_failures(state, probe))
+    {
+        return Expected::Either;
     }
     // This sidecar is the only instance of two services. They are down even if no route uses them,
     // but the test sends no request that could show it.
@@ -41,14 +54,23 @@ pub(crate) fn status(state: &Deployment, probes: &[Probe]) -> Expected {
 }
 
 /// `explain` succeeds exactly if a backend can respond to the request. `probes` are those of one
-/// route, through each proxy that the command may choose.
-pub(crate) fn explain<'a>(state: &Deployment, probes: impl Iterator<Item = &'a Probe>) -> Expected {
+/// route, through each proxy that the command may choose. It also fails if most requests of the route
+/// fail, through any of the proxies in `all`.
+pub(crate) fn explain<'a>(
+    state: &Deployment,
+    all: &[Probe],
+    probes: impl Iterator<Item = &'a Probe>,
+) -> Expected {
     // A gateway that cannot connect keeps serving, but a control plane cannot tell it from one that
     // crashed.
     let is_cut_off = |proxy| state.proxy_state(proxy) == ProxyState::StaleCa;
+    let partly_fails = |route: RouteId| {
+        all.iter()
+            .any(|probe| probe.route == route && has_counted_failures(state, probe))
+    };
     let verdicts = probes.map(|probe| match probe.outcome {
         Outcome::Failed => Expected::Red,
-        _ if probe.proxy.is_some_and(is_cut_off) => Expected::Either,
+        _ if probe.proxy.is_some_and(is_cut_off) || partly_fails(probe.route) => Expected::Either,
         Outcome::Served | Outcome::PartlyServed | Outcome::OldCertificate => Expected::Green,
         Outcome::OldRoute => Expected::Either,
     });

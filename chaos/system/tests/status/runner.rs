@@ -215,7 +215,7 @@ async fn check_explain(mesh: &TestMesh<'_>, probes: &[Probe], turn: usize) -> Ve
         });
         checks.push(Check {
             command: "explain",
-            expected: oracle::explain(&mesh.state, candidates),
+            expected: oracle::explain(&mesh.state, probes, candidates),
             verdict: mesh.site.verdict(&arguments, "").await,
         });
     }

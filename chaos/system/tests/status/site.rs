@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 use tokio::io::AsyncWriteExt as _;
-use torii_local::LocalDeployment;
+use torii_local::{LocalDeployment, LocalOptions};
 use torii_system_tests::support::{binary, with_envoy};
 
 use crate::certificates::Ca;
@@ -26,17 +26,24 @@ pub(crate) struct Verdict {
     pub(crate) exit_code: Option<i32>,
     /// The command line and the output.
     pub(crate) transcript: String,
+    pub(crate) stdout: Vec<u8>,
 }
 
 impl Site {
     pub(crate) async fn start(meshes: u8) -> Self {
         assert!((1..=32).contains(&meshes), "use 1 to 32 meshes");
-        let mut options = with_envoy().nodes(1).zones(&[ZONE]).without_gateways();
-        options.apps = false;
+        let mut options = with_envoy();
         options.zone_arguments = vec![
             format!("--load-report-interval={}s", REPORT_INTERVAL.as_secs()),
             "--deregistration-delay=2s".to_owned(),
         ];
+        Self::with_options(options, meshes).await
+    }
+
+    /// Starts one global node and one zone, without proxies.
+    pub(crate) async fn with_options(options: LocalOptions, meshes: u8) -> Self {
+        let mut options = options.nodes(1).zones(&[ZONE]).without_gateways();
+        options.apps = false;
         let site = Self {
             deployment: LocalDeployment::start(options).await.unwrap(),
             ca: Ca::new(),
@@ -73,6 +80,7 @@ impl Site {
                 String::from_utf8_lossy(&output.stderr),
                 output.status
             ),
+            stdout: output.stdout,
         }
     }
 }

@@ -10,11 +10,11 @@ use tempfile::TempDir;
 use tokio::sync::Mutex;
 use tokio::time::sleep;
 use torii_local::{LocalError, wait_until};
+use torii_system_tests::disk::SmallDisk;
 use torii_testing::ConnectionFault;
 
 use super::clock::Clocks;
 use super::schedule::{Connections, Fault, Scheduled, Tier};
-use crate::disk::SmallDisk;
 use crate::links::Link;
 use crate::run::EventTimeline;
 use crate::site::{SiteProcess, TwoZoneSite};

@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use torii_local::{LocalDeployment, Server, wait_until};
 use torii_store::metrics::DISK_FULL;
+use torii_system_tests::disk::SmallDisk;
 use torii_testing::ConnectionFault as Network;
 
 use super::clients::Clients;
 use crate::DEADLINE;
-use crate::disk::SmallDisk;
 use crate::links::{Link, Links};
 use crate::run::Run;
 

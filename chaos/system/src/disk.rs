@@ -6,18 +6,18 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 /// A mounted file system that is unmounted on drop.
-pub(crate) struct SmallDisk(PathBuf);
+pub struct SmallDisk(PathBuf);
 
 impl SmallDisk {
     /// Mounts the file system next to `data` and copies `data` into it.
-    pub(crate) fn from_dir(data: &Path) -> Self {
+    pub fn from_dir(data: &Path) -> Self {
         let disk = Self::mount(data.with_extension("small"));
         copy(data, disk.path());
         disk
     }
 
     /// Mounts an empty file system.
-    pub(crate) fn mount(mount_point: PathBuf) -> Self {
+    pub fn mount(mount_point: PathBuf) -> Self {
         torii_testing::assert_declared("root");
         fs::create_dir_all(&mount_point).unwrap();
         let mounted = Command::new("mount")
@@ -28,24 +28,24 @@ impl SmallDisk {
         Self(mount_point)
     }
 
-    pub(crate) fn path(&self) -> &Path {
+    pub fn path(&self) -> &Path {
         &self.0
     }
 
     /// Uses up all free space.
-    pub(crate) fn fill(&self) {
+    pub fn fill(&self) {
         let mut file = File::create(self.filler()).unwrap();
         let zeros = vec![0; 1 << 16];
         while file.write_all(&zeros).is_ok() {}
     }
 
     /// Releases the space taken by `fill`.
-    pub(crate) fn free(&self) {
+    pub fn free(&self) {
         fs::remove_file(self.filler()).unwrap();
     }
 
     /// Replaces `data` with the contents of this file system.
-    pub(crate) fn copy_back(self, data: &Path) {
+    pub fn copy_back(self, data: &Path) {
         fs::remove_dir_all(data).unwrap();
         fs::create_dir(data).unwrap();
         copy(self.path(), data);
