@@ -11,11 +11,10 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::time::Instant;
 
 use serde_json::{Value, json};
 
-use torii_bench::results::{Results, millis, quantile};
+use torii_bench::results::{Results, compare};
 use torii_bench::zone::{BenchResult, env_number};
 use torii_client::RestClient;
 use torii_client::context::RedactedString;
@@ -102,32 +101,6 @@ async fn measure(results: &mut Results) -> BenchResult<()> {
     )
     .await?;
     deployment.stop().await;
-    Ok(())
-}
-
-/// Times `run(side, pair)` for the sides 0 and 1, after one pair that warms up. Records the median
-/// time of each side, and the median ratio within a pair.
-async fn compare(
-    results: &mut Results,
-    keys: [&'static str; 3],
-    pairs: usize,
-    run: impl AsyncFn(usize, usize) -> BenchResult<()>,
-) -> BenchResult<()> {
-    let mut samples = Vec::new();
-    for pair in 0..=pairs {
-        let mut times = [0.0; 2];
-        for side in [pair % 2, 1 - pair % 2] {
-            let started = Instant::now();
-            run(side, pair).await?;
-            times[side] = millis(started.elapsed());
-        }
-        samples.push([times[0], times[1], times[0] / times[1]]);
-    }
-    for (index, key) in keys.into_iter().enumerate() {
-        let mut values = Vec::from_iter(samples.iter().skip(1).map(|sample| sample[index]));
-        values.sort_by(f64::total_cmp);
-        results.add(key, quantile(&values, 0.5));
-    }
     Ok(())
 }
 

@@ -5,7 +5,9 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::io;
 use std::path::Path;
-use std::time::Duration;
+use std::time::{Duration, Instant};
+
+use crate::zone::BenchResult;
 
 /// All results of a run.
 #[derive(Debug, Default)]
@@ -35,6 +37,35 @@ impl Results {
         }
         fs::write(path, serde_json::to_vec_pretty(&map)?)
     }
+}
+
+/// Times `run(side, pair)` for the sides 0 and 1, after one pair that warms up. Records the median
+/// time of each side, and the median ratio within a pair. Returns that ratio.
+///
+/// # Errors
+/// Returns the first error of `run`.
+pub async fn compare(
+    results: &mut Results,
+    keys: [&'static str; 3],
+    pairs: usize,
+    run: impl AsyncFn(usize, usize) -> BenchResult<()>,
+) -> BenchResult<f64> {
+    let mut samples = Vec::new();
+    for pair in 0..=pairs {
+        let mut times = [0.0; 2];
+        for side in [pair % 2, 1 - pair % 2] {
+            let started = Instant::now();
+            run(side, pair).await?;
+            times[side] = millis(started.elapsed());
+        }
+        samples.push([times[0], times[1], times[0] / times[1]]);
+    }
+    for (index, key) in keys.into_iter().enumerate() {
+        let mut values = Vec::from_iter(samples.iter().skip(1).map(|sample| sample[index]));
+        values.sort_by(f64::total_cmp);
+        results.add(key, quantile(&values, 0.5));
+    }
+    Ok(results.0[keys[2]])
 }
 
 /// Converts a duration to milliseconds.
