@@ -14136,6 +14136,44 @@ paths:
           $ref: "#/components/responses/Unavailable"
         "504":
           $ref: "#/components/responses/OutcomeUnknown"
+  /torii/delete-preview:
+    post:
+      tags:
+      - Changes
+      summary: Warns about the references that deleting these resources together would break.
+      description: >-
+        Nothing is written. The caller must be allowed to read the resources, which
+        need not exist.
+      operationId: previewDelete
+      requestBody:
+        content:
+          application/json:
+            schema:
+              type: array
+              items:
+                $ref: openapi-schemas.yaml#/components/schemas/ResourceKey
+        required: true
+      responses:
+        "200":
+          description: The warnings.
+          content:
+            application/json:
+              schema:
+                $ref: openapi-schemas.yaml#/components/schemas/WriteResponse
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "413":
+          $ref: "#/components/responses/ContentTooLarge"
+        "415":
+          $ref: "#/components/responses/UnsupportedMediaType"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+        "504":
+          $ref: "#/components/responses/OutcomeUnknown"
   /torii/explain:
     post:
       tags:
@@ -14247,7 +14285,7 @@ paths:
     get:
       tags:
       - Status
-      summary: "Streams the status of Gateway API objects: first all of them, then each change."
+      summary: "Streams the conditions of Gateway API objects: first all of them, then each change."
       description: >-
         A zone gives its own view. The global control plane sums up the zones that
         serve each object.
@@ -14744,9 +14782,9 @@ paths:
     get:
       tags:
       - Status
-      summary: >-
-        Streams the propagation status of a revision, until it settles or the timeout
-        elapses.
+      summary: |-
+        Streams whether the resources that a revision changed are in effect, until that is settled or
+        the timeout elapses.
       operationId: watchPropagation
       parameters:
       - name: revision
@@ -14771,7 +14809,7 @@ paths:
               schema:
                 type: array
                 items:
-                  $ref: "#/components/schemas/PropagationStatus"
+                  $ref: openapi-schemas.yaml#/components/schemas/PropagationStatus
         "400":
           $ref: "#/components/responses/BadRequest"
         "401":
@@ -14780,6 +14818,55 @@ paths:
           $ref: "#/components/responses/Forbidden"
         "503":
           $ref: "#/components/responses/Unavailable"
+    post:
+      tags:
+      - Status
+      summary: >-
+        Like `GET`, for a change that the body describes. This is the request of
+        `--wait`.
+      operationId: waitForChange
+      parameters:
+      - name: revision
+        in: path
+        description: The last revision of the change.
+        required: true
+        schema:
+          type: integer
+          format: int64
+          minimum: 0
+      - name: timeout
+        in: query
+        description: "A duration up to `1h`. Default: `30s`."
+        required: false
+        schema:
+          type: string
+      requestBody:
+        content:
+          application/json:
+            schema:
+              $ref: openapi-schemas.yaml#/components/schemas/WaitRequest
+        required: true
+      responses:
+        "200":
+          description: One line per change of the status.
+          content:
+            application/x-ndjson:
+              schema:
+                type: array
+                items:
+                  $ref: openapi-schemas.yaml#/components/schemas/PropagationStatus
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "413":
+          $ref: "#/components/responses/ContentTooLarge"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+        "504":
+          $ref: "#/components/responses/OutcomeUnknown"
   "/torii/proxies/{mesh}/{name}/config":
     get:
       tags:
@@ -14945,6 +15032,14 @@ paths:
       - name: dryRun
         in: query
         description: Returns the outcome, with each resource before and after, and writes nothing.
+        required: false
+        schema:
+          type: boolean
+      - name: skipReferences
+        in: query
+        description: >-
+          Omits the warnings of a dry run about references that match nothing, which
+          makes it faster.
         required: false
         schema:
           type: boolean
@@ -15159,6 +15254,96 @@ paths:
             application/json:
               schema:
                 $ref: openapi-schemas.yaml#/components/schemas/Status
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+  /torii/status/resources:
+    get:
+      tags:
+      - Status
+      summary: >-
+        Lists whether gateways, routes and policies are served, in total and in each
+        zone.
+      operationId: listResourceStatuses
+      parameters:
+      - name: kind
+        in: query
+        description: Only these kinds, separated by commas, such as `Gateway,HTTPRoute`.
+        required: false
+        schema:
+          type: string
+      - name: mesh
+        in: query
+        description: Only the resources of this mesh.
+        required: false
+        schema:
+          type: string
+      - name: name
+        in: query
+        description: |-
+          Only the resources with these names, separated by commas. For Gateway API, a name is
+          `NAME.NAMESPACE`.
+        required: false
+        schema:
+          type: string
+      responses:
+        "200":
+          description: Ordered by kind, mesh and name.
+          content:
+            application/json:
+              schema:
+                type: array
+                items:
+                  $ref: openapi-schemas.yaml#/components/schemas/ResourceStatus
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+  /torii/status/resources/watch:
+    get:
+      tags:
+      - Status
+      summary: "Streams whether gateways, routes and policies are served: first all of them, then each change."
+      operationId: watchResourceStatuses
+      parameters:
+      - name: kind
+        in: query
+        description: Only these kinds, separated by commas, such as `Gateway,HTTPRoute`.
+        required: false
+        schema:
+          type: string
+      - name: mesh
+        in: query
+        description: Only the resources of this mesh.
+        required: false
+        schema:
+          type: string
+      - name: name
+        in: query
+        description: |-
+          Only the resources with these names, separated by commas. For Gateway API, a name is
+          `NAME.NAMESPACE`.
+        required: false
+        schema:
+          type: string
+      responses:
+        "200":
+          description: A stream that does not end.
+          content:
+            application/x-ndjson:
+              schema:
+                type: array
+                items:
+                  $ref: openapi-schemas.yaml#/components/schemas/ResourceStatusEvent
         "400":
           $ref: "#/components/responses/BadRequest"
         "401":
@@ -15448,6 +15633,14 @@ paths:
       - name: dryRun
         in: query
         description: Returns the outcome, with each resource before and after, and writes nothing.
+        required: false
+        schema:
+          type: boolean
+      - name: skipReferences
+        in: query
+        description: >-
+          Omits the warnings of a dry run about references that match nothing, which
+          makes it faster.
         required: false
         schema:
           type: boolean
@@ -17628,42 +17821,6 @@ components:
           items:
             $ref: "#/components/schemas/MemberInfo"
           description: All members, sorted by name.
-    PropagationStatus:
-      type: object
-      description: |-
-        One line of the response to `GET /torii/propagation/{revision}`. A line is sent on each change,
-        and the last one has `done` set.
-      required:
-      - revision
-      - done
-      - rejected
-      - zones
-      properties:
-        revision:
-          type: integer
-          format: int64
-          description: The requested revision.
-          minimum: 0
-        epoch:
-          type: integer
-          format: int64
-          description: Epoch of the revision. 0 if the global control plane is too old to report it.
-          minimum: 0
-        done:
-          type: boolean
-          description: |-
-            Whether there is at least one proxy, and every proxy in every connected zone has the
-            revision.
-        rejected:
-          type: boolean
-          description: Whether any Envoy rejected part of the revision.
-        zones:
-          type: array
-          items:
-            $ref: openapi-schemas.yaml#/components/schemas/ReportedZone
-          description: |-
-            Status of each zone. A disconnected zone is listed with its proxies in the unknown state and
-            is not waited for.
     RemoveMemberResponse:
       type: object
       description: Response body of `DELETE /torii/members/{name}`.

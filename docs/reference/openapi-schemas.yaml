@@ -713,6 +713,9 @@ components:
       - outcome
       - notes
       properties:
+        zone:
+          type: string
+          description: The zone of the proxy, if the global control plane chose it.
         proxy:
           type: string
           description: The proxy, as `MESH/NAME`.
@@ -1096,6 +1099,9 @@ components:
           items:
             type: string
           description: Meshes whose applications reach this target.
+        crossMesh:
+          type: boolean
+          description: Whether the provider is a cross-mesh gateway.
     InspectedDestination:
       oneOf:
       - type: object
@@ -2063,6 +2069,25 @@ components:
               $ref: "#/components/schemas/ResourceMetadata"
           propertyNames:
             type: string
+    PolicyEffect:
+      type: object
+      description: What a policy changes.
+      required:
+      - routes
+      - proxies
+      properties:
+        routes:
+          type: integer
+          format: int32
+          description: |-
+            Number of route resources of gateways. 0 for a policy that configures only whole proxies,
+            listeners or sidecars.
+          minimum: 0
+        proxies:
+          type: integer
+          format: int32
+          description: Number of gateway proxies, sidecars and zone egresses.
+          minimum: 0
     PolicyValue:
       type: object
       description: A value that `targetRef` policies give a proxy, and the policy that set it.
@@ -2149,6 +2174,56 @@ components:
           items:
             $ref: "#/components/schemas/ProblemCause"
           description: The same as `invalid_parameters`, for older clients.
+    PropagationStatus:
+      type: object
+      description: >-
+        How far a change has got. A line is sent whenever that changes, until `settled`
+        is set.
+      required:
+      - revision
+      - done
+      - rejected
+      - zones
+      properties:
+        revision:
+          type: integer
+          format: int64
+          description: The requested revision.
+          minimum: 0
+        epoch:
+          type: integer
+          format: int64
+          description: Epoch of the revision.
+          minimum: 0
+        state:
+          $ref: "#/components/schemas/ServedState"
+          description: Whether the change is in effect.
+        done:
+          type: boolean
+          description: "Whether the change has succeeded: `state` is `Served`, or only the target of a policy is missing."
+        settled:
+          type: boolean
+          description: Whether waiting longer would not help.
+        rejected:
+          type: boolean
+          description: Whether any Envoy rejected part of the revision.
+        problems:
+          type: array
+          items:
+            $ref: "#/components/schemas/ReportedProblem"
+          description: |-
+            The errors say why `done` is not set, or not yet. Older errors of other resources are
+            warnings here.
+        servedBy:
+          type: array
+          items:
+            type: string
+          description: "`ZONE MESH/NAME` of each proxy that the change selects and that has acknowledged it."
+        zones:
+          type: array
+          items:
+            $ref: "#/components/schemas/ReportedZone"
+          description: Each zone, with the state of its proxies relative to the requested revision.
     ProxyCertificateInsight:
       type: object
       description: The mTLS certificate of a Dataplane.
@@ -2487,12 +2562,20 @@ components:
           items:
             $ref: "#/components/schemas/ReportedListener"
           description: In the order of `conf.listeners`.
+        state:
+          $ref: "#/components/schemas/ServedState"
+          description: The state of the gateway in the proxy's zone.
     ReportedListener:
       type: object
       description: A listener of a builtin gateway.
       required:
       - tags
       properties:
+        port:
+          type: integer
+          format: int32
+          description: The port that it listens on.
+          minimum: 0
         tags:
           type: object
           description: >-
@@ -2568,6 +2651,11 @@ components:
               The resource that has the problem. The name is empty if it concerns a whole
               kind.
           - type: "null"
+        local:
+          type: boolean
+          description: |-
+            Whether `resource` is a Gateway API object that was written in `zone`. The global control
+            plane can have another one with the same name.
         related:
           type: array
           items:
@@ -3321,6 +3409,107 @@ components:
             type: string
           propertyNames:
             type: string
+    ResourceStatus:
+      type: object
+      description: The state of a resource. An item of `GET /torii/status/resources`.
+      required:
+      - resource
+      - revision
+      - state
+      - reason
+      - acknowledged
+      - expected
+      - zones
+      - problems
+      properties:
+        resource:
+          $ref: "#/components/schemas/ResourceKey"
+          description: The key under which the responding control plane stores it.
+        revision:
+          type: integer
+          format: int64
+          description: The revision that last changed it.
+          minimum: 0
+        state:
+          $ref: "#/components/schemas/ServedState"
+          description: The worst state in any zone.
+        reason:
+          $ref: "#/components/schemas/ServedReason"
+          description: The main cause of `state`.
+        acknowledged:
+          type: integer
+          format: int32
+          description: Number of expected proxies that have acknowledged `revision`.
+          minimum: 0
+        expected:
+          type: integer
+          format: int32
+          description: Number of proxies that should have it.
+          minimum: 0
+        effect:
+          oneOf:
+          - $ref: "#/components/schemas/PolicyEffect"
+            description: What a policy changes, added up over the zones. Absent for other kinds.
+          - type: "null"
+        zones:
+          type: array
+          items:
+            $ref: "#/components/schemas/ResourceZoneStatus"
+          description: The zones in which it has a proxy or a problem, the worst first.
+        problems:
+          type: array
+          items:
+            $ref: "#/components/schemas/ReportedProblem"
+          description: Its problems and those of what it depends on, the main cause first.
+    ResourceStatusEvent:
+      type: object
+      description: One line of `GET /torii/status/resources/watch`.
+      required:
+      - changed
+      - removed
+      properties:
+        full:
+          type: boolean
+          description: Set on the first line, which lists every resource.
+        changed:
+          type: array
+          items:
+            $ref: "#/components/schemas/ResourceStatus"
+          description: The statuses that changed since the previous line.
+        removed:
+          type: array
+          items:
+            $ref: "#/components/schemas/ResourceKey"
+          description: The resources that were deleted since the previous line.
+    ResourceZoneStatus:
+      type: object
+      description: The state of a resource in one zone.
+      required:
+      - zone
+      - state
+      - reason
+      - acknowledged
+      - expected
+      properties:
+        zone:
+          type: string
+          description: Name of the zone.
+        state:
+          $ref: "#/components/schemas/ServedState"
+          description: Whether the resource is in effect there.
+        reason:
+          $ref: "#/components/schemas/ServedReason"
+          description: The main cause of `state`.
+        acknowledged:
+          type: integer
+          format: int32
+          description: Number of expected proxies that have acknowledged it.
+          minimum: 0
+        expected:
+          type: integer
+          format: int32
+          description: Number of proxies that should have it.
+          minimum: 0
     ResponseCounts:
       type: object
       description: xDS response counters, as decimal strings. A counter that is zero is absent.
@@ -3492,6 +3681,31 @@ components:
           items:
             $ref: "#/components/schemas/RouteChoice"
           description: The other matches, in Envoy's matching order.
+    ServedReason:
+      type: string
+      description: >-
+        The main cause of a state. Of several causes, the last one in this list is
+        reported.
+      enum:
+      - Served
+      - Pending
+      - NoEvidence
+      - ZoneUnavailable
+      - RequestsFailing
+      - BackendUnavailable
+      - ProxyDisconnected
+      - NoProxies
+      - TargetNotFound
+      - RejectedByEnvoy
+      - ConfigurationError
+    ServedState:
+      type: string
+      description: Whether a resource or a change is in effect. Ordered from best to worst.
+      enum:
+      - Served
+      - Pending
+      - Unknown
+      - NotServed
     ServiceCounts:
       type: object
       description: Numbers of services. Zeros are omitted.
@@ -4011,6 +4225,41 @@ components:
           type: string
           format: date-time
           description: Start of the period (inclusive).
+    WaitRequest:
+      type: object
+      description: Describes the change to wait for. Every field is optional.
+      properties:
+        after:
+          type:
+          - integer
+          - "null"
+          format: int64
+          description: "The revision before the change. Default: the one before the requested revision."
+          default: null
+          minimum: 0
+        resources:
+          type: array
+          items:
+            $ref: "#/components/schemas/ResourceKey"
+          description: |-
+            The resources that were applied or deleted, including unchanged ones. Default: all that
+            changed since `after`.
+          default: []
+        knownProblems:
+          type:
+          - array
+          - "null"
+          items:
+            $ref: "#/components/schemas/ReportedProblem"
+          description: |-
+            The `problems` of `GET /torii/status` before the change. With them, a new error in another
+            resource fails the change too.
+          default: null
+        requireAllZones:
+          type: boolean
+          description: Whether a zone that would be skipped fails the change.
+          default: false
+      additionalProperties: false
     WatchChange:
       type: object
       description: A changed resource in a `WatchEvent`.

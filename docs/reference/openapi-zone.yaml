@@ -13671,6 +13671,44 @@ paths:
           $ref: "#/components/responses/Unavailable"
         "504":
           $ref: "#/components/responses/OutcomeUnknown"
+  /torii/delete-preview:
+    post:
+      tags:
+      - Changes
+      summary: Warns about the references that deleting these resources together would break.
+      description: >-
+        Nothing is written. The caller must be allowed to read the resources, which
+        need not exist.
+      operationId: previewDelete
+      requestBody:
+        content:
+          application/json:
+            schema:
+              type: array
+              items:
+                $ref: openapi-schemas.yaml#/components/schemas/ResourceKey
+        required: true
+      responses:
+        "200":
+          description: The warnings.
+          content:
+            application/json:
+              schema:
+                $ref: openapi-schemas.yaml#/components/schemas/WriteResponse
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "413":
+          $ref: "#/components/responses/ContentTooLarge"
+        "415":
+          $ref: "#/components/responses/UnsupportedMediaType"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+        "504":
+          $ref: "#/components/responses/OutcomeUnknown"
   /torii/explain:
     post:
       tags:
@@ -13816,7 +13854,7 @@ paths:
     get:
       tags:
       - Status
-      summary: "Streams the status of Gateway API objects: first all of them, then each change."
+      summary: "Streams the conditions of Gateway API objects: first all of them, then each change."
       description: >-
         A zone gives its own view. The global control plane sums up the zones that
         serve each object.
@@ -14137,6 +14175,95 @@ paths:
           $ref: "#/components/responses/Forbidden"
         "503":
           $ref: "#/components/responses/Unavailable"
+  "/torii/propagation/{revision}":
+    get:
+      tags:
+      - Status
+      summary: |-
+        Streams whether the resources that a revision changed are in effect, until that is settled or
+        the timeout elapses.
+      operationId: watchPropagation
+      parameters:
+      - name: revision
+        in: path
+        description: The revision to follow.
+        required: true
+        schema:
+          type: integer
+          format: int64
+          minimum: 0
+      - name: timeout
+        in: query
+        description: "A duration up to `1h`. Default: `30s`."
+        required: false
+        schema:
+          type: string
+      responses:
+        "200":
+          description: One line per change of the status.
+          content:
+            application/x-ndjson:
+              schema:
+                type: array
+                items:
+                  $ref: openapi-schemas.yaml#/components/schemas/PropagationStatus
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+    post:
+      tags:
+      - Status
+      summary: >-
+        Like `GET`, for a change that the body describes. This is the request of
+        `--wait`.
+      operationId: waitForChange
+      parameters:
+      - name: revision
+        in: path
+        description: The last revision of the change.
+        required: true
+        schema:
+          type: integer
+          format: int64
+          minimum: 0
+      - name: timeout
+        in: query
+        description: "A duration up to `1h`. Default: `30s`."
+        required: false
+        schema:
+          type: string
+      requestBody:
+        content:
+          application/json:
+            schema:
+              $ref: openapi-schemas.yaml#/components/schemas/WaitRequest
+        required: true
+      responses:
+        "200":
+          description: One line per change of the status.
+          content:
+            application/x-ndjson:
+              schema:
+                type: array
+                items:
+                  $ref: openapi-schemas.yaml#/components/schemas/PropagationStatus
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "413":
+          $ref: "#/components/responses/ContentTooLarge"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+        "504":
+          $ref: "#/components/responses/OutcomeUnknown"
   "/torii/proxies/{mesh}/{name}/config":
     get:
       tags:
@@ -14302,6 +14429,14 @@ paths:
       - name: dryRun
         in: query
         description: Returns the outcome, with each resource before and after, and writes nothing.
+        required: false
+        schema:
+          type: boolean
+      - name: skipReferences
+        in: query
+        description: >-
+          Omits the warnings of a dry run about references that match nothing, which
+          makes it faster.
         required: false
         schema:
           type: boolean
@@ -14478,6 +14613,96 @@ paths:
             application/json:
               schema:
                 $ref: openapi-schemas.yaml#/components/schemas/Status
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+  /torii/status/resources:
+    get:
+      tags:
+      - Status
+      summary: >-
+        Lists whether gateways, routes and policies are served, in total and in each
+        zone.
+      operationId: listResourceStatuses
+      parameters:
+      - name: kind
+        in: query
+        description: Only these kinds, separated by commas, such as `Gateway,HTTPRoute`.
+        required: false
+        schema:
+          type: string
+      - name: mesh
+        in: query
+        description: Only the resources of this mesh.
+        required: false
+        schema:
+          type: string
+      - name: name
+        in: query
+        description: |-
+          Only the resources with these names, separated by commas. For Gateway API, a name is
+          `NAME.NAMESPACE`.
+        required: false
+        schema:
+          type: string
+      responses:
+        "200":
+          description: Ordered by kind, mesh and name.
+          content:
+            application/json:
+              schema:
+                type: array
+                items:
+                  $ref: openapi-schemas.yaml#/components/schemas/ResourceStatus
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+  /torii/status/resources/watch:
+    get:
+      tags:
+      - Status
+      summary: "Streams whether gateways, routes and policies are served: first all of them, then each change."
+      operationId: watchResourceStatuses
+      parameters:
+      - name: kind
+        in: query
+        description: Only these kinds, separated by commas, such as `Gateway,HTTPRoute`.
+        required: false
+        schema:
+          type: string
+      - name: mesh
+        in: query
+        description: Only the resources of this mesh.
+        required: false
+        schema:
+          type: string
+      - name: name
+        in: query
+        description: |-
+          Only the resources with these names, separated by commas. For Gateway API, a name is
+          `NAME.NAMESPACE`.
+        required: false
+        schema:
+          type: string
+      responses:
+        "200":
+          description: A stream that does not end.
+          content:
+            application/x-ndjson:
+              schema:
+                type: array
+                items:
+                  $ref: openapi-schemas.yaml#/components/schemas/ResourceStatusEvent
         "400":
           $ref: "#/components/responses/BadRequest"
         "401":
@@ -14767,6 +14992,14 @@ paths:
       - name: dryRun
         in: query
         description: Returns the outcome, with each resource before and after, and writes nothing.
+        required: false
+        schema:
+          type: boolean
+      - name: skipReferences
+        in: query
+        description: >-
+          Omits the warnings of a dry run about references that match nothing, which
+          makes it faster.
         required: false
         schema:
           type: boolean
