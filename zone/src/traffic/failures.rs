@@ -232,7 +232,7 @@ const fn describe(cause: FailureCause) -> &'static str {
             "a circuit breaker is open. Check the backend's latency and the connection limits"
         }
         FailureCause::Unspecified | FailureCause::Intended => {
-            "Envoy responds with 5xx. Check the gateway's access log and patches"
+            "the gateway itself responds with 5xx. Check that each rule is valid and has a backend with a weight above 0, then the gateway's access log and patches"
         }
     }
 }

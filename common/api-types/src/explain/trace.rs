@@ -167,7 +167,7 @@ impl RequestOutcome {
     /// Returns `true` if a route responds itself, or at least one of its backends can.
     pub fn is_served(&self) -> bool {
         let mut backends = self.backends().iter();
-        matches!(self, Self::Answered(reply) if reply.by == ResponseSource::Route)
+        matches!(self, Self::Answered(reply) if reply.by == ResponseSource::Route && reply.status < 500)
             || backends.any(|backend| backend.problem.is_none())
     }
 }

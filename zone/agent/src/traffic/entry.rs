@@ -99,7 +99,7 @@ fn http_failure(outcome: Outcome, details: &str) -> Option<FailureCause> {
     // A reset has the form `upstream_reset_WHEN{REASON|DETAIL}`.
     let mut parts = details.split(['{', '|', ',', '}']);
     Some(match (parts.next()?, parts.next().unwrap_or("")) {
-        ("direct_response" | "fault_filter_abort", _) => FailureCause::Intended,
+        ("fault_filter_abort", _) => FailureCause::Intended,
         (name, _) if name.starts_with("http1.") => FailureCause::Intended,
         ("no_healthy_upstream" | "cluster_not_found", _) => FailureCause::NoHealthyUpstream,
         (_, "remote_connection_failure" | "local_connection_failure" | "connection_timeout") => {
@@ -177,6 +177,7 @@ mod tests {
                 "upstream_reset_before_response_started{connection_termination}",
                 FailureCause::Reset,
             ),
+            ("direct_response", FailureCause::Unspecified),
             ("lua_response", FailureCause::Unspecified),
         ] {
             let line = format!("503\t9\t{details}\t80\tweb\tr\n");

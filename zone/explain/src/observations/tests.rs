@@ -254,3 +254,11 @@ fn failing_route_of_every_api_is_not_served() {
         }
     }
 }
+
+#[test]
+fn rule_without_backends_is_not_served() {
+    let route = "{type: HTTPRoute, name: empty.shop, spec: {parentRefs: [{name: edge}], hostnames: [a.com], rules: [{}]}}";
+    let view = gateway_api_view("{name: http, port: 80, protocol: HTTP}", &[route]);
+    let outcome = outcome(&view, "http://a.com/", Observations::default());
+    assert_outcome(&outcome, Some("500"));
+}
