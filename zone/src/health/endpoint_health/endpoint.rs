@@ -11,7 +11,10 @@ use torii_api_types::lrs_extension::ExtraEndpointStats;
 const FAILURE_THRESHOLD: u64 = 2;
 /// Failed requests, without a successful one in the same or a later report, after which an endpoint
 /// is unhealthy.
-const FAILED_REQUEST_THRESHOLD: u64 = 3;
+const FAILED_REQUEST_THRESHOLD: u64 = 8;
+/// Reports over which those requests must be spread. Envoy counts each retry, so a few requests can
+/// reach the threshold at once.
+const FAILED_REPORT_THRESHOLD: u8 = 2;
 /// Failed requests older than this no longer prove that the next request would fail.
 const FAILED_REQUEST_TTL: SignedDuration = SignedDuration::from_mins(5);
 
@@ -61,6 +64,8 @@ pub(crate) struct EndpointHealth {
     failed_requests: u64,
     /// When the first of those was reported.
     failing_since: Option<Timestamp>,
+    /// Number of reports with those requests.
+    failed_reports: u8,
     /// Start of the interval of the last report with a failure.
     last_failure_after: Timestamp,
 }
@@ -167,11 +172,13 @@ impl EndpointHealth {
         }
         if counts.succeeded > 0 {
             self.failed_requests = 0;
+            self.failed_reports = 0;
             self.failing_since = None;
         } else if failed > connect_failures {
             self.failed_requests = self
                 .failed_requests
                 .saturating_add(failed - connect_failures);
+            self.failed_reports = self.failed_reports.saturating_add(1);
             self.failing_since.get_or_insert(now);
         }
         if failed > 0 {
@@ -225,7 +232,8 @@ impl EndpointHealth {
 
     fn request_failure(&self) -> Option<UnhealthyReason> {
         let since = self.failing_since?;
-        (self.failed_requests >= FAILED_REQUEST_THRESHOLD)
+        (self.failed_requests >= FAILED_REQUEST_THRESHOLD
+            && self.failed_reports >= FAILED_REPORT_THRESHOLD)
             .then(|| UnhealthyReason::new(since, FailureKind::Requests))
     }
 

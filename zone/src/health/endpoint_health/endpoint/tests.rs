@@ -26,7 +26,7 @@ type Row = (&'static str, &'static [[u64; 4]], Option<i64>);
 
 #[test]
 fn endpoint_is_unhealthy_only_after_consecutive_failures() {
-    let rows: [Row; 14] = [
+    let rows: [Row; 15] = [
         ("no requests", &[], None),
         ("successful requests", &[[4, 0, 4, 0]], None),
         (
@@ -50,11 +50,16 @@ fn endpoint_is_unhealthy_only_after_consecutive_failures() {
             &[[0, 4, 0, 0], [0; 4], [0; 4]],
             Some(1),
         ),
-        ("application returns 500", &[[0, 4, 4, 0]], Some(1)),
-        ("application returns 500 twice", &[[0, 2, 2, 0]], None),
+        ("application returns 500", &[[0, 4, 4, 0]; 2], Some(1)),
+        ("a few requests fail", &[[0, 1, 1, 0]; 7], None),
+        (
+            "three requests with retries",
+            &[[0, 18, 18, 0], [0; 4]],
+            None,
+        ),
         (
             "application returns 500, then 200",
-            &[[0, 4, 4, 0], [1, 9, 10, 0]],
+            &[[0, 4, 4, 0], [0, 4, 4, 0], [1, 9, 10, 0]],
             None,
         ),
         (
