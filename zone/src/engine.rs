@@ -206,7 +206,7 @@ impl Engine {
         for key in keys.clone() {
             self.excluded.update(key, &self.store.view());
         }
-        self.traffic_health.record_changes(keys.clone());
+        self.traffic_health.record_changes(&batch.changes);
         self.endpoint_health.record_changes(keys, clock::now());
         let changes = batch
             .changes

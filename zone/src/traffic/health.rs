@@ -11,6 +11,7 @@ use torii_index::ProxyId;
 use torii_proto::torii::status::v1::{Problem, Severity};
 use torii_proto::torii::traffic::v1::ProxySeries;
 use torii_resource::ResourceKey;
+use torii_store::ResourceChange;
 
 use super::failures::FailureDetector;
 use super::reporters::Reporters;
@@ -49,11 +50,11 @@ impl TrafficHealth {
         self.lock().failures.reason(gateway, route)
     }
 
-    /// Drops the counts of resources that were changed or deleted.
-    pub(crate) fn record_changes<'a>(&self, keys: impl Iterator<Item = &'a ResourceKey>) {
+    /// Drops the counts of resources that were deleted or whose spec changed.
+    pub(crate) fn record_changes(&self, changes: &[ResourceChange]) {
         let state = &mut *self.lock();
-        for key in keys {
-            state.failures.record_change(state.now, key);
+        for change in changes.iter().filter(|change| changes_spec(change)) {
+            state.failures.record_change(state.now, &change.key);
         }
     }
 
@@ -110,6 +111,11 @@ impl TrafficHealth {
     }
 }
 
+fn changes_spec(change: &ResourceChange) -> bool {
+    change.before.as_ref().map(|before| &before.spec)
+        != change.after.as_ref().map(|after| &after.spec)
+}
+
 /// Returns a warning for each gateway that has a connected proxy without counters.
 async fn uncounted_gateways(
     engine: &EngineHandle,
@@ -143,4 +149,25 @@ async fn uncounted_gateways(
         }
     }
     problems
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn label_edit_is_not_spec_change() {
+        let before = crate::testing::resource("{type: Mesh, name: default}");
+        let (mut labeled, mut edited) = (before.clone(), before.clone());
+        labeled.labels.insert("team", "shop");
+        edited.spec = bytes::Bytes::from_static(b"other");
+        for (after, expected) in [(Some(labeled), false), (Some(edited), true), (None, true)] {
+            let change = ResourceChange {
+                key: before.key.clone(),
+                before: Some(Arc::new(before.clone())),
+                after: after.map(Arc::new),
+            };
+            assert_eq!(changes_spec(&change), expected);
+        }
+    }
 }
