@@ -166,9 +166,7 @@ impl Engine {
     /// Like [`Self::expect_recorded`], for what a batch restores after disk loss or a failover.
     pub(super) fn expect_restored(&self, batch: &Batch) {
         let view = self.store.view();
-        if replica::recovers_registrations(batch) {
-            self.expect_recorded(&view);
-        }
+        self.add_expected(replica::recorded_in(batch));
         let created = batch
             .changes
             .iter()

@@ -14,12 +14,14 @@ use torii_kds::kuma::restored_kind;
 use torii_kds::receiver::{InvalidResource, Transaction, TypeChange};
 use torii_kds::scope::SyncOrigin;
 use torii_kds::{Checkpoint, WireKey};
+use torii_resource::kinds::{Dataplane, Mesh};
 use torii_resource::meta::label;
-use torii_resource::{KindName, Resource, ResourceKey};
+use torii_resource::{Kind as _, KindName, Resource, ResourceKey};
 use torii_store::{Change, Error, Proposal, Store, View};
 
 use super::KdsClient;
 use crate::engine::IdleCheckpoint;
+use crate::proxies::expected;
 use crate::{engine::last_known_good, metrics, storage::replica};
 
 /// The latest fence state, if it came without resource changes and has not been persisted.
@@ -90,6 +92,12 @@ fn plan_ingest(view: &View, transaction: &Transaction) -> IngestPlan {
             }
         }
     }
+    for proxy in recovered_proxies(view, transaction) {
+        metadata.insert(
+            replica::expected_key(&proxy),
+            Some(Bytes::from_static(b"1")),
+        );
+    }
     let stored_checkpoint = (changes.is_empty() && metadata.len() == 1)
         .then(|| deferrable_from(view, &transaction.fence_state))
         .flatten();
@@ -130,6 +138,44 @@ fn resources_to_recover<'a>(
     initial.filter(move |resource| {
         view.get(&resource.key).is_none() && !replica::is_from_global(resource)
     })
+}
+
+/// Returns the proxies to expect after disk loss, apart from the self-registered ones. The record
+/// of which have connected is lost, so these are the ones whose resource needs a proxy.
+fn recovered_proxies(view: &View, transaction: &Transaction) -> Vec<ProxyId> {
+    let mut resources: Vec<&Resource> = Vec::new();
+    let mut meshes: Vec<&Resource> = Vec::new();
+    for (kind, change) in &transaction.types {
+        if restored_kind(kind).is_some() {
+            resources.extend(resources_to_recover(view, change));
+        } else if change.full && kind.as_str() == Mesh::DESCRIPTOR.name {
+            meshes.extend(change.upserts.values());
+        }
+    }
+    // Dataplanes can be recovered before their Mesh arrives.
+    let new_meshes = meshes.iter().filter(|mesh| view.get(&mesh.key).is_none());
+    let new_meshes: BTreeSet<&str> = new_meshes.map(|mesh| mesh.key.name.as_str()).collect();
+    if !new_meshes.is_empty() {
+        let stored = view
+            .list(Dataplane::DESCRIPTOR.name)
+            .map(|stored| &**stored);
+        resources.extend(stored.filter(|stored| new_meshes.contains(stored.key.mesh.as_str())));
+    }
+    if resources.is_empty() {
+        return Vec::new();
+    }
+    meshes.extend(view.list(Mesh::DESCRIPTOR.name).map(|mesh| &**mesh));
+    meshes.retain(|mesh| {
+        mesh.decode::<Mesh>()
+            .is_ok_and(|spec| torii_resource::mesh_ca::enabled_backend(&spec).is_some())
+    });
+    let proxies = resources.into_iter().filter_map(|resource| {
+        let proxy = ProxyId::from_key(&resource.key)?;
+        let has_mtls = meshes.iter().any(|mesh| mesh.key.name == proxy.mesh);
+        let is_needed = proxy.is_zone_proxy() || expected::needs_sidecar(resource, has_mtls);
+        (is_needed && resource.label(label::REGISTERED).is_none()).then_some(proxy)
+    });
+    proxies.collect()
 }
 
 /// Returns a resource's key in the store, and the change needed to store it, if any.

@@ -9,6 +9,8 @@ use bytes::Bytes;
 use tokio::sync::watch;
 
 use torii_index::ProxyId;
+use torii_resource::Resource;
+use torii_resource::kinds::Dataplane;
 use torii_store::{Proposal, Store, View};
 
 use crate::engine::EngineStatus;
@@ -38,6 +40,24 @@ pub(crate) async fn run(store: Store, mut status: watch::Receiver<Arc<EngineStat
             return;
         }
     }
+}
+
+/// Returns whether a Dataplane cannot work as a plain endpoint. `has_mtls` refers to its mesh.
+pub(crate) fn needs_sidecar(dataplane: &Resource, has_mtls: bool) -> bool {
+    let spec = dataplane.decode::<Dataplane>().unwrap_or_default();
+    let networking = spec.networking.unwrap_or_default();
+    !networking.outbound.is_empty()
+        || networking.transparent_proxying.is_some()
+        || networking.inbound.iter().any(|inbound| {
+            let address = if inbound.address.is_empty() {
+                &networking.address
+            } else {
+                &inbound.address
+            };
+            has_mtls
+                || ![0, inbound.port].contains(&inbound.service_port)
+                || !["", address.as_str()].contains(&inbound.service_address.as_str())
+        })
 }
 
 /// Returns the proxies that were deleted just before the zone stopped, and still have a record.

@@ -96,9 +96,15 @@ pub(crate) fn changed_registrations(batch: &Batch) -> impl Iterator<Item = Proxy
         .filter_map(|name| parse_registration_key(name))
 }
 
-/// Returns whether a batch restores registrations from the global control plane after disk loss.
-pub(crate) fn recovers_registrations(batch: &Batch) -> bool {
-    batch.metadata.contains_key(FENCE_STATE_KEY) && changed_registrations(batch).next().is_some()
+/// Returns the proxies that a batch records as registered or connected, as after disk loss.
+pub(crate) fn recorded_in(batch: &Batch) -> impl Iterator<Item = ProxyId> {
+    batch
+        .metadata
+        .iter()
+        .filter(|(_, value)| value.is_some())
+        .filter_map(|(name, _)| {
+            parse_registration_key(name).or_else(|| parse_proxy_key(EXPECTED_PREFIX, name))
+        })
 }
 
 /// Returns the proxies that replaced an operator-created Dataplane.

@@ -265,3 +265,48 @@ async fn accept_global_sets_approval_and_keeps_checkpoint() {
     assert_eq!(fence.checkpoint.unwrap().to_string(), "cluster/1/5");
     zone.shutdown().await;
 }
+
+#[tokio::test]
+async fn recovered_dataplane_is_expected_if_it_needs_a_proxy() {
+    let full = |kind: KindName, resource: Resource| {
+        let key = WireKey::new(&resource.key.mesh, &resource.key.name);
+        let change = TypeChange {
+            full: true,
+            upserts: BTreeMap::from([(key, resource)]),
+            ..TypeChange::default()
+        };
+        (kind, change)
+    };
+    let mtls = "mtls: {enabledBackend: ca, backends: [{name: ca, type: builtin}]}";
+    for (mesh, inbound, is_expected) in [
+        ("", "servicePort: 80", false),
+        ("", "servicePort: 81", true),
+        ("", "serviceAddress: 127.0.0.1", true),
+        (mtls, "servicePort: 80", true),
+    ] {
+        let mesh = crate::testing::resource(&format!("type: Mesh\nname: default\n{mesh}"));
+        let dataplane = crate::testing::resource(&format!(
+            "{{type: Dataplane, mesh: default, name: a, networking: {{address: 10.0.0.1, inbound: [{{port: 80, {inbound}, tags: {{kuma.io/service: a}}}}]}}}}"
+        ));
+        let types = [
+            full(mesh.key.kind.clone(), mesh),
+            full(restore_type(&dataplane.key.kind), dataplane),
+        ];
+        for order in [[0..1, 1..2], [1..2, 0..1], [0..2, 0..2]] {
+            let zone = TestZone::new().await;
+            for range in order {
+                let transaction = Transaction {
+                    types: types[range].iter().cloned().collect(),
+                    ..Transaction::default()
+                };
+                for proposal in plan_for(&zone.store, &transaction).proposals {
+                    zone.store.propose(proposal).await.unwrap();
+                }
+            }
+            zone.wait_for_engine().await;
+            let sidecars = zone.admission.engine.status().borrow().sidecars.len();
+            assert_eq!(sidecars, usize::from(is_expected), "{inbound}");
+            zone.shutdown().await;
+        }
+    }
+}
