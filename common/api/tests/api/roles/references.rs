@@ -89,7 +89,7 @@ async fn only_a_zone_reports_what_may_exist_only_in_a_zone() {
         let batch = format!("{route}\n---\n{policy}").replace("ORIGIN", origin);
         let preview = User::admin(&fixture).dry_run(&batch).await;
         assert_warnings(&preview, 1, "Gateway blog/edge is not found");
-        assert_warnings(&preview, count, "Service blog/app is not found");
+        assert_warnings(&preview, 1, "Service blog/app is not found");
         assert_warnings(&preview, count, "Gateway default/local is not found");
     }
 }
@@ -148,4 +148,25 @@ async fn dry_run_is_rejected_where_it_is_not_supported() {
         assert!(response.text().contains("PUT /torii/resources"));
     }
     assert_eq!(fixture.revision(), revision);
+}
+
+#[tokio::test]
+async fn unknown_service_is_reported_when_it_is_first_referenced() {
+    let fixture = with_teams().await;
+    let admin = User::admin(&fixture);
+    admin
+        .applies(&BACKEND.replace("service: orders", "service: orders_blog_svc_80"))
+        .await;
+    let route = ROUTES[0].replace("group: kuma.io, kind: ExternalService", "port: 80");
+    assert_warnings(&admin.dry_run(&route).await, 0, "plain Service");
+    assert_warnings(
+        &admin.dry_run(&route.replace("80", "81")).await,
+        1,
+        "its port 81",
+    );
+    let mistyped = route.replace("orders", "ordres");
+    let expected = r#"plain Service, Service blog/ordres is not found: did you mean "orders"?"#;
+    assert_warnings(&admin.dry_run(&mistyped).await, 1, expected);
+    admin.applies(&mistyped).await;
+    assert_warnings(&admin.dry_run(&mistyped).await, 0, expected);
 }

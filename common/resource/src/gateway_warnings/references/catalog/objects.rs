@@ -8,6 +8,7 @@ use super::{Catalog, Entry, UNLESS_IN_ZONES, certain, whole};
 use crate::ResourceKey;
 use crate::gateway_api::{self, NamespacedName, ReferenceGrant, SourceMeta};
 use crate::gateway_warnings::references::{Absence, ObjectReference, Unmatched};
+use crate::tags::service_namespace;
 
 const UNLESS_IN_KUBERNETES: &str = "unless Kubernetes has it, ";
 
@@ -40,6 +41,16 @@ impl<'a> Catalog<'a> {
             ));
         }
         let may_be_in_zones = self.zone().is_none() && reference.is_global != Some(true);
+        if let ("BackendService", Some(port), true) = (kind, reference.port, may_be_in_zones) {
+            let fix = self.service_fix(name, port);
+            return Some(Unmatched {
+                reason: format!(
+                    "unless a Kubernetes zone has it as a plain Service, Service {name} is not found: {fix}"
+                ),
+                absence: Absence::Likely,
+                searched,
+            });
+        }
         let (absence, unless) = match kind {
             "BackendService" | "TLSSecret" | "CABundle" if self.input.is_kubernetes => {
                 (Absence::Unknown, UNLESS_IN_KUBERNETES)
@@ -64,6 +75,23 @@ impl<'a> Catalog<'a> {
             absence,
             searched,
         })
+    }
+
+    /// Returns the fix for a Service backend, from the services of its namespace in the mesh.
+    fn service_fix(&self, name: &NamespacedName, port: u32) -> String {
+        let tags = self
+            .endpoints
+            .get_or_init(|| self.collect_endpoints())
+            .keys();
+        let siblings = tags
+            .filter(|tag| service_namespace(tag) == Some(&*name.namespace))
+            .filter_map(|tag| tag.split('_').next());
+        if siblings.clone().any(|other| *other == *name.name) {
+            return format!(
+                "the gateway's mesh has no endpoint for its port {port}, so check the port"
+            );
+        }
+        self.fix(&name.name, siblings)
     }
 
     /// Describes the listener, rule or port that `object` lacks, and the fix.
