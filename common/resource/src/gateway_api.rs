@@ -10,6 +10,7 @@
 //! The types have Gateway API's names. Write them as `gateway_api::Gateway` where they could be
 //! ambiguous.
 
+pub mod acceptance;
 mod admission;
 mod crd;
 mod gateway;

@@ -12,6 +12,7 @@ use imbl::OrdMap;
 use torii_ir::tls::{CaBundle, ServerCertificate};
 use torii_ir::{self as ir, HeaderEdits, HttpMatch, PathRewrite, ResourceRef, Source};
 use torii_resource::ResourceKey;
+use torii_resource::gateway_api::acceptance::intersection;
 use torii_resource::gateway_api::{BackendEndpoint, CorsFilter, NamespacedName, SourceMeta};
 
 /// An accepted Gateway, with the listeners of its ListenerSets.
@@ -185,14 +186,6 @@ impl ResolvedRoute {
         let own = self.hostnames.iter();
         own.filter_map(move |own| Some((intersection(listener, own)?, own)))
     }
-}
-
-/// Returns the narrower of two hostnames if the other covers it.
-pub(crate) fn intersection<'a>(a: &'a Arc<str>, b: &'a Arc<str>) -> Option<&'a Arc<str>> {
-    use torii_resource::hostname::covers;
-    covers(a, b)
-        .then_some(b)
-        .or_else(|| covers(b, a).then_some(a))
 }
 
 /// A rule of a route.

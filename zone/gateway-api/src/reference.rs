@@ -136,13 +136,8 @@ impl<'a> ObjectReader<'a> {
         candidate: &SourceMeta,
     ) -> bool {
         let namespace = &*candidate.name.namespace;
-        match selection
-            .and_then(|selection| selection.from.as_deref())
-            .unwrap_or(default)
-        {
-            "All" => true,
-            "Same" => namespace == own_namespace,
-            "Selector" => {
+        api::acceptance::selects_namespace(selection, default, own_namespace, namespace)
+            .unwrap_or_else(|| {
                 let name = NamespacedName::new("", namespace);
                 self.depend_on("KubernetesNamespace", &name);
                 let mut stored = self.objects.namespaces.named(&name);
@@ -153,9 +148,7 @@ impl<'a> ObjectReader<'a> {
                 let selector = selection.and_then(|selection| selection.selector.as_ref());
                 let value_of = |key: &str| labels.get(key).map(String::as_str);
                 selector.is_some_and(|selector| selector.matches(value_of))
-            }
-            _ => false,
-        }
+            })
     }
 
     /// Returns the certificate that a reference names, and why the reference is invalid. Both are

@@ -4,13 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use torii_resource::ResourceKey;
+use torii_resource::gateway_api::acceptance::intersection;
 use torii_resource::gateway_api::{self as api, NamespacedName, ParentRef};
 use torii_resource::hostname;
 
 use crate::dependencies::ResolverInput;
 use crate::gateway::RouteParent;
 use crate::listener::AttachmentRules;
-use crate::model::{RouteKind, intersection};
+use crate::model::RouteKind;
 use crate::objects::ApiObject;
 use crate::reference::{ApiFailure, ObjectReader};
 

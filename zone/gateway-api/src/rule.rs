@@ -127,7 +127,7 @@ fn backend(
     backends: &mut RouteBackends<'_, '_>,
 ) -> Option<ResolvedBackend> {
     let target = backends.resolve(spec, &format!("{rule}.backendRefs[{index}]"));
-    let weight = spec.weight.unwrap_or(1).min(MAX_WEIGHT);
+    let weight = api::acceptance::weight(spec).min(MAX_WEIGHT);
     (weight > 0).then(|| ResolvedBackend {
         index,
         target,

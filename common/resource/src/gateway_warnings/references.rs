@@ -1,11 +1,12 @@
 //! Finds the references that would match nothing after a change, for dry runs.
 //!
-//! This checks only that a target exists. Whether it accepts the reference is decided by each zone,
-//! with objects that the global control plane does not have.
+//! This checks that a target exists, and what the specs of a route and its parent alone decide. Each
+//! zone decides the rest, with objects that the global control plane does not have.
 
 mod catalog;
 mod extract;
 mod generated;
+mod rules;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -59,6 +60,12 @@ enum Reference {
     },
     Secret(ResourceKey),
     Object(ObjectReference),
+    /// A listener of `parent` that accepts a route with this namespace and these hostnames.
+    Attachment {
+        parent: ObjectReference,
+        namespace: String,
+        hostnames: Vec<String>,
+    },
     /// A ReferenceGrant for an object in another namespace.
     Grant {
         from: Box<SourceMeta>,
@@ -71,7 +78,7 @@ enum Reference {
 }
 
 /// An object of Gateway API or a supporting kind, or one of its listeners, rules or ports.
-#[derive(Default, PartialEq)]
+#[derive(Clone, Default, PartialEq)]
 struct ObjectReference {
     /// The stored kind.
     kind: String,
@@ -130,6 +137,9 @@ impl ReferenceCheck<'_> {
         kept.retain(|other| affects_routes || !(replaced.is_empty() || is_route(&other.key)));
 
         let mut report = ReferenceReport::default();
+        report
+            .warnings
+            .extend(written().filter_map(rules::check).flatten());
         for resource in written().chain(kept) {
             let is_written = self.changes.contains_key(&resource.key);
             let old = replaced.get(&resource.key);

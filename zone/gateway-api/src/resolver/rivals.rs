@@ -5,8 +5,9 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use torii_resource::ResourceKey;
+use torii_resource::gateway_api::acceptance::intersection;
 
-use crate::model::{ResolvedRoute, RouteKind, intersection};
+use crate::model::{ResolvedRoute, RouteKind};
 use crate::multimap::MultiMap;
 
 /// Routes by their kind and by each hostname. That is reversed, so that the names under a wildcard

@@ -1,7 +1,7 @@
 //! Converts the filters of rules and backends. A filter that cannot be applied makes its rule
 //! invalid, because skipping it could bypass a check.
 
-use torii_ir::header::{is_host, validate_name, validate_text};
+use torii_ir::header::{validate_name, validate_text};
 use torii_ir::{HeaderAction, HeaderEdit, HeaderEdits, PathMatch, PathRewrite, RedirectStatus};
 use torii_resource::{gateway_api as api, hostname};
 
@@ -116,6 +116,11 @@ fn edit_headers(
     field: &str,
     backends: &mut RouteBackends<'_, '_>,
 ) -> Result<(), String> {
+    if let Some((path, cause)) =
+        api::acceptance::host_edit(filter, backends.usage == BackendUse::Grpc)
+    {
+        return Err(format!("{field}.{path}: {cause}"));
+    }
     let (edits, (spec, field)) = match filter.r#type.as_str() {
         "RequestHeaderModifier" => (
             request,
@@ -142,19 +147,7 @@ fn edit_headers(
         }
         other => return Err(format!("{field}.type: {other:?} is not supported here")),
     };
-    let host_fix = if filter.r#type == "ResponseHeaderModifier" {
-        "responses have none, so remove this entry"
-    } else if backends.usage == BackendUse::Grpc {
-        "remove this entry, or use an HTTPRoute and set hostname in a URLRewrite filter"
-    } else {
-        "set hostname in a URLRewrite filter of the rule instead"
-    };
     let check_name = |name: &str, field: String| {
-        if is_host(name) {
-            return Err(format!(
-                "{field}: cannot modify the Host header: {host_fix}"
-            ));
-        }
         validate_name(name).map_err(|cause| format!("{field}: {cause}"))
     };
     for (list, headers, action) in [

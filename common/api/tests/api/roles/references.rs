@@ -170,3 +170,29 @@ async fn unknown_service_is_reported_when_it_is_first_referenced() {
     admin.applies(&mistyped).await;
     assert_warnings(&admin.dry_run(&mistyped).await, 0, expected);
 }
+
+#[tokio::test]
+async fn dry_run_reports_failing_rules_and_refused_attachments() {
+    let fixture = with_teams().await;
+    let admin = User::admin(&fixture);
+    admin
+        .applies(&GATEWAY.replace("port:", "hostname: '*.example.com', port:"))
+        .await;
+    let host = "filters: [{type: RequestHeaderModifier, requestHeaderModifier: {set: [{name: Host, value: a}]}}], backendRefs:";
+    for kind in ["HTTPRoute", "GRPCRoute"] {
+        let route = ROUTES[0]
+            .replace("HTTPRoute", kind)
+            .replace("name: edge", "name: edge, namespace: blog");
+        let valid = admin.dry_run(&route).await;
+        for (from, to, expected) in [
+            ("backendRefs:", host, "set[0].name: cannot modify the Host"),
+            ("orders", "orders, weight: 0", "all weights are 0"),
+            ("rules: [", "rules: [{}, ", "rules[0].backendRefs: is empty"),
+            ("www.blog", "www.shop", "routes from namespace shop"),
+            ("example.com", "example.org", "no listener whose hostname"),
+        ] {
+            assert_warnings(&valid, 0, expected);
+            assert_warnings(&admin.dry_run(&route.replace(from, to)).await, 1, expected);
+        }
+    }
+}

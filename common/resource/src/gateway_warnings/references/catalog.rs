@@ -125,6 +125,11 @@ impl<'a> Catalog<'a> {
             } => self.check_target(mesh, target, origin),
             Reference::Secret(key) => self.check_secret(key),
             Reference::Object(object) => self.check_object(object),
+            Reference::Attachment {
+                parent,
+                namespace,
+                hostnames,
+            } => self.check_attachment(parent, namespace, hostnames),
             Reference::Grant {
                 from,
                 group,

@@ -214,6 +214,14 @@ fn of_object(resource: &Resource, catalog: &Catalog<'_>) -> Fields<Reference> {
         let mesh = catalog.mesh_of(&reference).filter(|_| kind == "Gateway");
         gateway_namespaces.extend(mesh.is_some().then(|| reference.name.namespace.clone()));
         meshes.push(mesh);
+        if resource.key.kind.as_str().ends_with("Route") {
+            let attachment = Reference::Attachment {
+                parent: reference.clone(),
+                namespace: namespace.to_owned(),
+                hostnames: serde_json::from_value(spec["hostnames"].clone()).unwrap_or_default(),
+            };
+            found.push((field.clone(), attachment));
+        }
         found.push((field, Reference::Object(reference)));
     }
     meshes.dedup();

@@ -6,8 +6,9 @@ use serde::Deserialize as _;
 
 use super::{Catalog, Entry, UNLESS_IN_ZONES, certain, whole};
 use crate::ResourceKey;
-use crate::gateway_api::{self, NamespacedName, ReferenceGrant, SourceMeta};
+use crate::gateway_api::{self, Listener, NamespacedName, ReferenceGrant, SourceMeta, acceptance};
 use crate::gateway_warnings::references::{Absence, ObjectReference, Unmatched};
+use crate::hostname::normalize;
 use crate::tags::service_namespace;
 
 const UNLESS_IN_KUBERNETES: &str = "unless Kubernetes has it, ";
@@ -115,6 +116,61 @@ impl<'a> Catalog<'a> {
         named
             .all(|one| one["port"] != port)
             .then(|| format!("port {port}{within}: add it, or correct the reference"))
+    }
+
+    /// Leaves a missing parent or listener to [`Self::check_object`].
+    pub(super) fn check_attachment(
+        &self,
+        parent: &ObjectReference,
+        namespace: &str,
+        hostnames: &[String],
+    ) -> Option<Unmatched> {
+        let entry = self.object(parent)?;
+        let mut listeners: Vec<_> = entry
+            .sections()
+            .1
+            .iter()
+            .filter(|one| {
+                parent
+                    .section
+                    .as_deref()
+                    .is_none_or(|name| one["name"] == name)
+            })
+            .filter(|one| parent.port.is_none_or(|port| one["port"] == port))
+            .filter_map(|one| Listener::deserialize(one).ok())
+            .collect();
+        if listeners.is_empty() {
+            return None;
+        }
+        listeners.retain(|listener| {
+            let selection = listener
+                .allowed_routes
+                .as_ref()
+                .and_then(|allowed| allowed.namespaces.as_ref());
+            acceptance::selects_namespace(selection, "Same", &parent.name.namespace, namespace)
+                != Some(false)
+        });
+        let has_hostname = |listener: &Listener| {
+            listener
+                .hostname
+                .as_deref()
+                .and_then(normalize)
+                .is_none_or(|own| {
+                    let mut names = hostnames.iter().filter_map(|name| normalize(name));
+                    names.any(|name| acceptance::intersection(&own, &name).is_some())
+                })
+        };
+        let cause = if listeners.is_empty() {
+            format!(
+                "does not allow routes from namespace {namespace}: add it to the listener's allowedRoutes"
+            )
+        } else if hostnames.is_empty() || listeners.iter().any(has_hostname) {
+            return None;
+        } else {
+            "has no listener whose hostname matches spec.hostnames: add one, or correct the hostnames".to_owned()
+        };
+        let reason = format!("{} {} {cause}", parent.kind, parent.name);
+        Some(certain(reason, vec![entry.resource.key.clone()]))
     }
 
     pub(super) fn check_grant(

@@ -1,0 +1,69 @@
+//! The decisions about routes that both the resolver of a zone and a dry run make.
+
+use super::{BackendRef, Filter, NamespaceSelection};
+use crate::hostname::covers;
+
+/// Returns the narrower of two normalized hostnames if the other covers it.
+pub fn intersection<'a, T: AsRef<str>>(a: &'a T, b: &'a T) -> Option<&'a T> {
+    covers(a.as_ref(), b.as_ref())
+        .then_some(b)
+        .or_else(|| covers(b.as_ref(), a.as_ref()).then_some(a))
+}
+
+/// Returns whether a selection in `own_namespace` includes `namespace`, or `None` if the labels of
+/// that namespace decide. `default` stands for a missing `from`.
+pub fn selects_namespace(
+    selection: Option<&NamespaceSelection>,
+    default: &str,
+    own_namespace: &str,
+    namespace: &str,
+) -> Option<bool> {
+    match selection
+        .and_then(|selection| selection.from.as_deref())
+        .unwrap_or(default)
+    {
+        "All" => Some(true),
+        "Same" => Some(namespace == own_namespace),
+        "Selector" => None,
+        _ => Some(false),
+    }
+}
+
+/// Returns the weight of a backend. One with weight 0 gets no requests.
+pub fn weight(backend: &BackendRef) -> u32 {
+    backend.weight.unwrap_or(1)
+}
+
+/// Finds an edit of the Host header, which makes a rule invalid. Returns its path in the filter, and
+/// the cause with its fix.
+pub fn host_edit(filter: &Filter, is_grpc: bool) -> Option<(String, String)> {
+    let (field, spec, fix) = match filter.r#type.as_str() {
+        "RequestHeaderModifier" => (
+            "requestHeaderModifier",
+            filter.request_header_modifier.as_ref()?,
+            if is_grpc {
+                "remove this entry, or use an HTTPRoute and set hostname in a URLRewrite filter"
+            } else {
+                "set hostname in a URLRewrite filter of the rule instead"
+            },
+        ),
+        "ResponseHeaderModifier" => (
+            "responseHeaderModifier",
+            filter.response_header_modifier.as_ref()?,
+            "responses have none, so remove this entry",
+        ),
+        _ => return None,
+    };
+    let is_host = |name: &str| name.eq_ignore_ascii_case("host") || name == ":authority";
+    let written = [("set", &spec.set), ("add", &spec.add)]
+        .into_iter()
+        .find_map(|(list, headers)| {
+            let index = headers.iter().position(|header| is_host(&header.name))?;
+            Some(format!("{field}.{list}[{index}].name"))
+        });
+    let path = written.or_else(|| {
+        let index = spec.remove.iter().position(|name| is_host(name))?;
+        Some(format!("{field}.remove[{index}]"))
+    })?;
+    Some((path, format!("cannot modify the Host header: {fix}")))
+}
