@@ -92,7 +92,7 @@ pub fn translate_to_ir(
     Ok(GatewayIr {
         gateway: translation.gateway,
         proxy,
-        warnings: [errors, notes].concat(),
+        warnings: [gateway_api::problems(&index), errors, notes].concat(),
     })
 }
 
@@ -107,7 +107,9 @@ pub fn translate(
     zone: Option<&str>,
 ) -> Result<Translated, OfflineError> {
     let index = build_index(documents, zone)?;
+    let mut warnings = Vec::new();
     let rendered = if let Some(view) = index.view(proxy) {
+        warnings.extend(gateway_api::problems(&index));
         render_builtin_gateway(&view)
     } else if let Some(view) = index.sidecar(proxy) {
         let id = &view.proxy.id;
@@ -125,7 +127,7 @@ pub fn translate(
     } else {
         return Err(OfflineError::DataplaneNotFound(proxy.clone()));
     };
-    let mut warnings = rendered.errors;
+    warnings.extend(rendered.errors);
     warnings.extend(rendered.notes);
     Ok(Translated {
         snapshot: rendered.resources,

@@ -3,8 +3,12 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use torii_index::ProxyId;
+use torii_api_types::gateway_api::{ApiObjectId, object_problems};
+use torii_api_types::status::ProblemCode;
+use torii_index::{Index, ProxyId};
+use torii_ir::{Category, Diagnostic};
 use torii_proto::kuma::mesh::v1alpha1::{self as kuma, dataplane};
+use torii_proto::torii::status::v1::Severity;
 use torii_resource::gateway_api::{
     self, BackendService, GATEWAY_TAG, GLOBAL_CLASS, Gateway, NamespacedName, SourceMeta, label,
     service_name,
@@ -66,6 +70,43 @@ pub(super) fn proxies(resources: &[Arc<Resource>]) -> BTreeMap<NamespacedName, P
         Some((NamespacedName::parse(gateway.tags.get(GATEWAY_TAG)?)?, id))
     });
     tagged.collect()
+}
+
+/// Returns what the conditions of the objects would report, except about running proxies.
+pub(super) fn problems(index: &Index) -> Vec<Diagnostic> {
+    let mut found = Vec::new();
+    for (key, status) in index.gateway_api_statuses() {
+        let (name, namespace) = key.name.rsplit_once('.').unwrap_or((key.name.as_str(), ""));
+        let id = ApiObjectId {
+            kind: key.kind.as_str().into(),
+            name: NamespacedName::new(namespace, name),
+            global: false,
+        };
+        let mut problems = object_problems("", &id, status);
+        problems.retain(|problem| {
+            !matches!(
+                problem.code,
+                ProblemCode::NoProxies | ProblemCode::NotAcknowledged
+            )
+        });
+        found.extend(problems.into_iter().map(|problem| Diagnostic {
+            xds_name: "Gateway API".to_owned(),
+            resource: key.clone(),
+            severity: if problem.is_error() {
+                Severity::Error
+            } else {
+                Severity::Warning
+            },
+            field: if problem.field.is_empty() {
+                "spec".to_owned()
+            } else {
+                problem.field
+            },
+            reason: problem.reason,
+            category: Category::Configuration,
+        }));
+    }
+    found
 }
 
 fn proxy(gateway: &NamespacedName, mesh: &str, zone: Option<&str>) -> Resource {

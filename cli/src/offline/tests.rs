@@ -357,3 +357,25 @@ spec: {gatewayClassName: torii, listeners: [{name: web, port: 8080, protocol: HT
     let error = find("default").unwrap_err().to_string();
     assert!(error.contains("Gateway default/edge not found"), "{error}");
 }
+
+#[test]
+fn refused_routes_and_references_are_reported() {
+    let text = "
+{type: Gateway, name: edge.sales, spec: {gatewayClassName: torii, listeners: [{name: web, port: 8080, protocol: HTTP}]}}
+---
+{type: HTTPRoute, name: a.sales, spec: {parentRefs: [{name: edge}], rules: [{backendRefs: [{name: app, namespace: blog, port: 80}]}]}}
+---
+{type: HTTPRoute, name: b.blog, spec: {parentRefs: [{name: edge, namespace: sales}]}}
+";
+    let documents = universal::parse(text, "test").unwrap();
+    let proxy = gateway_proxy(&documents, &NamespacedName::new("sales", "edge"), None).unwrap();
+    for warnings in [
+        translate(&documents, &proxy, None).unwrap().warnings,
+        translate_to_ir(&documents, &proxy, None).unwrap().warnings,
+    ] {
+        for reason in ["RefNotPermitted", "NotAllowedByListeners"] {
+            let found = warnings.iter().filter(|one| one.reason.starts_with(reason));
+            assert_eq!(found.count(), 1, "{reason}: {warnings:?}");
+        }
+    }
+}
