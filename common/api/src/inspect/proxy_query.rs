@@ -107,16 +107,27 @@ async fn explain_gateway_request(
         .err()
         .and_then(|_| request.api.report_filter(&request.identity));
     let zone = request.parameter("zone");
-    let response = source.0.0(subject, zone.map(str::to_owned)).await?;
+    let response = source.0.0(subject, zone.map(str::to_owned)).await;
     let Some(filter) = filter else {
-        return Ok(response);
+        return response;
     };
+    let denied = || {
+        let hint = "requires a rule that allows access READ for the route that handles it, or VIEW_CONFIG_DUMP";
+        Problem::from(permissions.denied("explain this request", hint))
+    };
+    // A 404 would tell the caller which proxies exist.
+    let response = response.map_err(|problem| {
+        if problem.status == 404 {
+            denied()
+        } else {
+            problem
+        }
+    })?;
     let (head, body) = response.into_parts();
     let body = to_bytes(body, usize::MAX).await.unwrap_or_default();
     let mut explanation: Explanation = serde_json::from_slice(&body).unwrap_or_default();
     if !filter.explanation(&mut explanation, zone.unwrap_or_default()) {
-        let hint = "requires a rule that allows access READ for the route that handles it, or VIEW_CONFIG_DUMP";
-        return Err(permissions.denied("explain this request", hint).into());
+        return Err(denied());
     }
     Ok(json::response(head.status, &explanation))
 }
