@@ -1,7 +1,7 @@
 //! A page of a gateway's routes, as a diagram and as tables.
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use maud::{Markup, html};
 use torii_api_types::explain::{BackendTrace, EndpointTrace};
@@ -408,11 +408,20 @@ pub(super) fn backends(zones: &[&ZoneRoutes]) -> Markup {
     let distinct = distinct_backends(&zones[0].list).into_iter();
     let mut all = Vec::from_iter(distinct.map(|backend| in_each_zone(zones, backend)));
     all.sort_by_key(|rows| !rows.iter().any(|(_, backend)| is_failing(backend)));
+    // A service can have a cluster for each listener. Their rows differ only if their health does.
+    let mut seen = BTreeSet::new();
+    let rows = all.into_iter().flatten().filter(|(own, backend)| {
+        seen.insert((
+            own.zone.clone(),
+            backend_name(backend),
+            endpoints(backend).into_string(),
+        ))
+    });
     html! {
         table.backends {
             thead { tr { th { "Service" } th { "From zone" } th { "Endpoints" } (traffic::headers()) } }
             tbody {
-                @for (own, backend) in all.into_iter().flatten() {
+                @for (own, backend) in rows {
                     tr data-zone=(own.zone) {
                         th scope="row" { (backend_name(backend)) }
                         td { (own.zone) }
@@ -450,5 +459,33 @@ pub(super) fn endpoints(backend: &BackendTrace) -> Markup {
                 @if endpoints.len() > MAX_ENDPOINTS { span.muted { "and " (endpoints.len() - MAX_ENDPOINTS) " more" } }
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn service_with_two_clusters_has_one_row() {
+        let routes =
+            [("a-80", "a"), ("b-80", "b"), ("a-443", "a")].map(|(cluster, service)| ListedRoute {
+                backends: vec![BackendTrace {
+                    cluster: cluster.to_owned(),
+                    service: service.to_owned(),
+                    ..BackendTrace::default()
+                }],
+                ..ListedRoute::default()
+            });
+        let zone = ZoneRoutes {
+            zone: "east".to_owned(),
+            list: GatewayRouteList {
+                routes: routes.into(),
+                ..GatewayRouteList::default()
+            },
+            backends: Vec::new(),
+        };
+        let table = backends(&[&zone]).into_string();
+        assert_eq!(table.matches("data-zone").count(), 2, "{table}");
     }
 }
