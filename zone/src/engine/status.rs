@@ -67,14 +67,16 @@ impl Engine {
     /// already be published.
     pub(super) fn publish_resolved_statuses(&self, revision: Revision) {
         let statuses = self.index.gateway_api_statuses().to_owned();
+        // A replaced certificate changes a Gateway, but not its status.
+        let gateways = self.index.api_gateways();
         self.resolved_statuses.send_if_modified(|published| {
-            let changed = published
-                .as_ref()
-                .is_none_or(|old| !old.statuses.ptr_eq(&statuses));
+            let changed = published.as_ref().is_none_or(|old| {
+                !old.statuses.ptr_eq(&statuses) || !old.gateways.ptr_eq(gateways)
+            });
             if changed {
                 *published = Some(ResolvedStatuses {
                     statuses,
-                    gateways: self.index.api_gateways().clone(),
+                    gateways: gateways.clone(),
                     revision,
                 });
             }
