@@ -2,9 +2,11 @@
 
 use std::error::Error as _;
 use std::pin::Pin;
+use std::time::Duration;
 
 use futures::{Stream, stream};
 use tokio::sync::oneshot;
+use tokio::time::timeout;
 use tonic::{Request, Response, Status, Streaming};
 
 use torii_kds::driver;
@@ -15,6 +17,10 @@ use super::registry::Direction;
 use super::session::run_until_closed;
 use super::state::KdsServerState;
 use crate::status::aggregate::ReportStream;
+
+/// Time without a report after which the zone's status is stale. It reports every five seconds, and a
+/// silent connection is closed only after half a minute.
+const MAX_SILENCE: Duration = Duration::from_secs(12);
 
 #[tonic::async_trait]
 impl ZoneTraffic for KdsServerState {
@@ -40,7 +46,14 @@ impl ZoneTraffic for KdsServerState {
             };
             let receive = async {
                 loop {
-                    match reports.message().await {
+                    let Ok(message) = timeout(MAX_SILENCE, reports.message()).await else {
+                        set_error(Some(format!(
+                            "no report has arrived for {} s, so the zone or its link hangs",
+                            MAX_SILENCE.as_secs()
+                        )));
+                        continue;
+                    };
+                    match message {
                         Ok(Some(report)) => {
                             last = Some(traffic.receive(&client.zone, report));
                             set_error(None);
