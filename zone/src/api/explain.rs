@@ -13,6 +13,7 @@ use serde::de::DeserializeOwned;
 use torii_ads::{ProxyStatus, ProxyStatusTable};
 use torii_api::Problem;
 use torii_api_types::explain::{ExplainRequest, OutboundQuery};
+use torii_api_types::status::ProblemCode;
 use torii_explain::{
     GatewaySelectorError, Observations, OutboundContext, explain_observed, explain_outbound,
     matching_gateways, select_gateway,
@@ -56,6 +57,14 @@ impl ProxyQueryHandler {
             }
         })?;
         let traffic = self.engine.traffic_health.clone();
+        let proxy = view.proxy.id.to_string();
+        let missing_reports = traffic
+            .problems()
+            .into_iter()
+            .find(|problem| {
+                problem.proxy == proxy && problem.code == ProblemCode::ReportInvalid.as_str()
+            })
+            .map(|problem| format!("proxy {proxy}: {}", problem.reason));
         let endpoint_health = self.endpoint_health.clone();
         let (statuses, degraded) = (self.status_table.clone(), self.degraded_services().await?);
         run_explain(move || {
@@ -64,7 +73,7 @@ impl ProxyQueryHandler {
             let dns = endpoint_health.dns().findings();
             let observed = Observations {
                 now: Some(clock::now().as_second()),
-                proxy_failure: proxy_failure(id, &status),
+                proxy_failure: proxy_failure(id, &status).or(missing_reports),
                 diagnostics: rendered.errors.into_iter().chain(rendered.notes).collect(),
                 rejections: status
                     .rejections
