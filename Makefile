@@ -202,14 +202,14 @@ test-conformance = TORII_CONFORMANCE_GATEWAYS=$(or $(TORII_CONFORMANCE_GATEWAYS)
 test-isolation = TORII_ISOLATION_CASES=$(or $(CASES),400) TORII_ISOLATION_SEED=$(or $(SEED),$$(date +%s)) \
 	$(CARGO) test -p torii-pipeline --test render isolation:: -- --nocapture
 test-status = $(BUILD) && $(if $(SEED),TORII_STATUS_SEED=$(SEED)) \
-	$(CARGO) test -p torii-system-tests --test status generated_rounds -- --ignored --nocapture
+	$(CARGO) test --workspace --test status generated_rounds -- --ignored --nocapture
 test-status-changes = $(BUILD) && $(if $(SEED),TORII_STATUS_SEED=$(SEED)) \
-	$(CARGO) test -p torii-system-tests --test status generated_scenarios -- --ignored --nocapture
+	$(CARGO) test --workspace --test status generated_scenarios -- --ignored --nocapture
 test-load = TORII_LOAD_SECONDS=$(or $(TORII_LOAD_SECONDS),60) $(CARGO) test -p torii-cli --test e2e load:: -- --include-ignored --nocapture
 test-upgrade = CARGO='$(CARGO)' cli/tests/e2e/upgrade/run.sh $(OLD)
 test-soak = $(BUILD) && TORII_SOAK_MINUTES=$(or $(MINUTES),60) $(if $(RATE),TORII_SOAK_RATE=$(RATE)) \
-	$(CARGO) test -p torii-system-tests --test faults soak:: -- --ignored --nocapture
-test-security = $(BUILD) && TORII_SECURITY=long $(CARGO) test -p torii-system-tests --test security -- --include-ignored --nocapture
+	$(CARGO) test --workspace --test faults soak:: -- --ignored --nocapture
+test-security = $(BUILD) && TORII_SECURITY=long $(CARGO) test --workspace --test security -- --include-ignored --nocapture
 test-openapi = $(if $(EXAMPLES),TORII_OPENAPI_EXAMPLES=$(EXAMPLES)) \
 	$(CARGO) test -p torii-cli --test e2e openapi::control_planes -- --ignored --nocapture
 test-clients = cli/tests/e2e/clients/install.sh && \
@@ -239,10 +239,10 @@ chaos-ci = $(CARGO) build --workspace --bins --tests && \
 	$(OUT)/debug/chaos --seed $${seed}000 --busy-minutes $(or $(MINUTES),6) --jobs 2
 # Filling a disk needs root. TORII_FAULTS_SEED=n replays a sequence of faults.
 chaos-system = $(BUILD) && TORII_FAULTS_MINUTES=$(or $(TORII_FAULTS_MINUTES),$(MINUTES),2) \
-	$(CARGO) test -p torii-system-tests --test faults -- --include-ignored --nocapture --skip soak::
+	$(CARGO) test --workspace --test faults -- --include-ignored --nocapture --skip soak::
 # TORII_UPGRADE_FROM=path starts the deployment with that debug binary, which the faults then upgrade.
 chaos-overlap = $(BUILD) && TORII_FAULTS_MINUTES=$(or $(MINUTES),2) $(if $(SEED),TORII_FAULTS_SEED=$(SEED)) \
-	$(CARGO) test -p torii-system-tests --test faults overlap::promises -- --ignored --nocapture
+	$(CARGO) test --workspace --test faults overlap::promises -- --ignored --nocapture
 chaos-mutants = $(CARGO) test -p torii-chaos --features mutants --test chaos mutants -- --nocapture
 
 # Exports TORII_BENCH_AGAINST, the release binary of the commit $(1). If it is already set, nothing is built.
