@@ -43,7 +43,8 @@ make fuzz        fuzz a parser (TARGET=name, MINUTES=2; see chaos/fuzz/README.md
 make envoy       install Envoy $(ENVOY_VERSION) into .envoy/ unless one is found
 
 make test-NAME   run a longer test suite:
-  all            `make test`, the guides, the Kubernetes API tests, and short forms of chaos-system and test-status
+  all            `make test`, `make test-slow` and `make test-kubernetes-api`
+  slow           the guides, the slowest property tests, and short forms of chaos-system and test-status
   guides         run the commands in every how-to guide
   complexity     check that the slowest parsers take linear time and memory
   advisories     check the dependencies against the RustSec database (downloads it)
@@ -75,7 +76,7 @@ make test-NAME   run a longer test suite:
   kubernetes-api run torii-kube against a real API server (needs micromamba)
 
 make chaos-NAME  run a fault test:
-  ci             the simulation for six CPU-minutes, with seeds derived from the commit
+  ci             the simulation for three CPU-minutes, with seeds derived from the commit
   system         kill, partition and fill the disks of real processes (MINUTES=2 per test)
   overlap        only its test with overlapping faults (MINUTES=2; SEED=n replays a run; needs root and libfaketime)
   mutants        reintroduce known bugs into the store; the simulation must find each one
@@ -184,9 +185,10 @@ chaos-%: envoy
 bench-%: envoy
 	$(run-suite)
 
-test-all = $(TEST) --workspace --profile ci && $(CARGO) test --workspace --doc
-test-guides = $(TEST) -p torii-cli --test e2e --profile ci docs::guides::
-test-kuma = $(TEST) -p torii-cli --test e2e --profile ci kuma_programs::
+test-all = $(TEST) --workspace --profile all && $(CARGO) test --workspace --doc
+test-slow = $(TEST) --workspace --ignore-default-filter -E 'not default() & not binary_id(torii-kube::real)'
+test-guides = $(TEST) -p torii-cli --test e2e --profile all docs::guides::
+test-kuma = $(TEST) -p torii-cli --test e2e --profile all kuma_programs::
 # CASES=DIR runs the recorded cases of another directory. CASE=TEXT runs only those whose name contains the text.
 test-targetref = $(if $(CASES),TORII_TARGETREF_CASES='$(abspath $(CASES))') $(if $(CASE),TORII_TARGETREF_CASE='$(CASE)') \
 	$(CARGO) test -p torii-cli --test e2e recorded_cases:: -- --include-ignored --nocapture
@@ -220,7 +222,7 @@ test-telemetry = cli/tests/e2e/policies/telemetry/install.sh && promtool test ru
 	$(CARGO) test -p torii-cli --test e2e -- --include-ignored --nocapture policies::telemetry:: traffic::prometheus::
 # This cluster has no node, so its pods do not run.
 test-kubernetes-api = $(BUILD) && TORII_CLUSTER_PROGRAMS="$$(chaos/kubernetes/install)" && export TORII_CLUSTER_PROGRAMS && \
-	$(TEST) -p torii-kube --profile ci -E 'binary(real)'
+	$(TEST) --workspace --profile all -E 'binary_id(torii-kube::real)'
 # CASE=TEXT runs only the tests whose name starts with the text. After a failure, the logs are in target/cluster.
 test-gateway-api-scale = $(BUILD) && TORII_CLUSTER_PROGRAMS="$$(chaos/kubernetes/install)" \
 	cargo test -p torii-kube --test real -- --ignored --test-threads=1 gateway_api::scale::$(CASE)
@@ -236,7 +238,7 @@ test-gateway-api = $(if $(BIN_DIR)$(TESTS),,$(test-gateway-api-manifests) &&) \
 # artifacts, whereas `cargo run` would select other features and recompile half of the workspace.
 chaos-ci = $(CARGO) build --workspace --bins --tests && \
 	seed=$$(git rev-parse 'HEAD^{tree}' | cksum | cut -d' ' -f1) && \
-	$(OUT)/debug/chaos --seed $${seed}000 --busy-minutes $(or $(MINUTES),6) --jobs 2
+	$(OUT)/debug/chaos --seed $${seed}000 --busy-minutes $(or $(MINUTES),3) --jobs 2
 # Filling a disk needs root. TORII_FAULTS_SEED=n replays a sequence of faults.
 chaos-system = $(BUILD) && TORII_FAULTS_MINUTES=$(or $(TORII_FAULTS_MINUTES),$(MINUTES),2) \
 	$(CARGO) test --workspace --test faults -- --include-ignored --nocapture --skip soak::

@@ -104,12 +104,11 @@ def minutes(seconds):
     return "{:4}:{:02}".format(*divmod(round(seconds), 60))
 
 
-def print_slowest_tests(junit_report, count):
-    """Prints the `count` slowest tests of a JUnit report, if the report exists."""
+def slowest_tests(junit_report, count):
+    """Returns a table of the `count` slowest tests of a JUnit report, or an empty string if there is no report."""
     if not junit_report.exists():
-        return
+        return ""
     tests = ElementTree.parse(junit_report).iter("testcase")
     durations = [(float(test.get("time", 0)), test.get("classname"), test.get("name")) for test in tests]
-    print(f"\nThe {count} slowest tests:")
-    for seconds, binary, name in sorted(durations, reverse=True)[:count]:
-        print(f"{minutes(seconds)}  {binary} {name}")
+    rows = [f"{minutes(seconds)}  {binary} {name}" for seconds, binary, name in sorted(durations, reverse=True)[:count]]
+    return "\n".join([f"\nThe {count} slowest tests:", *rows])

@@ -1,6 +1,6 @@
 """The suites that are too long to run for every commit.
 
-`.ci/nightly` runs the full form of each. `.ci/run` runs the short forms of one of the two HALVES, and has one slot in which
+`.ci/nightly` runs the full form of each. `.ci/run` runs the short forms of one of the GROUPS, and has one slot in which
 it runs those of one turn.
 """
 
@@ -38,22 +38,28 @@ def scenarios(name, groups, needs=CLUSTER):
     return Suite(f"kubernetes-{name}", f"make test-kubernetes SCENARIOS='{groups}'", f"kubernetes-{name}", needs)
 
 
-# Each of these runs for every second commit. A half has one suite on clusters, beside which `.ci/run` runs the lints.
-HALVES = [
+# Each of these runs for every fourth commit. The number of turns must be odd, or some would always meet the same group.
+GROUPS = [
     [
-        Suite("openapi", "make test-openapi EXAMPLES=50", None, short="make test-openapi"),
-        Suite("package", "make test-package", None, ("root", "dpkg")),
         Suite("kubernetes-main", "make test-kubernetes SCENARIOS=main", None, CLUSTER),
     ],
     [
-        Suite("console", "make test-console", None, ("npm", "chromium")),
+        Suite("slow", "make test-slow", None),
         Suite("telemetry", "make test-telemetry", None, ("prometheus",)),
+    ],
+    [
+        Suite("console", "make test-console", None, ("npm", "chromium")),
         Suite("gateway-api-manifests", "make test-gateway-api-manifests", None, ("Go",)),
         Suite("gateway-api", "make test-gateway-api", None, (*CLUSTER, "Go")),
     ],
+    [
+        Suite("kubernetes-api", "make test-kubernetes-api", None, ("Kubernetes",)),
+        Suite("openapi", "make test-openapi EXAMPLES=50", None, short="make test-openapi"),
+        Suite("package", "make test-package", None, ("root", "dpkg")),
+    ],
 ]
 SUITES = [
-    *(suite for half in HALVES for suite in half),
+    *(suite for group in GROUPS for suite in group),
     scenarios("faults", "faults"),
     scenarios("gateways", "gateways"),
     scenarios("ingress", "ingress", (*CLUSTER, "Go")),
@@ -75,7 +81,7 @@ SUITES = [
         "make test-status",
         "status",
         ("root",),
-        # `make test-all` runs the first 30 seeds.
+        # `make test-slow` runs the first 30 seeds.
         short="make test-status SEED=30 TORII_STATUS_SCENARIOS=60 TORII_STATUS_UNTIMED=1",
     ),
     Suite(
@@ -106,11 +112,11 @@ SUITES = [
         "faults",
         short=f"make test {OLDEST_ENVOY} ARGS=\"--workspace -E 'package(torii-pipeline) | package(torii-ads)'\"",
     ),
-    # `.ci/run` has the short forms of these for every commit.
+    # `.ci/run` has the short forms of these in `make test`, `make test-slow` and `make chaos-ci`.
     Suite("isolation", "make test-isolation", None),
     Suite("system", "make chaos-system MINUTES=5", None, FAULTS),
     Suite("simulation", "make chaos MINUTES=30", None),
-    # `make test-all` runs these tests too, on a host that has Kuma's programs.
+    # `make test` runs these tests too, on a host that has Kuma's programs.
     Suite("kuma", "make test-kuma", None, ("Kuma", "root", "nftables", "iptables", "IPv6")),
     # Its result can change without a commit, so it must not stop an unrelated one.
     Suite("advisories", "make test-advisories", None, ("the RustSec database",)),
@@ -133,9 +139,9 @@ def commit_count():
     return int(subprocess.check_output(["git", "rev-list", "--count", "HEAD"], text=True))
 
 
-def half_of_commit():
-    """Returns the suites of the checked-out commit's half."""
-    return HALVES[commit_count() % len(HALVES)]
+def group_of_commit():
+    """Returns the suites of the checked-out commit's group."""
+    return GROUPS[commit_count() % len(GROUPS)]
 
 
 def turn_of_commit():

@@ -20,11 +20,11 @@ jobs:
           fetch-depth: 0
       - uses: ./.github/actions/setup
       # Some tests need root to set up their networks.
-      - run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" .ci/run --both
+      - run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" .ci/run --all
       - uses: actions/upload-artifact@v4
         if: ${{ !cancelled() }}
         with:
           name: test-results
           path: |
-            target/nextest/ci/junit.xml
+            target/nextest/*/junit.xml
             target/cluster
