@@ -489,7 +489,12 @@ impl Change {
             let errors = evidence
                 .of_proxy(zone, proxy)
                 .filter(|problem| is_required && problem.code == ProblemCode::ReportInvalid);
-            return verdict.findings.extend(errors.cloned().map(Finding::new));
+            for problem in errors {
+                // The next report can end this, as it does shortly after a proxy was paused.
+                verdict.is_waiting = true;
+                verdict.add(problem.clone());
+            }
+            return;
         }
         // A change can reach other meshes through cross-mesh gateways.
         verdict.is_waiting |= proxy.state == ProxyState::Pending && !proxy.is_unresponsive();

@@ -231,6 +231,21 @@ fn new_error_in_other_resource_fails_change_that_can_cause_it() {
 }
 
 #[test]
+fn wait_continues_while_reports_of_proxy_are_missing() {
+    let problem = ReportedProblem {
+        proxy: "default/a".to_owned(),
+        ..error(
+            ProblemCode::ReportInvalid,
+            &ResourceKey::new("Dataplane", "default", "a"),
+        )
+    };
+    for route in &routes() {
+        let status = Reports::new([east_with_problem(problem.clone())]).wait_for(route);
+        assert!(!status.done && !status.settled, "{}: {status:?}", route.key);
+    }
+}
+
+#[test]
 fn route_without_reporting_gateway_fails_and_may_recover() {
     let only_sidecar = || zone("east", vec![sidecar("web", "default/web", Acknowledged)]);
     for route in &routes() {
