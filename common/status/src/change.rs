@@ -360,7 +360,9 @@ impl Change {
                 && (scope.needs_gateway() || scope.key.kind.as_str() == Mesh::DESCRIPTOR.name)
         });
         // Whoever writes a gateway together with its routes may be replacing the earlier routes.
-        let replaces_routes = self.resources.iter().any(|(scope, _)| scope.is_route());
+        let scopes = || self.resources.iter().map(|(scope, _)| scope);
+        let replaces_routes =
+            scopes().any(ResourceScope::is_route) && scopes().any(ResourceScope::is_gateway);
         let is_rerun = self.changed().next().is_none();
         let changes_backends = !is_rerun && !self.changes_only_routes;
         let mut older = 0;

@@ -375,3 +375,19 @@ fn revision_without_resources_needs_every_proxy_of_connected_zones() {
         assert_eq!(status.done, done, "{status:?}");
     }
 }
+
+#[test]
+fn route_that_turns_off_another_fails_unless_written_with_gateway() {
+    let ([gateway, _], [old, new, _]) = (gateways(), routes());
+    let after = Reports::new([east_with_problem(error(
+        ProblemCode::NoMatchingListener,
+        &old.key,
+    ))]);
+    for (written, done) in [
+        (vec![(&new, Changed)], false),
+        (vec![(&new, Changed), (&gateway, Unchanged)], true),
+    ] {
+        let status = after.judge(&Reports::new([east()]).write(&written));
+        assert_eq!(status.done, done, "{status:?}");
+    }
+}
