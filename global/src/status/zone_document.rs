@@ -49,7 +49,7 @@ pub(super) fn zone_document(node: &str, state: ZoneState) -> document::ReportedZ
             .proxies
             .into_iter()
             .map(|proxy| document::at_revision(proxy, report.revision))
-            .map(|proxy| proxy_document(is_current && !invalid.contains(&proxy.id), proxy))
+            .map(|proxy| proxy_document(is_current, invalid.contains(&proxy.id), proxy))
             .collect(),
         kuma_proxies: state.kuma_proxies.into_iter().map(Into::into).collect(),
         policy_effects: document::policy_effects(&report.policy_effects.unwrap_or_default()),
@@ -79,9 +79,14 @@ fn timestamp(seconds: i64) -> Timestamp {
     Timestamp::from_second(seconds).unwrap_or_default()
 }
 
-fn proxy_document(is_known: bool, report: ProxyReport) -> document::ReportedProxy {
+fn proxy_document(
+    is_current: bool,
+    has_invalid_reports: bool,
+    report: ProxyReport,
+) -> document::ReportedProxy {
     let proxy = document::ReportedProxy::from(report);
-    let state = if is_known {
+    // An Envoy that hangs also stops its reports, and the hang is the more precise cause.
+    let state = if is_current && (!has_invalid_reports || proxy.is_unresponsive()) {
         proxy.state
     } else {
         document::ProxyState::Unknown
