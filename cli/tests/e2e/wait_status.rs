@@ -121,8 +121,23 @@ async fn hung_envoy_fails_wait_until_it_resumes() {
         .await
         .unwrap();
     let gateway = deployment.gateway("east").unwrap();
+    wait_until("the gateway has reported a request", DEADLINE, || async {
+        deployment.request("east", "/").await?;
+        let top = deployment.torii(&["top", "routes"], "").await;
+        let top = top.map_err(|error| error.to_string())?;
+        top.contains("edge-gateway-route").then_some(()).ok_or(top)
+    })
+    .await
+    .unwrap();
     gateway.freeze(true).await;
-    let stderr = expect_exit_code(3, apply_change(&deployment, "one", "12s").await);
+    // The agent keeps running, and must not report a hung Envoy as idle.
+    let agent = gateway.id().await.unwrap().to_string();
+    let resumed = std::process::Command::new("kill")
+        .args(["-CONT", &agent])
+        .status();
+    assert!(resumed.unwrap().success());
+    wait_for_status(&deployment, "its traffic reports have stopped").await;
+    let stderr = expect_exit_code(3, apply_change(&deployment, "one", "8s").await);
     assert!(stderr.contains("has not responded"), "{stderr}");
     expect_exit_code(3, check_status(&deployment).await);
     // Without a description of the change, the client sends `GET /torii/propagation/{revision}`.

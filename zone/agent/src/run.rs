@@ -153,7 +153,7 @@ impl AgentFlags {
         })?;
         xds_proxy.offer_admin_api(&request, EnvoyAdmin::new(&admin));
         if let Some(traffic) = &mut traffic {
-            traffic.report_to(xds_proxy.channel(), request.node());
+            traffic.report_to(xds_proxy.channel(), request.node(), EnvoyAdmin::new(&admin));
         }
         let local_services = (dns_server.is_some() || proxy.outbound_port.is_some()).then(|| {
             LocalServices::start(LocalServicesConfig {

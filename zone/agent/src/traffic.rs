@@ -25,6 +25,7 @@ use torii_proto::envoy::config::core::v3::Node;
 use torii_proto::torii::traffic::v1::ProxyTrafficReport;
 use torii_proto::torii::traffic::v1::proxy_traffic_client::ProxyTrafficClient;
 
+use crate::EnvoyAdmin;
 use crate::access_log::{READ_BUFFER_BYTES, create_fifo};
 use crate::xds_proxy::ZoneChannel;
 use entry::TrafficEntry;
@@ -82,7 +83,7 @@ impl TrafficCounter {
     }
 
     /// Starts to report as the proxy `node`. Reports continue while the proxy drains.
-    pub(crate) fn report_to(&mut self, zone: ZoneChannel, node: Node) {
+    pub(crate) fn report_to(&mut self, zone: ZoneChannel, node: Node, admin: EnvoyAdmin) {
         let (pending, ended) = (Arc::clone(&self.pending), self.ended.clone());
         self.tasks.spawn(async move {
             // Only gateways write to the pipe, so other proxies never open a stream.
@@ -92,7 +93,7 @@ impl TrafficCounter {
                 () = ended.cancelled() => return,
             }
             // The xDS streams fail for the same reasons, and report them.
-            while let Err(status) = report(zone.clone(), &node, &pending, &ended).await {
+            while let Err(status) = report(zone.clone(), &node, &admin, &pending, &ended).await {
                 tracing::debug!(%status, "traffic stream to the zone failed");
                 if ended.is_cancelled() {
                     return;
@@ -142,6 +143,7 @@ async fn read(receiver: pipe::Receiver, pending: Arc<PendingTraffic>, ended: Can
 async fn report(
     zone: ZoneChannel,
     node: &Node,
+    admin: &EnvoyAdmin,
     pending: &PendingTraffic,
     ended: &CancellationToken,
 ) -> Result<(), Status> {
@@ -167,9 +169,16 @@ async fn report(
             () = ended.cancelled() => true,
             _ = interval.tick() => false,
         };
-        let heartbeat =
-            (reported_at.elapsed() >= HEARTBEAT_INTERVAL).then(ProxyTrafficReport::default);
-        if let Some(report) = pending.take().or(heartbeat) {
+        let mut report = pending.take();
+        // An Envoy that hangs logs no requests either, and must not look idle.
+        if report.is_none()
+            && !is_last
+            && reported_at.elapsed() >= HEARTBEAT_INTERVAL
+            && tokio::time::timeout(REPORT_INTERVAL, admin.is_alive()).await == Ok(true)
+        {
+            report = Some(ProxyTrafficReport::default());
+        }
+        if let Some(report) = report {
             reported_at = Instant::now();
             reports.send(report).await.map_err(|_| closed())?;
             acks.message().await?.ok_or_else(closed)?;
