@@ -152,6 +152,7 @@ impl Translator {
                 .map(|template| proxy_patch::legacy::translate(template, &mut report)),
             service,
         };
+        self.routing.clusters.report_failures(&gateway, &mut report);
         ineffective::report(view, &mut report);
         if let Some(source) = &gateway.source {
             let backends = |service: Option<&str>| self.routing.clusters.destinations(service);

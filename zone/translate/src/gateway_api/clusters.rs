@@ -21,6 +21,7 @@ use crate::policy::load_balancer::locality;
 use crate::routing::{ClusterCache, ClusterParts, changed_services};
 use crate::upstream::backend::{DestinationInfo, UpstreamKind, destination_info};
 use crate::upstream::cluster::ClusterSpec;
+use crate::upstream::name;
 use crate::upstream::policies::PolicySource;
 
 /// Updates `clusters`, which are those of `previous`.
@@ -189,11 +190,11 @@ fn translate_service(
 ) -> ClusterParts {
     let mut report = Diagnostics::default();
     let endpoints = service::endpoints(input, spec.name, service, &mut report);
-    if let Some(reason) = endpoints.no_endpoints {
-        let reason = format!("{reason}; {}", outcome(spec));
-        let category = Category::Endpoints;
-        report_unusable(spec.name, &service.source, category, reason, &mut report);
-    }
+    let failure = endpoints.no_endpoints.map(|reason| {
+        let service = name::service(spec.destination).unwrap_or_default();
+        let reason = format!("service '{service}': {reason}; {}", outcome(spec));
+        (Category::Endpoints, reason)
+    });
     let (upstreams, policies) = (&input.view.upstreams, spec.policy_source);
     locality::report_untagged_endpoints(upstreams, spec.destination, policies, &mut report);
     let cluster = service::cluster(input, spec, service, &mut report);
@@ -207,6 +208,7 @@ fn translate_service(
             Some((service::ca_name(tls), bundle))
         }),
         unusable: None,
+        failure,
         report,
     }
 }
@@ -220,8 +222,7 @@ fn translate_mesh_service(
     if let Some(unusable) = parts.unusable.take() {
         let (category, cause) = unusable.cause();
         let reason = format!("service '{service}': {cause}; traffic to it fails");
-        let source = input.resource().field("spec");
-        report_unusable(spec.name, &source, category, reason, &mut parts.report);
+        parts.failure = Some((category, reason));
     }
     parts
 }

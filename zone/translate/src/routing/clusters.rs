@@ -10,7 +10,8 @@ use std::sync::Arc;
 use imbl::OrdMap;
 
 use torii_index::{GatewayGroupView, ListenerPolicies};
-use torii_ir::{self as ir, DiagnosticLocation, Diagnostics, SecretName};
+use torii_ir::{self as ir, Category, DiagnosticLocation, Diagnostics, SecretName};
+use torii_proto::torii::status::v1::Severity;
 use torii_resource::tags::{SERVICE, Tags};
 
 use super::diff::difference;
@@ -33,6 +34,7 @@ pub(crate) struct ClusterCache {
     pub(crate) endpoints: OrdMap<Arc<str>, Arc<ir::Endpoints>>,
     bundles: BTreeMap<Arc<str>, (SecretName, Arc<ir::Secret>)>,
     unusable: BTreeMap<Arc<str>, UnusableBackend>,
+    failures: BTreeMap<Arc<str>, (Category, String)>,
     diagnostics: CachedDiagnostics<Arc<str>>,
 }
 
@@ -45,6 +47,8 @@ pub(crate) struct ClusterParts {
     pub(crate) bundle: Option<(SecretName, Arc<ir::Secret>)>,
     /// Why traffic to the cluster fails. It is reported for each route that holds a lease.
     pub(crate) unusable: Option<UnusableBackend>,
+    /// Why traffic to a cluster without leases fails. It is reported for each route that uses it.
+    pub(crate) failure: Option<(Category, String)>,
     pub(crate) report: Diagnostics,
 }
 
@@ -61,6 +65,7 @@ impl ClusterParts {
             cluster,
             endpoints,
             bundle: None,
+            failure: None,
             report,
         }
     }
@@ -246,6 +251,10 @@ impl ClusterCache {
             Some(cause) => self.unusable.insert(name.clone(), cause),
             None => self.unusable.remove(&name),
         };
+        match parts.failure {
+            Some(failure) => self.failures.insert(name.clone(), failure),
+            None => self.failures.remove(&name),
+        };
         self.diagnostics.set(name, parts.report);
     }
 
@@ -283,6 +292,39 @@ impl ClusterCache {
                 lease
                     .position
                     .report_unusable(location, cached.service(), cause, report);
+            }
+        }
+    }
+
+    /// Reports each backend of `gateway` whose cluster has a [failure](ClusterParts::failure). One
+    /// that only mirrors use is a warning about the gateway.
+    pub(crate) fn report_failures(&self, gateway: &ir::Gateway, report: &mut Diagnostics) {
+        if self.failures.is_empty() {
+            return;
+        }
+        let mut users: BTreeMap<&str, BTreeSet<&ir::Source>> = BTreeMap::new();
+        for backend in gateway.backends() {
+            let cluster = backend.target.cluster();
+            if self.failures.contains_key(cluster) {
+                users.entry(cluster).or_default().insert(&backend.source);
+            }
+        }
+        for (name, (category, reason)) in &self.failures {
+            let (sources, severity) = match users.remove(&**name) {
+                Some(sources) => (sources, Severity::Error),
+                None => (gateway.source.iter().collect(), Severity::Warning),
+            };
+            for source in sources {
+                let location = DiagnosticLocation {
+                    xds_name: name,
+                    resource: &source.resource.key(),
+                };
+                report.note_in(
+                    (*category, severity),
+                    location,
+                    &*source.field,
+                    reason.clone(),
+                );
             }
         }
     }
