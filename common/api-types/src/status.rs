@@ -308,6 +308,9 @@ pub struct ReportedProxy {
     /// What the proxy does.
     #[serde(default, deserialize_with = "known_or_default")]
     pub r#type: ReportedProxyType,
+    /// The Kubernetes namespace of its Gateway, or else of its Dataplane. Empty if it has none.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub namespace: String,
     /// The services of its inbounds or its gateway.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub services: Vec<String>,
@@ -404,6 +407,7 @@ impl From<wire::ProxyReport> for ReportedProxy {
             pending_reason: report.pending_reason,
             envoy_version: report.envoy_version,
             agent_version: report.agent_version,
+            namespace: report.namespace,
             reason: report.reason,
             disconnected_since_unix_ms: report.disconnected_since_unix_ms,
             connected_since_unix_ms: report.connected_since_unix_ms,

@@ -8,8 +8,8 @@ use std::cmp::Reverse;
 use torii_api_types::gateway_api::reason;
 use torii_api_types::status::{
     ControlPlaneRole, PolicyEffect, ProblemCategory, ProblemCode, ReportedProblem, ReportedProxy,
-    ReportedZone, ResourceStatus, ResourceZoneStatus, ServedReason, ServedState, Severity,
-    ZoneKind,
+    ReportedProxyType, ReportedZone, ResourceStatus, ResourceZoneStatus, ServedReason, ServedState,
+    Severity, ZoneKind,
 };
 use torii_resource::gateway_api::ParentRef;
 
@@ -468,7 +468,25 @@ impl<'a> Evaluation<'a> {
         let mut problems = Vec::new();
         let mut pending = Vec::new();
         for proxy in proxies {
-            let reported = evidence.of_proxy(&zone.name, proxy).cloned();
+            let reported = evidence
+                .of_proxy(&zone.name, proxy)
+                .cloned()
+                .map(|mut problem| {
+                    // The owner of a namespace reads this in a Kubernetes condition.
+                    if scope.is_foreign_to(proxy)
+                        && proxy.r#type != ReportedProxyType::BuiltinGateway
+                    {
+                        problem.reason =
+                            format!("{} in a proxy of another namespace", problem.code);
+                        (problem.resource, problem.proxy) = (None, String::new());
+                    } else if scope.is_foreign_to(proxy)
+                        && problem.code == ProblemCode::RejectedByEnvoy
+                    {
+                        "Envoy rejected its configuration; the Gateway's owner sees why"
+                            .clone_into(&mut problem.reason);
+                    }
+                    problem
+                });
             // A rolling update must not change the state of thousands of routes.
             let has_replica = || {
                 proxies.iter().any(|other| {

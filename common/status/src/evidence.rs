@@ -159,15 +159,19 @@ impl Evidence {
         Some(self.objects.get(scope.object.as_ref()?)?)
     }
 
-    /// Completes the scope of a Gateway API route with the Gateways in its status.
+    /// Completes the scope of a Gateway API route, or of a policy for one, with the Gateways in the
+    /// route's status.
     pub(crate) fn resolve<'a>(&self, scope: &'a ResourceScope) -> Cow<'a, ResourceScope> {
-        match self.object(scope).filter(|_| scope.is_api_route()) {
-            Some(status) => {
-                let gateways = status.parents.iter().map(|parent| parent.gateway.clone());
-                Cow::Owned(scope.on_gateways(gateways.collect()))
-            }
-            None => Cow::Borrowed(scope),
+        let routes = scope.api_routes();
+        let mut statuses = routes
+            .iter()
+            .filter_map(|id| self.objects.get(id))
+            .peekable();
+        if statuses.peek().is_none() {
+            return Cow::Borrowed(scope);
         }
+        let parents = statuses.flat_map(|status| &status.parents);
+        Cow::Owned(scope.on_gateways(parents.map(|parent| parent.gateway.clone()).collect()))
     }
 
     /// Returns each zone to which a resource can apply, with the proxies that it selects there.

@@ -1,19 +1,20 @@
 //! Determines which proxies and problems concern a resource.
 
+mod rules;
+
 use std::sync::Arc;
 
 use prost::Message;
-use serde::Deserialize;
 
 use torii_proto::kuma::mesh::v1alpha1::Selector;
-use torii_resource::gateway_api::{self, GATEWAY_TAG, NamespacedName, ParentRef, SourceMeta};
+use torii_resource::gateway_api::{self, GATEWAY_TAG, NamespacedName, SourceMeta};
 use torii_resource::kinds::{
     Dataplane, Mesh, MeshGateway, MeshGatewayRoute, MeshHTTPRoute, MeshTCPRoute, Secret,
 };
 use torii_resource::meta::label;
 use torii_resource::policy::{AnyPolicy, AttachmentPoint};
-use torii_resource::tags::{SERVICE, Tags, match_rank};
-use torii_resource::targetref::{TargetKind, TargetRef};
+use torii_resource::tags::{Tags, match_rank};
+use torii_resource::targetref::TargetRef;
 use torii_resource::{JsonKind as _, Kind as _, Resource, ResourceKey, name, registry};
 
 use torii_api_types::gateway_api::ApiObjectId;
@@ -21,6 +22,8 @@ use torii_api_types::status::{
     ControlPlaneRole, ProblemCode, ProxyState, ReportedListener, ReportedProblem, ReportedProxy,
     ReportedProxyType, original_key,
 };
+
+use rules::{Tenant, api_rule, gateway_policy, gateway_target, selected_tags};
 
 const LISTENER_TYPE: &str = "type.googleapis.com/envoy.config.listener.v3.Listener";
 
@@ -38,6 +41,8 @@ pub struct ResourceScope {
     pub(crate) zone: Option<String>,
     /// Set for an object of Gateway API.
     pub(crate) object: Option<ApiObjectId>,
+    /// Set for a policy that the owner of a namespace may have written.
+    tenant: Option<Tenant>,
     rule: SelectionRule,
 }
 
@@ -58,8 +63,10 @@ enum SelectionRule {
     GatewayApiReference,
     /// A targetRef policy, with the name of its MeshGateway.
     MeshGatewayPolicy(String),
-    /// A targetRef policy that names a Gateway, as `NAMESPACE/NAME`, or a route of any Gateway.
-    GatewayPolicy(Option<String>),
+    /// A targetRef policy for Gateways, as `NAMESPACE/NAME`, or for their routes.
+    GatewayPolicy(Vec<String>),
+    /// A targetRef policy for this route of Gateway API, whose Gateways are not known.
+    RoutePolicy(ApiObjectId),
     /// All proxies of the mesh.
     Mesh,
     /// The resource does not say which proxies use it.
@@ -72,68 +79,6 @@ enum SelectionRule {
 struct Selectors {
     #[prost(message, repeated, tag = "1")]
     selectors: Vec<Selector>,
-}
-
-/// Returns the top-level reference of a route that is in effect, if it is to a MeshGateway.
-fn gateway_target(route: &Resource) -> Option<TargetRef> {
-    #[derive(Deserialize)]
-    #[serde(rename_all = "camelCase")]
-    struct Top {
-        target_ref: TargetRef,
-    }
-    let target = serde_json::from_slice::<Top>(&route.spec).ok()?.target_ref;
-    let is_shadow = route.label(label::EFFECT) == Some("shadow");
-    (target.kind == TargetKind::MeshGateway && !is_shadow).then_some(target)
-}
-
-/// Returns the tags that the top-level reference of a policy requires, if the policy is in effect.
-fn selected_tags(resource: &Resource) -> Option<Tags> {
-    let kind = registry::by_name(resource.key.kind.as_str())?;
-    let policy = kind.decode_target_ref_policy(resource)?;
-    let mut tags = policy.target.tags.clone();
-    if let TargetKind::MeshService | TargetKind::MeshServiceSubset = policy.target.kind {
-        tags.insert(SERVICE.to_owned(), policy.target.name.clone());
-    }
-    (!policy.is_shadow()).then_some(tags)
-}
-
-/// Returns the rule of a policy that names a gateway or a route of Gateway API, if it is in effect.
-fn gateway_policy(resource: &Resource) -> Option<SelectionRule> {
-    let kind = registry::by_name(resource.key.kind.as_str())?;
-    let policy = kind.decode_target_ref_policy(resource)?;
-    let target = &policy.target;
-    if target.kind == TargetKind::MeshGateway && !target.name.is_empty() && !policy.is_shadow() {
-        return Some(SelectionRule::MeshGatewayPolicy(target.name.clone()));
-    }
-    let gateway = (target.kind == TargetKind::Gateway).then(|| target.object_name().to_string());
-    let is_named = gateway.is_some() || target.kind.is_api_route();
-    (is_named && !policy.is_shadow()).then_some(SelectionRule::GatewayPolicy(gateway))
-}
-
-/// Returns the rule of a Gateway API object. Only the status of a route has the Gateways of its
-/// ListenerSets.
-fn api_rule(resource: &Resource, id: &ApiObjectId) -> SelectionRule {
-    #[derive(Deserialize)]
-    #[serde(rename_all = "camelCase")]
-    struct Parents {
-        #[serde(default)]
-        parent_refs: Vec<ParentRef>,
-        parent_ref: Option<ParentRef>,
-    }
-    if &*id.kind == "Gateway" {
-        return SelectionRule::GatewayApi(vec![id.name.to_string()]);
-    }
-    if !id.is_route() && &*id.kind != "ListenerSet" {
-        return SelectionRule::GatewayApiReference;
-    }
-    let gateways = serde_json::from_slice::<Parents>(&resource.spec)
-        .into_iter()
-        .flat_map(|spec| spec.parent_refs.into_iter().chain(spec.parent_ref))
-        .filter_map(|parent| match parent.target(&id.name.namespace)? {
-            ("Gateway", gateway) => Some(gateway.to_string()),
-            _ => None,
-        });
-    SelectionRule::GatewayApi(gateways.collect())
 }
 
 /// Returns the Gateway of Gateway API that a proxy serves, as `NAMESPACE/NAME`.
@@ -198,6 +143,7 @@ impl ResourceScope {
             revision: resource.modified.revision.0,
             is_local,
             zone: zone.map(ToOwned::to_owned),
+            tenant: Tenant::of(resource),
             rule: object
                 .as_ref()
                 .map_or_else(kuma_rule, |id| api_rule(resource, id)),
@@ -219,16 +165,42 @@ impl ResourceScope {
             is_local: true,
             zone: Some(zone.to_owned()),
             object: Some(id),
+            tenant: None,
             rule: SelectionRule::GatewayApi(vec![name.to_string()]),
         }
     }
 
-    /// Returns the scope of a Gateway API route on these Gateways.
+    /// Returns the scope of a Gateway API route, or of a policy for one, on these Gateways.
     pub(crate) fn on_gateways(&self, gateways: Vec<String>) -> Self {
+        let rule = match self.rule {
+            SelectionRule::RoutePolicy(_) => SelectionRule::GatewayPolicy(gateways),
+            _ => SelectionRule::GatewayApi(gateways),
+        };
         Self {
-            rule: SelectionRule::GatewayApi(gateways),
+            rule,
             ..self.clone()
         }
+    }
+
+    /// Returns the Gateway API routes whose Gateways are those of the resource: itself, or the target
+    /// of a policy, which can be a zone's own or a global one.
+    pub(crate) fn api_routes(&self) -> Vec<ApiObjectId> {
+        match &self.rule {
+            SelectionRule::RoutePolicy(route) => {
+                let with_origin = |global| ApiObjectId {
+                    global,
+                    ..route.clone()
+                };
+                vec![with_origin(false), with_origin(true)]
+            }
+            _ => Vec::from_iter(self.object.clone().filter(ApiObjectId::is_route)),
+        }
+    }
+
+    /// Returns whether the resource is a policy of a namespace that `proxy` is not in.
+    pub(crate) fn is_foreign_to(&self, proxy: &ReportedProxy) -> bool {
+        let tenant = self.tenant.as_ref();
+        tenant.is_some_and(|tenant| tenant.namespace != proxy.namespace)
     }
 
     /// Returns the resource's mesh, the name of a Mesh, or an empty string.
@@ -278,6 +250,7 @@ impl ResourceScope {
     pub(crate) fn is_uncertain(&self, proxy: &ReportedProxy) -> bool {
         match self.rule {
             SelectionRule::Security(_) => proxy.r#type == ReportedProxyType::BuiltinGateway,
+            SelectionRule::RoutePolicy(_) => true,
             SelectionRule::Unknown => {
                 self.key.kind.as_str() != Dataplane::DESCRIPTOR.name
                     || proxy.key() != self.reported_key
@@ -321,7 +294,16 @@ impl ResourceScope {
         if !is_in_mesh || !self.applies_to(zone) {
             return false;
         }
+        let is_confined = self
+            .tenant
+            .as_ref()
+            .is_some_and(|tenant| !tenant.is_producer);
         match &self.rule {
+            SelectionRule::Security(_) | SelectionRule::Unknown
+                if is_confined && self.is_foreign_to(proxy) =>
+            {
+                false
+            }
             SelectionRule::Gateway(selectors) => proxy.gateway.as_ref().is_some_and(|gateway| {
                 // A zone's resource has another name on the global control plane.
                 gateway.name == self.key.name
@@ -363,12 +345,13 @@ impl ResourceScope {
                 .gateway
                 .as_ref()
                 .is_some_and(|gateway| name::is_stored_name(&gateway.name, target)),
-            SelectionRule::GatewayPolicy(gateway) => {
+            SelectionRule::GatewayPolicy(gateways) => {
                 let mut served = proxy.tags.iter().filter_map(|tags| tags.get(GATEWAY_TAG));
-                served.any(|served| match gateway {
-                    Some(gateway) => gateway == served,
-                    None => proxy.state != ProxyState::Disconnected,
-                })
+                served.any(|served| gateways.contains(served))
+            }
+            SelectionRule::RoutePolicy(_) => {
+                proxy.state != ProxyState::Disconnected
+                    && proxy.tags.iter().any(|tags| tags.contains_key(GATEWAY_TAG))
             }
             SelectionRule::Mesh => true,
             SelectionRule::Security(_) | SelectionRule::Unknown => {
@@ -498,6 +481,7 @@ impl ResourceScope {
                 | SelectionRule::GatewayApiReference
                 | SelectionRule::MeshGatewayPolicy(_)
                 | SelectionRule::GatewayPolicy(_)
+                | SelectionRule::RoutePolicy(_)
                 | SelectionRule::Mesh
                 | SelectionRule::Unknown => false,
             })

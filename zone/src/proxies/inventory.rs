@@ -13,6 +13,7 @@ use torii_api_types::status::{ProxyState, at_revision};
 use torii_index::ProxyId;
 use torii_proto::torii::status::v1::ProxyReport;
 use torii_resource::kinds::Dataplane;
+use torii_resource::meta::label;
 use torii_runtime::clock;
 use torii_store::Store;
 
@@ -160,6 +161,9 @@ impl ProxyInventory {
         let expected = ExpectedProxy {
             networking: dataplane
                 .and_then(|resource| resource.decode::<Dataplane>().ok()?.networking),
+            namespace: dataplane
+                .and_then(|resource| resource.label(label::NAMESPACE))
+                .map(str::to_owned),
             status,
             published: self.snapshots.published_revision(id),
             gateway: engine_status.gateways.get(id).cloned().flatten(),

@@ -25,6 +25,8 @@ pub(crate) struct ExpectedProxy {
     pub(crate) published: Option<Revision>,
     /// `networking` of its Dataplane. `None` for an ingress or egress.
     pub(crate) networking: Option<Networking>,
+    /// The namespace label of its Dataplane.
+    pub(crate) namespace: Option<String>,
     /// The MeshGateway that it serves.
     pub(crate) gateway: Option<Arc<ServedGateway>>,
     /// The certificate fields of its report, if it has a certificate.
@@ -45,6 +47,10 @@ pub(crate) fn build(id: &ProxyId, expected: ExpectedProxy) -> ProxyReport {
         .iter()
         .filter_map(|tags| tags.get(SERVICE))
         .collect();
+    let gateway = tag_sets.iter().find_map(claimed_gateway);
+    let namespace = gateway
+        .map(|gateway| gateway.namespace.to_string())
+        .or(expected.namespace);
     let needs_tags = proxy_type == ProxyType::BuiltinGateway
         || !reason.is_empty()
         || !status.rejections.is_empty();
@@ -57,6 +63,7 @@ pub(crate) fn build(id: &ProxyId, expected: ExpectedProxy) -> ProxyReport {
     ProxyReport {
         id: id.to_string(),
         r#type: proxy_type.into(),
+        namespace: namespace.unwrap_or_default(),
         services: services.into_iter().cloned().collect(),
         tags: tag_sets
             .into_iter()

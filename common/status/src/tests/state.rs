@@ -341,3 +341,41 @@ fn policy_is_served_only_if_it_changes_proxy() {
         assert_eq!(change.state == NotServed, status.state == NotServed);
     }
 }
+
+#[test]
+fn policy_of_namespace_follows_only_proxies_that_it_can_configure() {
+    let in_namespace = |namespace: &str, proxy| ReportedProxy {
+        namespace: namespace.to_owned(),
+        ..proxy
+    };
+    let policy = |kind: &str, spec: &str| {
+        let mut policy = stored(
+            ResourceKey::new(kind, "default", "mine.team"),
+            spec.as_bytes(),
+        );
+        policy.labels.insert("k8s.kuma.io/namespace", "team");
+        policy
+            .labels
+            .insert("kuma.io/policy-role", "workload-owner");
+        policy
+    };
+    let of_route = r#"{"targetRef":{"kind":"HTTPRoute","name":"shop","namespace":"team"}}"#;
+    for policy in [
+        policy("MeshTrafficPermission", "{}"),
+        policy("MeshTimeout", "{}"),
+        policy("MeshTimeout", of_route),
+    ] {
+        for (namespace, name, counts) in [("team", "edge", true), ("bank", "merger", false)] {
+            let proxies = [
+                sidecar("web", "default/web", Rejected),
+                gateway(name, "b", Rejected),
+            ];
+            let proxies = proxies.map(|proxy| in_namespace(namespace, proxy));
+            let mut reports = Reports::new([zone("east", proxies.into())]);
+            reports.set_parents(&routes()[2], vec![parent("edge")]);
+            let status = reports.evaluate(&policy);
+            let has_error = status.message().contains("bad regex");
+            assert_eq!(has_error, counts, "{}, {namespace}: {status:?}", policy.key);
+        }
+    }
+}
