@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use torii_api_types::explain::{Explanation, host_and_port};
+use torii_api_types::explain::{Explanation, RequestOutcome, host_and_port};
 use torii_api_types::status::{
     ProblemCategory, ProblemCode, PropagationStatus, ReportedProblem, ReportedProxy,
     ReportedProxyType, ReportedZone, ResourceStatus, Status,
@@ -17,6 +17,7 @@ use torii_resource::kinds::{Dataplane, Zone};
 use torii_resource::labels::ORIGIN_ZONE;
 use torii_resource::meta::label;
 use torii_resource::served_hostnames::Hostnames;
+use torii_resource::targetref::PolicyRole;
 use torii_resource::{Kind as _, ResourceKey, hostname, registry};
 use torii_store::View;
 
@@ -99,6 +100,7 @@ impl ReportFilter {
         let zones = &status.zones;
         status.problems.retain_mut(|problem| {
             if problem.category() != ProblemCategory::Proxy {
+                self.hide_suggestion(problem);
                 return self.shows_problem(problem, &problem.zone);
             }
             HIDDEN.clone_into(&mut problem.reason);
@@ -126,6 +128,9 @@ impl ReportFilter {
         for zone in zones {
             zone.problems
                 .retain(|problem| self.shows_problem(problem, &zone.name));
+            for problem in &mut zone.problems {
+                self.hide_suggestion(problem);
+            }
             for proxies in [&mut zone.proxies, &mut zone.kuma_proxies] {
                 proxies.retain_mut(|proxy| self.proxy(proxy, &zone.name));
             }
@@ -160,6 +165,7 @@ impl ReportFilter {
     /// of the caller is not served.
     fn redact(&self, problems: &mut Vec<ReportedProblem>) {
         for problem in problems.iter_mut() {
+            self.hide_suggestion(problem);
             let is_hidden = problem.category() == ProblemCategory::Proxy
                 && problem.code != ProblemCode::TrafficNotCounted
                 || problem.resource.is_some() && !self.shows_problem(problem, &problem.zone);
@@ -175,6 +181,19 @@ impl ReportFilter {
             }
         }
         problems.dedup();
+    }
+
+    /// Removes the nearest name from a reference that matches nothing. A zone takes it from the whole
+    /// mesh, unless the policy belongs to a namespace.
+    fn hide_suggestion(&self, problem: &mut ReportedProblem) {
+        let is_of_namespace = || {
+            let stored = problem.resource.as_ref().and_then(|key| self.view.get(key));
+            let role = stored.and_then(|policy| policy.label(label::POLICY_ROLE));
+            PolicyRole::from_label(role) != PolicyRole::System
+        };
+        if problem.code == ProblemCode::TargetNotFound && !is_of_namespace() {
+            problem.reason = format!("matches nothing; {HIDDEN}");
+        }
     }
 
     pub(crate) fn shows_problem(&self, problem: &ReportedProblem, zone: &str) -> bool {
@@ -194,8 +213,10 @@ impl ReportFilter {
             rejection.resources.clear();
             HIDDEN.clone_into(&mut rejection.message);
         }
-        if !proxy.pending_reason.is_empty() {
-            HIDDEN.clone_into(&mut proxy.pending_reason);
+        for reason in [&mut proxy.pending_reason, &mut proxy.reason] {
+            if !reason.is_empty() {
+                HIDDEN.clone_into(reason);
+            }
         }
         let (mesh, name) = proxy.id.split_once('/').unwrap_or_default();
         for listener in proxy
@@ -228,6 +249,9 @@ impl ReportFilter {
             parse_title(title).is_some_and(|key| self.shows_serving(&key, zone, Some(&hosts)))
         };
         explanation.route.others.retain(|other| shows(&other.route));
+        if let RequestOutcome::NotServed { reason } = &mut explanation.outcome {
+            *reason = format!("`torii describe` shows the problems of the route; {HIDDEN}");
+        }
         explanation.listener.others.clear();
         explanation.filter_chain.others.clear();
         explanation.virtual_host.others.clear();
