@@ -177,7 +177,7 @@ impl GlobalRouteState {
     fn expiring_credentials(&self, zones: &[document::ReportedZone]) -> Vec<ExpiringCredential> {
         let zone_tokens = zones.iter().filter_map(|zone| {
             let remedy = format!(
-                "run `torii generate zone-token --zone {}` and write the output to the zone's token file",
+                "it has not been renewed. Run `torii generate zone-token --zone {}` and write the output to the zone's token file",
                 zone.name
             );
             Some(ExpiringCredential {
@@ -189,6 +189,12 @@ impl GlobalRouteState {
             })
         });
         let mut credentials: Vec<ExpiringCredential> = zone_tokens.collect();
+        let now = clock::now();
+        credentials.extend(
+            zones
+                .iter()
+                .flat_map(|zone| expiry::proxy_tokens(zone, now)),
+        );
         credentials.extend(self.ca_expiry());
         credentials.extend(
             self.api_certificate

@@ -166,6 +166,7 @@ impl StatusEvaluator {
             },
         );
         problems::record_metrics(&status);
+        crate::admin::expiry::record_proxy_tokens(&status);
         let mut counts = BTreeMap::<_, u32>::new();
         for (key, status) in &statuses {
             *counts.entry((key.kind.as_str(), status.state)).or_default() += 1;

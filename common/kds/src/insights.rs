@@ -88,6 +88,7 @@ impl InsightKind {
                 certificate_issued_at_unix_ms: to_unix_ms(certificate.last_regeneration),
                 certificate_expires_at_unix_ms: to_unix_ms(certificate.expiration_time),
                 certificates_issued: certificate.regenerations,
+                ..ProxyActivity::default()
             }),
             ..ProxyReport::default()
         };
@@ -288,6 +289,7 @@ mod tests {
                 certificate_issued_at_unix_ms: 1_800_000_002_000,
                 certificate_expires_at_unix_ms: 1_800_000_003_000,
                 certificates_issued: 2,
+                ..ProxyActivity::default()
             }),
             ..ProxyReport::default()
         };

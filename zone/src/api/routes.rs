@@ -240,7 +240,7 @@ impl ZoneRouteState {
             resource: Some(ResourceKey::of::<Zone>("", &self.queries.zone)),
             validity,
             remedy:
-                "generate a new zone token on the global control plane and write it to --token-file"
+                "it has not been renewed. Generate a new zone token on the global control plane and write it to --token-file"
                     .to_owned(),
         });
         let mut credentials: Vec<ExpiringCredential> = token.into_iter().collect();
@@ -368,7 +368,8 @@ impl StatusSource for ZoneRouteState {
         let objects = self.gateway_api.current();
         let view = self.store.view();
         let local_zone = self.in_local_revisions(&zone, processed, view.epoch());
-        let credentials = self.expiring_credentials(zone.token);
+        let mut credentials = self.expiring_credentials(zone.token);
+        credentials.extend(expiry::proxy_tokens(&zone, clock::now()));
         let (expirations, mut problems) = expiry::report(&credentials, clock::now());
         problems.extend(problems::template_warnings(&view));
         problems.extend(

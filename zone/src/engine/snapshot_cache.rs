@@ -10,6 +10,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::sync::{Notify, oneshot, watch};
 
 use torii_ads::DesiredConfig;
+use torii_auth::Validity;
 use torii_index::ProxyId;
 use torii_pipeline::PerProxyRenderer;
 use torii_render::DataplaneFeatures;
@@ -310,6 +311,14 @@ impl SnapshotCache {
         let state = self.lock();
         let (stream_id, stream) = state.entries.get(id)?.streams.first_key_value()?;
         Some((*stream_id, stream.features.telemetry.traffic_pipe.is_some()))
+    }
+
+    /// Returns the validity period of the token of a proxy's newest ADS stream.
+    pub(crate) fn token_validity(&self, id: &ProxyId) -> Option<Validity> {
+        let state = self.lock();
+        let (stream_id, _) = state.entries.get(id)?.streams.last_key_value()?;
+        let stream = state.authorized.get(id)?.get(stream_id)?;
+        stream.proxy.principal().validity()
     }
 
     /// Takes the inputs for rendering a proxy, or returns `None` if it is not connected.

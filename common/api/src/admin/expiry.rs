@@ -18,7 +18,9 @@ use torii_resource::{Kind as _, Resource, ResourceKey};
 use torii_runtime::clock;
 use torii_store::{Store, StoreEvent, View};
 
-use torii_api_types::status::{NextExpiry, ProblemCode, ReportedProblem, Status};
+use torii_api_types::status::{
+    NextExpiry, ProblemCode, ReportedProblem, ReportedProxy, ReportedZone, Status,
+};
 
 /// Gauge with the earliest expiry of each credential kind, in seconds since the Unix epoch. Zone
 /// tokens have one series per zone.
@@ -43,6 +45,17 @@ pub fn record_zone_token(zone: &str, token: &Validity) {
 pub fn clear_zone_token(zone: &str) {
     let kind_name = CredentialKind::ZoneToken.as_str();
     metrics::gauge!(METRIC, "kind" => kind_name, "zone" => zone.to_owned()).set(f64::NAN);
+}
+
+/// Sets the expiry gauge of the proxies' tokens from a status.
+pub(crate) fn record_proxy_tokens(status: &Status) {
+    let kind_name = CredentialKind::ProxyToken.as_str();
+    let next = status
+        .expirations
+        .iter()
+        .find(|next| next.kind == kind_name);
+    let seconds = next.map_or(f64::NAN, |next| next.expires_at.as_second() as f64);
+    metrics::gauge!(METRIC, "kind" => kind_name).set(seconds);
 }
 
 /// Gauge values: the earliest expiry of each credential kind.
@@ -75,6 +88,8 @@ pub enum CredentialKind {
     CallerToken,
     /// The token of a connected zone.
     ZoneToken,
+    /// The token of a connected proxy.
+    ProxyToken,
     /// The control plane CA.
     ControlPlaneCa,
     /// The operator's certificate for the REST port.
@@ -91,6 +106,7 @@ impl CredentialKind {
         match self {
             Self::CallerToken => "your token",
             Self::ZoneToken => "zone token",
+            Self::ProxyToken => "proxy token",
             Self::ControlPlaneCa => "control plane CA",
             Self::RestCertificate => "REST certificate",
             Self::MeshCa => "mesh CA",
@@ -222,6 +238,48 @@ pub fn add_caller_token(status: &mut Status, principal: &Principal) {
     let (expirations, problems) = report(caller_token(principal).as_slice(), clock::now());
     status.expirations.splice(..0, expirations);
     status.add_problems(problems);
+}
+
+/// Returns the token of a zone's proxies that expires first, and all that expire soon. Proxies that
+/// share a token are listed once.
+pub fn proxy_tokens(zone: &ReportedZone, now: Timestamp) -> Vec<ExpiringCredential> {
+    let validity_of = |proxy: &ReportedProxy| {
+        let activity = &proxy.activity;
+        let validity = Validity {
+            from: Timestamp::from_second(activity.token_from_unix_s).ok()?,
+            until: Timestamp::from_second(activity.token_until_unix_s).ok()?,
+        };
+        (activity.token_until_unix_s != 0 && zone.reports_proxies()).then_some(validity)
+    };
+    let tokens = || {
+        zone.proxies
+            .iter()
+            .filter_map(|proxy| Some((validity_of(proxy)?, proxy)))
+    };
+    let earliest = tokens().map(|(validity, _)| validity).min();
+    let mut holders = BTreeMap::new();
+    for (validity, proxy) in tokens() {
+        if Some(validity) == earliest || validity.expires_soon(now) {
+            holders.entry(validity).or_insert((proxy, 0)).1 += 1;
+        }
+    }
+    let credential = |(validity, (proxy, count)): (_, (&ReportedProxy, usize))| {
+        let others = match count {
+            1 => String::new(),
+            _ => format!(" and {} more", count - 1),
+        };
+        ExpiringCredential {
+            kind: CredentialKind::ProxyToken,
+            owner: format!("{}{others} in zone {}", proxy.key(), zone.name),
+            resource: Some(proxy.key()),
+            validity,
+            remedy: format!(
+                "it has not been renewed. Write a new token to the token file of this proxy{others} in zone {}, and restart a `kuma-dp`. The log of `torii dp run` says why a renewal fails",
+                zone.name
+            ),
+        }
+    };
+    holders.into_iter().map(credential).collect()
 }
 
 /// Returns the expiry of a control plane CA certificate.
@@ -458,172 +516,4 @@ fn tls_secret_refs(resource: &Resource) -> Vec<ScopedName> {
 }
 
 #[cfg(test)]
-mod tests {
-    use std::time::Duration;
-
-    use serde_json::json;
-    use torii_auth::tls::Ca;
-    use torii_proto::kuma::mesh::v1alpha1 as kuma;
-    use torii_proto::kuma::mesh::v1alpha1::mesh_gateway::{Conf, Listener, tls};
-    use torii_proto::kuma::system::v1alpha1::Secret as SecretSpec;
-    use torii_resource::format::universal;
-
-    use super::*;
-
-    fn at(days: i64) -> Timestamp {
-        Timestamp::from_second(1_800_000_000 + days * 86_400).unwrap()
-    }
-
-    fn secret(name: &str, days: u32) -> Resource {
-        let ca = Ca::generate("test", at(0)).unwrap();
-        let valid = Duration::from_secs(86_400) * days;
-        let issued = ca.issue("a", ["a.test"], valid, at(0)).unwrap();
-        let spec = SecretSpec {
-            data: Some(format!("{}{}", issued.certificate_pem, issued.key_pem).into_bytes()),
-        };
-        Resource::new::<Secret>("default", name, &spec)
-    }
-
-    fn gateway(secret: &str) -> Resource {
-        let source = DataSource {
-            r#type: Some(Type::Secret(secret.to_owned())),
-        };
-        let listener = Listener {
-            tls: Some(tls::Conf {
-                certificates: vec![source],
-                ..tls::Conf::default()
-            }),
-            ..Listener::default()
-        };
-        let spec = kuma::MeshGateway {
-            conf: Some(Conf {
-                listeners: vec![listener],
-            }),
-            ..kuma::MeshGateway::default()
-        };
-        Resource::new::<MeshGateway>("default", "edge", &spec)
-    }
-
-    #[test]
-    fn referenced_certificate_is_reported_before_expiry() {
-        let mut certificates = Certificates::default();
-        for resource in [secret("site", 30), secret("unused", 1), gateway("site")] {
-            assert!(certificates.update(&resource.key, Some(&resource)));
-        }
-        let credentials = certificates.in_use();
-        let problems = |day| {
-            let (expirations, problems) = report(&credentials, at(day));
-            assert_eq!(expirations.len(), 1);
-            assert_eq!(expirations[0].owner, "Secret default/site");
-            problems
-                .into_iter()
-                .map(|problem| problem.reason)
-                .collect::<Vec<_>>()
-        };
-        assert_eq!(problems(20), Vec::<String>::new());
-        assert!(
-            problems(25)[0].contains("expires in 5 days"),
-            "{:?}",
-            problems(25)
-        );
-        assert!(
-            problems(51)[0].contains("expired 20 days ago"),
-            "{:?}",
-            problems(51)
-        );
-        // Deleting the gateway leaves the Secret unreferenced.
-        assert!(certificates.update(&gateway("site").key, None));
-        assert_eq!(certificates.in_use(), []);
-    }
-
-    #[test]
-    fn tls_secret_is_reported_while_gateway_api_object_refers_to_it() {
-        let object = |kind: &str, name: &str, origin: &str, spec: serde_json::Value| Resource {
-            key: ResourceKey::new(kind, "", name),
-            labels: [("kuma.io/origin".into(), origin.into())].into(),
-            spec: spec.to_string().into(),
-            ..gateway("")
-        };
-        let tls_secret = |name: &str, origin: &str, days: u32| {
-            let pem = secret("", days).decode::<Secret>().unwrap().data.unwrap();
-            let spec = json!({"certificate": String::from_utf8(pem).unwrap()});
-            object("TLSSecret", name, origin, spec)
-        };
-        let site = json!({"name": "site", "namespace": "shop"});
-        let listeners = json!({"listeners": [{"tls": {"certificateRefs": [site]}}]});
-        let client = json!({"tls": {"backend": {"clientCertificateRef": {"name": "site"}}}});
-        for (kind, name, spec) in [
-            ("Gateway", "edge.infra", &listeners),
-            ("ListenerSet", "more.infra", &listeners),
-            ("Gateway", "edge.shop", &client),
-        ] {
-            let mut certificates = Certificates::default();
-            let mut problems = |resource: Resource| {
-                certificates.update(&resource.key, Some(&resource));
-                report(&certificates.in_use(), at(5)).1
-            };
-            assert_eq!(problems(tls_secret("site.shop", "global", 1)), []);
-            assert_eq!(problems(object(kind, name, "zone", spec.clone())), []);
-            let found = problems(object(kind, name, "global", spec.clone()));
-            assert_eq!(found[0].title(), "TLSSecret site.shop");
-            assert!(found[0].reason.contains("expired"), "{found:?}");
-            assert_eq!(problems(tls_secret("site.shop", "zone", 90)), []);
-        }
-    }
-
-    #[test]
-    fn certificate_is_error_before_its_validity_starts() {
-        let mut certificates = Certificates::default();
-        for resource in [secret("site", 30), gateway("site")] {
-            certificates.update(&resource.key, Some(&resource));
-        }
-        let (_, problems) = report(&certificates.in_use(), at(-10));
-        assert!(problems[0].is_error(), "{problems:?}");
-        assert!(
-            problems[0].reason.contains("is not valid before 2027-01-1"),
-            "{problems:?}"
-        );
-    }
-
-    #[test]
-    fn unused_mesh_ca_is_not_reported() {
-        let issued = secret("old", 1);
-        let pem = issued.decode::<Secret>().unwrap().data.unwrap();
-        let pem = serde_json::Value::from(String::from_utf8(pem).unwrap());
-        let mesh = |enabled: &str| {
-            let text = format!(
-                "{{type: Mesh, name: default, mtls: {{enabledBackend: {enabled:?}, backends: [{{name: old, type: provided, conf: {{cert: \
-                 {{inlineString: {pem}}}, key: {{inlineString: {pem}}}}}}}, {{name: new, type: builtin}}]}}}}"
-            );
-            let parsed = universal::parse(&text, "test").unwrap().remove(0).resource;
-            let spec = parsed.spec;
-            let mesh = Resource::new::<Mesh>("", "default", &kuma::Mesh::default());
-            let mut certificates = Certificates::default();
-            certificates.update(&mesh.key.clone(), Some(&Resource { spec, ..mesh }));
-            certificates.in_use().len()
-        };
-        assert_eq!(mesh("old"), 1);
-        for unused in ["new", ""] {
-            assert_eq!(mesh(unused), 0, "{unused:?}");
-        }
-    }
-
-    #[test]
-    fn gauge_is_cleared_when_certificate_is_no_longer_used() {
-        let mut certificates = Certificates::default();
-        let mut gauges = Gauges::default();
-        assert!(gauges.update(&certificates.in_use()).is_empty());
-        for resource in [secret("site", 30), gateway("site")] {
-            certificates.update(&resource.key, Some(&resource));
-        }
-        let credentials = certificates.in_use();
-        let expires_at = credentials[0].validity.until.as_second() as f64;
-        assert_eq!(
-            *gauges.update(&credentials),
-            [(CredentialKind::Certificate, expires_at)].into()
-        );
-        certificates.update(&gateway("site").key, None);
-        let values = gauges.update(&certificates.in_use());
-        assert!(values[&CredentialKind::Certificate].is_nan(), "{values:?}");
-    }
-}
+mod tests;
