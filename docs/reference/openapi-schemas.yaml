@@ -568,6 +568,10 @@ components:
           description: Lifetime, such as `24h`. The default and maximum is ten years.
           default: ""
           example: 24h
+        noRenewal:
+          type: boolean
+          description: If true, the holder cannot renew the token, so it ends after `validFor`.
+          default: false
     DeviceLogin:
       type: object
       description: Response to `POST /torii/login/device` (RFC 8628).
@@ -2751,6 +2755,11 @@ components:
         type:
           $ref: "#/components/schemas/ReportedProxyType"
           description: What the proxy does.
+        namespace:
+          type: string
+          description: >-
+            The Kubernetes namespace of its Gateway, or else of its Dataplane. Empty if it
+            has none.
         services:
           type: array
           items:
@@ -4481,6 +4490,10 @@ components:
           description: Lifetime, such as `24h`. The default and maximum is ten years.
           default: ""
           example: 24h
+        noRenewal:
+          type: boolean
+          description: If true, the holder cannot renew the token, so it ends after `validFor`.
+          default: false
     ZoneVersionInfo:
       type: object
       description: Version of a zone control plane.

@@ -15,6 +15,7 @@ mod query;
 mod query_stream;
 mod standby_fallback;
 mod status_stream;
+mod token_renewal;
 mod traffic_stream;
 mod zone_to_global;
 
@@ -28,6 +29,7 @@ use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
+use tonic::transport::Channel;
 
 use torii_api::ServerInfo;
 use torii_api_types::status::ProblemCode;
@@ -73,7 +75,7 @@ pub(crate) struct KdsClientStatus {
     pub(crate) approval_pending: bool,
     /// Why the last attempt failed. Empty while connected.
     pub(crate) error: String,
-    /// Validity period of the token in the token file, if there is one.
+    /// Validity period of the zone's token, if it has one.
     pub(crate) token: Option<Validity>,
     /// Resources from the global that were not imported, because they are invalid or a zone
     /// resource has the same name.
@@ -187,7 +189,9 @@ pub(crate) struct KdsClient {
     /// Identifies this process, so that the global can detect two zones with the same name.
     pub(crate) instance: Arc<ZoneInstanceId>,
     pub(crate) status: Arc<watch::Sender<KdsClientStatus>>,
-    /// Notified to reconnect immediately after an operator accepts the global.
+    /// The connection to the global, once the global has passed the fencing checks.
+    pub(crate) channel: watch::Sender<Option<Channel>>,
+    /// Notified to reconnect immediately, after an operator accepts the global or the token changes.
     pub(crate) reconnect: Arc<Notify>,
     /// Tracks the transaction that is being persisted. There is at most one.
     pub(crate) persist_tasks: TaskTracker,
@@ -281,6 +285,11 @@ impl KdsClient {
             self.wait_until_connected().await;
             retry(|| query_stream::run(self, channel.clone())).await
         };
+        let renewing = async {
+            self.wait_until_connected().await;
+            self.channel.send_replace(Some(channel.clone()));
+            retry(|| token_renewal::run(self)).await
+        };
         let silent = async {
             let node = address.to_string();
             let limit = || limits.get(&node, Instant::now());
@@ -295,6 +304,7 @@ impl KdsClient {
             never = reporting => match never {},
             never = reporting_traffic => match never {},
             never = attesting => match never {},
+            never = renewing => match never {},
             never = serving_queries => match never {},
         }
     }
@@ -332,6 +342,7 @@ impl KdsClient {
     /// Records a disconnect and its cause. Returns whether the zone was connected.
     fn set_disconnected(&self, error: Option<String>) -> bool {
         let was_connected = !self.status.borrow().connected_to.is_empty();
+        self.channel.send_replace(None);
         self.update_status(|status| {
             status.connected_to.clear();
             status.upload_error.clear();

@@ -13,4 +13,5 @@ pub(crate) mod inventory;
 pub(crate) mod name_conflicts;
 pub(crate) mod registration;
 pub(crate) mod report;
+pub(crate) mod token_renewal;
 pub(crate) mod unready;

@@ -64,6 +64,7 @@ use crate::proxies::expected;
 use crate::proxies::grace_period::DisconnectTracker;
 use crate::proxies::inventory::ProxyInventory;
 use crate::proxies::name_conflicts::NameConflicts;
+use crate::proxies::token_renewal::ProxyTokenService;
 use crate::reconcilers::deregistration::DeregistrationReconciler;
 use crate::reconcilers::mesh_services::MeshServiceReconciler;
 use crate::reconcilers::vips::ZoneVipReconciler;
@@ -372,6 +373,7 @@ impl Components {
             }),
             server_info,
             status: Arc::new(watch::Sender::new(kds_status)),
+            channel: watch::Sender::default(),
             reconnect: Arc::new(Notify::new()),
             persist_tasks: TaskTracker::new(),
             replication: ReplicationTracker::default(),
@@ -514,6 +516,8 @@ impl Components {
         let streams = streams.add_service(HealthDiscoveryServiceServer::new(hds));
         let traffic = ProxyTrafficService::server(admission.clone(), kds_client.traffic);
         let streams = streams.add_service(traffic);
+        let tokens = ProxyTokenService::server(admission.clone(), self.kds_client.clone());
+        let streams = streams.add_service(tokens);
         let admin_streams = kds_client.queries.admin_streams;
         let admin = AdminStreamService::server(admission.clone(), admin_streams);
         let streams = streams.add_service(admin).prepare().into_axum_router();

@@ -7,6 +7,10 @@ use serde::{Deserialize, Serialize};
 use torii_auth::{KeyRing, TokenFamily, TokenKind, token};
 use utoipa::ToSchema;
 
+/// Header of a zone's response to a proxy whose token is on a revocation list. The agent then deletes
+/// its saved configuration.
+pub const REVOKED_HEADER: &str = "torii-token-revoked";
+
 /// Body of `POST /tokens/dataplane`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase", default)]
@@ -29,6 +33,9 @@ pub struct DataplaneTokenRequest {
     /// Lifetime, such as `24h`. The default and maximum is ten years.
     #[schema(example = "24h")]
     pub valid_for: String,
+    /// If true, the holder cannot renew the token, so it ends after `validFor`.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub no_renewal: bool,
 }
 
 /// Body of `POST /tokens/zone`.
@@ -44,6 +51,9 @@ pub struct ZoneTokenRequest {
     /// Lifetime, such as `24h`. The default and maximum is ten years.
     #[schema(example = "24h")]
     pub valid_for: String,
+    /// If true, the holder cannot renew the token, so it ends after `validFor`.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub no_renewal: bool,
 }
 
 /// Body of `POST /tokens/user`.

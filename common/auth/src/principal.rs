@@ -254,7 +254,7 @@ pub struct DataplaneToken {
     mesh: String,
     raw: Arc<str>,
     claims: Arc<DataplaneClaims>,
-    credential: Arc<Credential>,
+    pub(crate) credential: Arc<Credential>,
 }
 
 impl fmt::Debug for DataplaneToken {

@@ -4,10 +4,12 @@
 //! Only RS256 with a `kid` from the key ring is accepted. Every token must have an expiry and an
 //! ID, so that it can be revoked.
 
+mod cipher;
 mod claims;
 mod error;
 mod file;
 mod login_id;
+pub mod renewal;
 mod role;
 mod zone_scope;
 
@@ -24,6 +26,7 @@ use crate::keyring::{KeyRing, NoSigningKey};
 use crate::keys::{SigningKey, TokenFamily};
 use crate::principal::Credential;
 
+pub use self::cipher::TokenCipher;
 pub use self::claims::{Claims, DataplaneClaims, NodeClaims, UserClaims, ZoneClaims};
 pub use self::error::{TokenError, TokenKind};
 pub use self::file::{TokenFileError, from_file, from_text};
@@ -64,6 +67,28 @@ struct Envelope<'a, C> {
     /// The only zone that accepts this user token.
     #[serde(skip_serializing_if = "Option::is_none")]
     aud: Option<&'a str>,
+    /// Whether the token has no successors. See [`renewal`].
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    norenew: bool,
+}
+
+impl<'a, C> Envelope<'a, C> {
+    /// Describes a new token that is valid from 5 s before `now` until `now + valid_for`.
+    fn new(claims: &'a C, now: Timestamp, valid_for: Duration) -> Result<Self, IssueError> {
+        let start = now - CLOCK_SKEW_ALLOWANCE;
+        let end = now
+            .checked_add(valid_for)
+            .map_err(|_| IssueError::TooLong(valid_for))?;
+        Ok(Self {
+            claims,
+            exp: end.as_second(),
+            nbf: start.as_second(),
+            iat: start.as_second(),
+            jti: uuid::Uuid::new_v4().to_string(),
+            aud: None,
+            norenew: false,
+        })
+    }
 }
 
 /// Issues a token signed by `key` that is valid from 5 s before `now` until `now + valid_for`.
@@ -77,19 +102,12 @@ pub fn issue<C: Claims>(
     now: Timestamp,
     valid_for: Duration,
 ) -> Result<String, IssueError> {
-    let start = now - CLOCK_SKEW_ALLOWANCE;
-    let end = now
-        .checked_add(valid_for)
-        .map_err(|_| IssueError::TooLong(valid_for))?;
-    let envelope = Envelope {
-        claims,
-        exp: end.as_second(),
-        nbf: start.as_second(),
-        iat: start.as_second(),
-        jti: uuid::Uuid::new_v4().to_string(),
-        aud: None,
-    };
-    sign(&envelope, key, serial)
+    sign(
+        &Envelope::new(claims, now, valid_for)?,
+        C::KIND,
+        key,
+        serial,
+    )
 }
 
 /// Issues a copy of a user token that only `zone` accepts. The copy has the same ID, expiry and
@@ -107,20 +125,21 @@ pub(crate) fn copy_for_zone(
         iat: original.issued_at.as_second(),
         jti: original.id.clone(),
         aud: Some(zone),
+        norenew: false,
     };
     let key = ring.matching_signing_key(&original.family, original.serial, &original.key)?;
-    sign(&envelope, key, original.serial)
+    sign(&envelope, TokenKind::User, key, original.serial)
 }
 
-fn sign<C: Claims>(
-    envelope: &Envelope<'_, C>,
+fn sign(
+    claims: &impl Serialize,
+    kind: TokenKind,
     key: &SigningKey,
     serial: u64,
 ) -> Result<String, IssueError> {
     let mut header = Header::new(Algorithm::RS256);
     header.kid = Some(serial.to_string());
-    jsonwebtoken::encode(&header, envelope, key.encoding_key())
-        .map_err(|_| IssueError::Key(C::KIND))
+    jsonwebtoken::encode(&header, claims, key.encoding_key()).map_err(|_| IssueError::Key(kind))
 }
 
 impl KeyRing {
@@ -136,6 +155,24 @@ impl KeyRing {
     ) -> Result<String, IssueError> {
         let (serial, key) = self.signing_key(&claims.family())?;
         issue(claims, &key, serial, now, valid_for)
+    }
+
+    /// Like [`issue`](Self::issue), but the token cannot be [renewed](renewal).
+    ///
+    /// # Errors
+    /// See [`issue`](Self::issue).
+    pub fn issue_without_renewal<C: Claims>(
+        &self,
+        claims: &C,
+        now: Timestamp,
+        valid_for: Duration,
+    ) -> Result<String, IssueError> {
+        let (serial, key) = self.signing_key(&claims.family())?;
+        let envelope = Envelope {
+            norenew: true,
+            ..Envelope::new(claims, now, valid_for)?
+        };
+        sign(&envelope, C::KIND, &key, serial)
     }
 
     /// Issues the user token of a login, which expires when `id` says.
@@ -157,8 +194,9 @@ impl KeyRing {
             iat: start,
             jti: id.to_string(),
             aud: None,
+            norenew: false,
         };
-        sign(&envelope, &key, serial)
+        sign(&envelope, TokenKind::User, &key, serial)
     }
 }
 

@@ -13,6 +13,8 @@ use tonic::service::Routes;
 use tonic::{Request, Response, Status, Streaming};
 
 use torii_api::authn::authn_layer::require_authentication;
+use torii_api::tokens::token_records;
+use torii_auth::token::renewal;
 use torii_kds::driver;
 use torii_kds::kuma::{MAX_MESSAGE_BYTES, ZoneInstanceId, header};
 use torii_proto::kuma::mesh::v1alpha1::global_kds_service_server::{
@@ -24,10 +26,11 @@ use torii_proto::kuma::mesh::v1alpha1::{
 };
 use torii_proto::torii::status::v1::zone_status_server::{ZoneStatus, ZoneStatusServer};
 use torii_proto::torii::status::v1::{
-    AttestRequest, AttestResponse, Query, QueryResult, ReportAck, ZoneReport,
+    AttestRequest, AttestResponse, Query, QueryResult, RenewTokenRequest, RenewTokenResponse,
+    ReportAck, ZoneReport,
 };
 use torii_proto::torii::traffic::v1::zone_traffic_server::ZoneTrafficServer;
-use torii_runtime::RejectionLog;
+use torii_runtime::{RejectionLog, clock};
 
 use super::authn::{AuthenticatedZone, authorize_kds, name_conflict_status};
 use super::kuma_queries::{KumaClustersProtocol, KumaConfigProtocol, KumaStatsProtocol};
@@ -210,6 +213,22 @@ impl ZoneStatus for KdsServerState {
         let client = Self::authorize(&request)?;
         attestation::verify_and_place(self, &client, &request.into_inner().token).await?;
         Ok(Response::new(AttestResponse {}))
+    }
+
+    async fn renew_token(
+        &self,
+        request: Request<RenewTokenRequest>,
+    ) -> Result<Response<RenewTokenResponse>, Status> {
+        let zone = Self::authorize(&request)?.zone;
+        let token = request.into_inner().token;
+        let successor = renewal::renew(&token, &zone, &self.keys.load(), clock::now())
+            .map_err(|error| Status::failed_precondition(error.to_string()))?;
+        token_records::record_renewal(&self.store, &successor, &format!("zone {zone}"))
+            .await
+            .map_err(|error| Status::unavailable(error.to_string()))?;
+        Ok(Response::new(RenewTokenResponse {
+            token: successor.token,
+        }))
     }
 }
 

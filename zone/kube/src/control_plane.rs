@@ -240,6 +240,8 @@ impl ControlPlaneClient {
             tags: Some(tags.map(|(tag, value)| (tag, vec![value])).collect()),
             r#type: DataplaneRole::BuiltinGateway.to_string(),
             valid_for: go_duration(valid_for),
+            // This controller replaces it. A copy must not outlive the workload for long.
+            no_renewal: true,
             ..DataplaneTokenRequest::default()
         };
         Ok(self.rest.issue_dataplane_token(&request).await?)
@@ -261,6 +263,8 @@ impl ControlPlaneClient {
             tags: Some([(label::NAMESPACE.to_owned(), vec![namespace.to_owned()])].into()),
             r#type: role.to_string(),
             valid_for: go_duration(valid_for),
+            // This controller replaces it. A copy must not outlive the workload for long.
+            no_renewal: true,
             ..DataplaneTokenRequest::default()
         };
         Ok(self.rest.issue_dataplane_token(&request).await?)

@@ -28,8 +28,8 @@ use torii_auth::token::{self, TokenFileError};
 use torii_auth::{TrustBundle, Validity};
 use torii_kds::kuma::{self, InvalidKdsHeader, ZoneInstanceId};
 
-use super::KdsClient;
 use super::liveness::{Liveness, ObservedSocket};
+use super::{KdsClient, token_renewal};
 use crate::config::{GlobalAddress, ZoneConfig};
 
 /// Timeout for establishing a connection, including TLS.
@@ -180,6 +180,14 @@ fn configure_tcp<R>(mut connector: HttpConnector<R>) -> HttpConnector<R> {
     connector
 }
 
+/// Reads the token that the operator provided, if the zone has one.
+pub(super) async fn read_token(config: &ZoneConfig) -> Result<Option<String>, ConnectError> {
+    match &config.token_file {
+        Some(path) => Ok(Some(token::from_text(&read_file(path).await?, path)?)),
+        None => Ok(None),
+    }
+}
+
 /// Builds a request with the zone's headers. The token file is read every time, so tokens can
 /// rotate without a restart.
 pub(super) async fn build_request<T>(
@@ -187,10 +195,8 @@ pub(super) async fn build_request<T>(
     message: T,
 ) -> Result<Request<T>, ConnectError> {
     let config = &kds.config;
-    let token = match &config.token_file {
-        Some(path) => Some(token::from_text(&read_file(path).await?, path)?),
-        None => None,
-    };
+    let original = read_token(config).await?;
+    let token = original.map(|original| token_renewal::current(&kds.store.view(), original));
     let validity = token.as_deref().and_then(Validity::from_token);
     if let Some(token) = &validity {
         expiry::record_zone_token(&config.name, token);

@@ -87,6 +87,7 @@ impl Fleet {
                 zone: format!("simulated-{index}"),
                 scope: Some(vec!["cp".to_owned()]),
                 valid_for: "24h".to_owned(),
+                no_renewal: false,
             };
             let first = Ipv4Addr::new(127, 31, 0, 1).to_bits();
             self.simulated.push(Arc::new(SimulatedConfig {

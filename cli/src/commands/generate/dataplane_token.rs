@@ -30,8 +30,8 @@ kuma.io/protocol. A token with only --name works with a Dataplane that an operat
 with `torii dp run --dataplane-file`, because the proxy could then claim any service. A token issued by a zone is valid
 only in that zone.
 
-Tokens expire after 30 days unless you set --valid-for. To renew one, overwrite its file before it expires: `torii dp run`
-rereads the file without interrupting traffic.";
+Tokens expire after 30 days unless you set --valid-for. A connected `torii dp run` renews its token after half of that
+time, until the token is revoked. `kuma-dp` does not.";
 
 /// Issue a token for a data plane proxy
 #[derive(Args, Debug)]
@@ -87,6 +87,10 @@ pub(super) struct DataplaneToken {
     #[arg(long, value_name = "DURATION", default_value = "720h", value_parser = DurationArg::lifetime)]
     valid_for: DurationArg,
 
+    /// Do not let the holder renew the token, so that it ends after --valid-for
+    #[arg(long)]
+    no_renewal: bool,
+
     #[command(flatten)]
     connection: ConnectionFlags,
 }
@@ -130,6 +134,7 @@ impl DataplaneToken {
             r#type: self.proxy_type.unwrap_or_else(|| "dataplane".to_owned()),
             workload: String::new(),
             valid_for: self.valid_for.to_go(),
+            no_renewal: self.no_renewal,
         };
         let client = connect(&self.connection, terminal)?;
         print(&client.issue_dataplane_token(&request).await?)?;

@@ -37,6 +37,10 @@ pub(super) struct ZoneToken {
     #[arg(long, value_name = "DURATION", default_value = "720h", value_parser = DurationArg::lifetime)]
     valid_for: DurationArg,
 
+    /// Do not let the holder renew the token, so that it ends after --valid-for
+    #[arg(long)]
+    no_renewal: bool,
+
     #[command(flatten)]
     connection: ConnectionFlags,
 }
@@ -83,6 +87,7 @@ impl ZoneToken {
             zone: self.zone,
             scope: Some(scope.collect()),
             valid_for: self.valid_for.to_go(),
+            no_renewal: self.no_renewal,
         };
         let client = connect(&self.connection, terminal)?;
         print(&client.issue_zone_token(&request).await?)?;

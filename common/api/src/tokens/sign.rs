@@ -53,6 +53,7 @@ pub(crate) async fn dataplane_token(
         request,
         &claims,
         lifetime,
+        body.no_renewal,
         (&claims.name, &claims.mesh, permissions),
     )
     .await
@@ -68,7 +69,8 @@ pub(crate) async fn zone_token(
         scope: body.scope.unwrap_or_default(),
     };
     let permissions = claims.scope.clone();
-    issue(request, &claims, lifetime, (&claims.zone, "", permissions)).await
+    let subject = (claims.zone.as_str(), "", permissions);
+    issue(request, &claims, lifetime, body.no_renewal, subject).await
 }
 
 pub(crate) async fn user_token(
@@ -81,7 +83,8 @@ pub(crate) async fn user_token(
         groups: body.groups.unwrap_or_default(),
     };
     let permissions = claims.groups.clone();
-    issue(request, &claims, lifetime, (&claims.name, "", permissions)).await
+    let subject = (claims.name.as_str(), "", permissions);
+    issue(request, &claims, lifetime, false, subject).await
 }
 
 /// Signs a token and returns it only after its record is committed, so that every issued token is
@@ -90,10 +93,16 @@ async fn issue<C: Claims>(
     request: &AuthenticatedRequest,
     claims: &C,
     lifetime: Duration,
+    no_renewal: bool,
     subject: (&str, &str, Vec<String>),
 ) -> Result<String, Problem> {
     let now = Timestamp::now();
-    let jwt = request.api.keys.load().issue(claims, now, lifetime);
+    let keys = request.api.keys.load();
+    let jwt = if no_renewal {
+        keys.issue_without_renewal(claims, now, lifetime)
+    } else {
+        keys.issue(claims, now, lifetime)
+    };
     let jwt = jwt.map_err(|error| issue_problem(request, &claims.family(), &error))?;
     let (name, mesh, permissions) = subject;
     let record = TokenRecord {

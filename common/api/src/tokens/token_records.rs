@@ -9,7 +9,8 @@ use bytes::Bytes;
 use jiff::Timestamp;
 pub use torii_api_types::tokens::TokenRecord;
 use torii_audit::note;
-use torii_auth::{KeyRing, TokenFamily};
+use torii_auth::token::{self, renewal::Successor};
+use torii_auth::{KeyRing, TokenFamily, TokenKind};
 use torii_resource::ResourceKey;
 use torii_store::{
     Change, Error as StoreError, KeyPrecondition, Op, Outcome, Proposal, Store, View,
@@ -77,6 +78,54 @@ pub(crate) async fn commit(
     Ok(())
 }
 
+/// Moves the expiry in a token's record to that of its successor, so that it can still be listed and
+/// revoked by name. Creates the record of a token that has none, such as one from Kuma. Call this
+/// before the successor is handed out.
+///
+/// # Errors
+/// Fails if the store does not accept the write.
+pub async fn record_renewal(
+    store: &Store,
+    successor: &Successor,
+    by: &str,
+) -> Result<(), StoreError> {
+    let id = token::id(&successor.token).unwrap_or_default();
+    let expires = token::expiry(&successor.token).unwrap_or(Timestamp::MAX);
+    let (kind, mesh) = match &successor.family {
+        TokenFamily::Dataplane { mesh } => (TokenKind::Dataplane, mesh.as_str()),
+        _ => (TokenKind::Zone, ""),
+    };
+    let view = store.view();
+    let stored = view
+        .list(KIND)
+        .filter(|record| record.key.name.starts_with(&id))
+        .filter_map(|record| Some((&record.key, decode(&record.spec)?)))
+        .find(|(_, record)| record.id == id);
+    let (mut changes, record) = match stored {
+        // Proxies that share a token get the same successor.
+        Some((_, record)) if record.expires >= expires => return Ok(()),
+        Some((key, record)) => (vec![delete(key)], record),
+        None => {
+            let record = TokenRecord {
+                id,
+                kind: kind.to_string(),
+                name: successor.name.clone(),
+                mesh: mesh.to_owned(),
+                key: token::serial(&successor.token),
+                ..TokenRecord::default()
+            };
+            (garbage_collect(&view, Timestamp::now()), record)
+        }
+    };
+    changes.push(to_change(&TokenRecord { expires, ..record }));
+    let proposal = Proposal {
+        changes,
+        by: by.to_owned(),
+        ..Proposal::default()
+    };
+    store.propose(proposal).await.map(drop)
+}
+
 /// Returns the keys of all records. A backup lacks the records created after it, but those tokens
 /// stay valid after a restore.
 pub fn record_keys(view: &View) -> impl Iterator<Item = ResourceKey> {
@@ -120,12 +169,16 @@ fn garbage_collect(view: &View, now: Timestamp) -> Vec<Change> {
         .enumerate()
         .take_while(|(index, (unexpired, _))| *index < excess || unexpired.is_none())
         .take(MAX_DELETES_PER_ISSUE)
-        .map(|(_, (_, key))| Change {
-            key: key.clone(),
-            expect: KeyPrecondition::Any,
-            op: Op::Delete,
-        })
+        .map(|(_, (_, key))| delete(key))
         .collect()
+}
+
+fn delete(key: &ResourceKey) -> Change {
+    Change {
+        key: key.clone(),
+        expect: KeyPrecondition::Any,
+        op: Op::Delete,
+    }
 }
 
 fn decode(spec: &Bytes) -> Option<TokenRecord> {

@@ -18,7 +18,8 @@ use torii_proto::torii::traffic::v1::ProxyTrafficReport;
 
 use super::callers::{Caller, PROXY};
 use super::endpoints::{
-    HDS, LRS, PROXY_ADMIN, PROXY_TRAFFIC, ROUTES, SERVICES, ServerPort, Transport, kind_routes,
+    HDS, LRS, PROXY_ADMIN, PROXY_TOKENS, PROXY_TRAFFIC, ROUTES, SERVICES, ServerPort, Transport,
+    kind_routes,
 };
 use super::expectations::{Outcome, expected_outcome};
 
@@ -199,6 +200,10 @@ pub(super) fn first_message(path: &str, name: &str) -> Vec<u8> {
             ..ProxyTrafficReport::default()
         };
         return first.encode_to_vec();
+    }
+    if path.starts_with(&format!("/{PROXY_TOKENS}/")) {
+        let node = node.iter().flat_map(Node::encode_to_vec).collect();
+        return torii_proto::torii::status::v1::RenewProxyTokenRequest { node }.encode_to_vec();
     }
     if path.starts_with(&format!("/{HDS}/")) {
         let first = HealthCheckRequest {
