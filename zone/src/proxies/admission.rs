@@ -29,7 +29,9 @@ use torii_store::{Error as StoreError, Store, View};
 use crate::cross_zone::ingress::{self, AdvertisedServices};
 use crate::engine::snapshot_cache::{SnapshotCache, SnapshotGuard, SnapshotWatch};
 use crate::proxies::attestation::{AttestationGuard, AttestationTokens};
-use crate::proxies::authn::{AuthenticatedProxy, ProxyAuthError, check_token_subject};
+use crate::proxies::authn::{
+    AuthenticatedProxy, ProxyAuthError, check_token_subject, mark_if_revoked,
+};
 use crate::proxies::grace_period::{DisconnectTracker, RECONNECT_WINDOW};
 use crate::proxies::instance_id::ProxyInstanceId;
 use crate::proxies::name_conflicts::NameConflicts;
@@ -120,10 +122,12 @@ impl Authenticator for ProxyAdmission {
             if let (TokenError::Expired { .. }, Some(id)) = (&error, token_subject(token)) {
                 self.record_rejection(&id, &error.to_string());
             }
+            let mut response = Status::unauthenticated(error.client_message()).into_http();
+            mark_if_revoked(response.headers_mut(), &error);
             Box::new(AuthnRejection {
                 label: error.reason(),
                 reason: error.to_string(),
-                response: Status::unauthenticated(error.client_message()).into_http(),
+                response,
             })
         })
     }

@@ -2,8 +2,10 @@
 //! an [`AuthenticatedProxy`].
 
 use bytes::Bytes;
+use http::{HeaderMap, HeaderValue};
 use prost::Message as _;
 
+use torii_api_types::tokens::REVOKED_HEADER;
 use torii_auth::rbac::{Action, check};
 use torii_auth::{
     DataplaneClaims, DataplaneRole, Principal, ProxyToken, TokenError, TokenKind, ZoneScope,
@@ -54,6 +56,13 @@ pub(crate) fn check_token_subject(token: &ProxyToken, id: &ProxyId) -> Result<()
             token.authenticate(required_scope(id), &id.name).map(drop)
         }
         _ => Err(wrong_token_kind(id)),
+    }
+}
+
+/// Adds the header that tells an agent that its token is revoked, if that is the error.
+pub(crate) fn mark_if_revoked(headers: &mut HeaderMap, error: &TokenError) {
+    if matches!(error, TokenError::Revoked { .. }) {
+        headers.insert(REVOKED_HEADER, HeaderValue::from_static("true"));
     }
 }
 

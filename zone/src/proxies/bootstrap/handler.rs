@@ -30,7 +30,9 @@ use torii_runtime::{
 use super::config::{BootstrapProxyType, Settings, build_bootstrap};
 use super::request::{BootstrapCaller, BootstrapRequest, proxy_id};
 use crate::proxies::admission::{ProxyAdmission, parse_resource};
-use crate::proxies::authn::{AuthenticatedProxy, ProxyAuthError, check_token_subject};
+use crate::proxies::authn::{
+    AuthenticatedProxy, ProxyAuthError, check_token_subject, mark_if_revoked,
+};
 use crate::storage::replica;
 
 /// Maximum size of a request body.
@@ -108,7 +110,9 @@ impl IntoResponse for BootstrapRejection {
                 (StatusCode::UNPROCESSABLE_ENTITY, error.client_message()).into_response()
             }
             Self::Unauthenticated(error) => {
-                (StatusCode::FORBIDDEN, error.client_message()).into_response()
+                let mut response = (StatusCode::FORBIDDEN, error.client_message()).into_response();
+                mark_if_revoked(response.headers_mut(), &error);
+                response
             }
             Self::Invalid(text) => (StatusCode::UNPROCESSABLE_ENTITY, text).into_response(),
             Self::Forbidden(text) => (StatusCode::FORBIDDEN, text).into_response(),
