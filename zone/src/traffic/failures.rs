@@ -231,6 +231,9 @@ const fn describe(cause: FailureCause) -> &'static str {
         FailureCause::Overflow => {
             "a circuit breaker is open. Check the backend's latency and the connection limits"
         }
+        FailureCause::Overload => {
+            "the gateway is near its memory limit and refuses requests. Raise the limit, or add replicas"
+        }
         FailureCause::Unspecified | FailureCause::Intended => {
             "the gateway itself responds with 5xx. Check that each rule is valid and has a backend with a weight above 0, then the gateway's access log and patches"
         }

@@ -105,6 +105,7 @@ fn http_failure(outcome: Outcome, details: &str) -> Option<FailureCause> {
         (_, "remote_connection_failure" | "local_connection_failure" | "connection_timeout") => {
             FailureCause::ConnectionFailure
         }
+        ("overload", _) | (_, "overload_manager") => FailureCause::Overload,
         (_, "overflow") => FailureCause::Overflow,
         (name, _) if name.starts_with("upstream_reset") => FailureCause::Reset,
         (name, _) if name.ends_with("_timeout") => FailureCause::Timeout,

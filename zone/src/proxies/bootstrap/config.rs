@@ -322,20 +322,42 @@ fn overload_manager(max_connections: &str, max_heap_size_bytes: u64) -> Value {
                 "maxHeapSizeBytes": max_heap_size_bytes.to_string(),
             },
         }));
-        let action = |name: &str, threshold: f64| {
-            json!({
-                "name": format!("envoy.overload_actions.{name}"),
-                "triggers": [{ "name": "envoy.resource_monitors.fixed_heap", "threshold": { "value": threshold } }],
-            })
-        };
-        actions.push(action("shrink_heap", 0.95));
-        actions.push(action("stop_accepting_requests", 0.98));
+        actions = memory_actions();
     }
     let mut manager = json!({ "refreshInterval": "0.250s", "resourceMonitors": monitors });
     if !actions.is_empty() {
         manager["actions"] = Value::Array(actions);
+        // The buffers of a burst of requests can fill the reserve within the longer interval.
+        manager["refreshInterval"] = "0.050s".into();
+        // Envoy tracks the memory of streams that buffer at least 256 KiB.
+        manager["bufferFactoryConfig"] = json!({ "minimumAccountToTrackPowerOfTwo": 18 });
     }
     manager
+}
+
+/// Returns what Envoy does as its heap fills: it closes idle connections sooner and resets the
+/// streams that buffer the most, and only then refuses requests and connections.
+fn memory_actions() -> Vec<Value> {
+    const MONITOR: &str = "envoy.resource_monitors.fixed_heap";
+    let action = |name: &str, trigger: Value| json!({ "name": format!("envoy.overload_actions.{name}"), "triggers": [trigger] });
+    let at = |value: f64| json!({ "name": MONITOR, "threshold": { "value": value } });
+    let between = |from: f64, to: f64| json!({ "name": MONITOR, "scaled": { "scalingThreshold": from, "saturationThreshold": to } });
+    let mut reduce_timeouts = action("reduce_timeouts", between(0.8, 0.95));
+    reduce_timeouts["typedConfig"] = json!({
+        "@type": "type.googleapis.com/envoy.config.overload.v3.ScaleTimersOverloadActionConfig",
+        "timerScaleFactors": [
+            { "timer": "HTTP_DOWNSTREAM_CONNECTION_IDLE", "minTimeout": "2s" },
+            { "timer": "HTTP_DOWNSTREAM_STREAM_IDLE", "minTimeout": "10s" },
+        ],
+    });
+    vec![
+        reduce_timeouts,
+        action("shrink_heap", at(0.85)),
+        action("reset_high_memory_stream", between(0.85, 0.95)),
+        action("stop_accepting_requests", at(0.95)),
+        // Not `stop_accepting_connections`: Envoy would later accept the whole backlog at once.
+        action("reject_incoming_connections", at(0.99)),
+    ]
 }
 
 /// Builds the node metadata (control-plane-api §11.6). Keys with dots are flat keys, not nested
