@@ -5,6 +5,7 @@ use clap::{Args, Subcommand};
 use crate::error::{Exit, Failure};
 use crate::output::Terminal;
 
+mod reload;
 mod run;
 
 /// Run a data plane proxy
@@ -21,12 +22,14 @@ pub(crate) struct Dp {
 #[derive(Debug, Subcommand)]
 enum DpSubcommand {
     Run(Box<run::Run>),
+    Reload(reload::Reload),
 }
 
 impl Dp {
     pub(crate) async fn run(self, terminal: Terminal) -> Result<Exit, Failure> {
         match self.command {
             DpSubcommand::Run(run) => run.run(terminal).await,
+            DpSubcommand::Reload(reload) => reload.run().await,
         }
     }
 }

@@ -23,6 +23,7 @@ pub(super) fn arguments(layout: &Layout, zone: usize, name: &str, envoy: &Path) 
     // A killed gateway leaves its bootstrap behind, so keep it with the deployment's other files.
     let work_dir = layout.data_dir(name);
     add_flag(&mut arguments, "--work-dir", path_arg(&work_dir));
+    add_flag(&mut arguments, "--state-dir", path_arg(&work_dir));
     arguments
 }
 

@@ -47,6 +47,14 @@ impl EnvoyAdmin {
             .map(drop)
     }
 
+    /// Makes Envoy open its log files again, after they were renamed.
+    ///
+    /// # Errors
+    /// Fails if the admin request fails.
+    pub(crate) async fn reopen_logs(&self) -> io::Result<()> {
+        self.request(Method::POST, "/reopen_logs").await.map(drop)
+    }
+
     /// Returns Envoy's current request and connection counts.
     ///
     /// # Errors
@@ -54,6 +62,15 @@ impl EnvoyAdmin {
     pub(crate) async fn downstream_load(&self) -> io::Result<DownstreamLoad> {
         let path = "/stats?filter=downstream_((rq|cx)_(active|total)|sess_rx_datagrams)$";
         Ok(DownstreamLoad::parse(&self.get(path).await?))
+    }
+
+    /// Returns whether a listener still waits for its routes, filters or secrets.
+    ///
+    /// # Errors
+    /// Fails if the admin request fails.
+    pub(crate) async fn has_warming_listeners(&self) -> io::Result<bool> {
+        let statistics = self.get("/stats?filter=total_listeners_warming$").await?;
+        Ok(statistics.lines().any(|line| !line.ends_with(": 0")))
     }
 
     /// Returns whether Envoy responds at all, with any status. The check is cheap.

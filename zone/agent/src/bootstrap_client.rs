@@ -5,7 +5,8 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use http::{Method, Uri};
 
-use torii_client::{ConnectVia, HttpRequest, HttpTransport};
+use torii_api_types::tokens::REVOKED_HEADER;
+use torii_client::{ConnectVia, HttpRequest, HttpResponse, HttpTransport};
 
 use super::bootstrap::{BootstrapOutcome, ProxyRequest, classify};
 use super::{DataplaneError, ZoneCredentials};
@@ -46,15 +47,19 @@ pub(crate) async fn fetch_bootstrap(
             token.expose().clone_into(&mut request.dataplane_token);
         }
         let reason = match try_fetch(client.zone, &request).await? {
-            (_, BootstrapOutcome::Start(bootstrap)) => return Ok(bootstrap),
-            (status, BootstrapOutcome::GiveUp(reason)) => {
-                return Err(DataplaneError::Rejected {
-                    address,
-                    status,
-                    reason,
-                });
-            }
-            (_, BootstrapOutcome::Retry(reason)) => reason,
+            Ok(response) => match classify(response.status.as_u16(), &response.body) {
+                BootstrapOutcome::Start(bootstrap) => return Ok(bootstrap),
+                BootstrapOutcome::GiveUp(reason) => {
+                    return Err(DataplaneError::Rejected {
+                        address,
+                        status: response.status.as_u16(),
+                        reason,
+                        is_revoked: response.headers.contains_key(REVOKED_HEADER),
+                    });
+                }
+                BootstrapOutcome::Retry(reason) => reason,
+            },
+            Err(reason) => reason,
         };
         if reason != last_reason {
             on_retry(&reason);
@@ -72,11 +77,11 @@ pub(crate) async fn fetch_bootstrap(
     }
 }
 
-/// Sends the request once. Returns the HTTP status, or 0 without a response, and what to do next.
+/// Sends the request once. Returns the response, or why there is none.
 async fn try_fetch(
     zone: &Uri,
     request: &ProxyRequest,
-) -> Result<(u16, BootstrapOutcome), DataplaneError> {
+) -> Result<Result<HttpResponse, String>, DataplaneError> {
     // The xDS stream to the same port never uses a proxy either.
     let transport = HttpTransport::new(zone, &request.ca_cert, &ConnectVia::Direct);
     let transport = transport.map_err(|error| DataplaneError::Flag {
@@ -93,13 +98,8 @@ async fn try_fetch(
         max_response_bytes: MAX_RESPONSE_BYTES,
         ..HttpRequest::new(Method::POST, "/bootstrap")
     };
-    Ok(match transport.send(&http_request, None).await {
-        Ok(response) => {
-            let status = response.status.as_u16();
-            (status, classify(status, &response.body))
-        }
-        Err(error) => (0, BootstrapOutcome::Retry(error.to_string())),
-    })
+    let response = transport.send(&http_request, None).await;
+    Ok(response.map_err(|error| error.to_string()))
 }
 
 #[cfg(test)]

@@ -9,6 +9,8 @@ use std::path::Path;
 
 use serde_json::{Map, Value, json};
 
+use crate::ProxyRequest;
+
 /// Possible names of the zone's xDS cluster (control-plane-api §11.5).
 const XDS_CLUSTER_NAMES: [&str; 2] = ["ads_cluster", "system_ads"];
 /// Socket mode that allows only the owner to connect.
@@ -76,6 +78,19 @@ pub(crate) fn patch_bootstrap(
         json!({ "clusterName": name, "endpoints": [{ "lbEndpoints": [endpoint] }] }),
     );
     Ok(Value::Object(document).to_string())
+}
+
+/// Makes a saved bootstrap describe the process of `request`. Returns `None` if it has no node.
+pub(crate) fn update_process(bootstrap: &str, request: &ProxyRequest) -> Option<String> {
+    let mut document: Map<String, Value> = serde_json::from_str(bootstrap).ok()?;
+    let metadata = get_path(&mut document, "/node/metadata")?.as_object_mut()?;
+    metadata.insert(
+        "dynamicMetadata".to_owned(),
+        json!(request.dynamic_metadata),
+    );
+    metadata.insert("version".to_owned(), json!(request.version));
+    metadata.insert("features".to_owned(), json!(request.features));
+    Some(Value::Object(document).to_string())
 }
 
 /// Removes the gRPC metadata that contains the token.

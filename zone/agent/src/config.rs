@@ -30,6 +30,20 @@ pub struct AgentFlags {
     #[arg(long, value_name = "FILE", env = "TORII_DP_DATAPLANE_TOKEN_FILE")]
     pub(crate) dataplane_token_file: Option<PathBuf>,
 
+    /// Renew the token after half of its lifetime. Turn this off if --state-dir does not outlive the
+    /// process, so that status warns before the token in the file expires
+    #[arg(
+        long,
+        value_name = "BOOL",
+        env = "TORII_DP_RENEW_TOKEN",
+        default_value_t = true,
+        action = clap::ArgAction::Set,
+        num_args = 0..=1,
+        require_equals = true,
+        default_missing_value = "true"
+    )]
+    pub(crate) renew_token: bool,
+
     /// Proxy type [default: the type in the file, or dataplane]
     #[arg(long, value_name = "TYPE", env = "TORII_DP_PROXY_TYPE", value_enum)]
     pub(crate) proxy_type: Option<ProxyType>,
@@ -102,6 +116,16 @@ pub struct AgentFlags {
         env = "TORII_DP_WORK_DIR"
     )]
     pub(crate) work_dir: Option<PathBuf>,
+
+    /// Directory for the last configuration that Envoy accepted and for the renewed token, both
+    /// encrypted with the token in --dataplane-token-file [default: ~/.local/share/torii/dp]
+    #[arg(long, value_name = "DIR", env = "TORII_DP_STATE_DIR")]
+    pub(crate) state_dir: Option<PathBuf>,
+
+    /// Memory for this process and Envoy, in MiB. Near the limit, a gateway, ingress or egress sheds
+    /// load. 0 sets no limit [default: the limit of the cgroup]
+    #[arg(long, value_name = "MIB", env = "TORII_DP_MEMORY_LIMIT")]
+    pub(crate) memory_limit: Option<u32>,
 
     /// Envoy log level
     #[arg(

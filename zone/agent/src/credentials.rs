@@ -1,10 +1,10 @@
 //! The zone's CA certificate and the proxy's token, reread from their files for each connection
-//! attempt. A proxy therefore follows a renewed token or a reinstalled zone without a restart.
+//! attempt. A proxy therefore follows a replaced token or a reinstalled zone without a restart.
 
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use torii_auth::token;
+use torii_auth::token::{self, TokenCipher, renewal};
 use torii_client::context::RedactedString;
 use torii_client::tls_config;
 
@@ -20,6 +20,8 @@ pub(crate) struct ZoneCredentials {
     token_file: Option<PathBuf>,
     ca: String,
     token: Option<RedactedString>,
+    /// The newest successor of `token`.
+    successor: Option<RedactedString>,
 }
 
 impl ZoneCredentials {
@@ -41,6 +43,7 @@ impl ZoneCredentials {
         Ok(Self {
             ca: parse_ca(read_input_async(CA_FLAG, ca_file).await?)?,
             token,
+            successor: None,
             ca_file: ca_file.to_owned(),
             token_file: token_file.map(Path::to_owned),
         })
@@ -50,8 +53,10 @@ impl ZoneCredentials {
     /// incomplete is probably being rewritten, so its last valid contents stay in use.
     pub(crate) fn reload(&mut self) -> bool {
         let token_file = self.token_file.as_deref();
-        if let Some(token) = token_file.and_then(|path| parse_token(&reread(path)?, path).ok()) {
-            self.token = Some(token);
+        if let Some(token) = token_file.and_then(|path| parse_token(&reread(path)?, path).ok())
+            && self.token.as_ref() != Some(&token)
+        {
+            (self.token, self.successor) = (Some(token), None);
         }
         let changed = reread(&self.ca_file).filter(|text| *text != self.ca);
         let Some(ca) = changed.and_then(|text| parse_ca(text).ok()) else {
@@ -67,9 +72,25 @@ impl ZoneCredentials {
         &self.ca
     }
 
-    /// Returns the proxy's token, if it has one.
+    /// Returns the proxy's newest token, if it has one.
     pub(crate) fn token(&self) -> Option<&RedactedString> {
-        self.token.as_ref()
+        self.successor.as_ref().or(self.token.as_ref())
+    }
+
+    /// Uses a successor from now on. Returns `false` if it does not succeed the current token.
+    pub(crate) fn set_successor(&mut self, successor: &str) -> bool {
+        let is_successor = self
+            .token()
+            .is_some_and(|token| renewal::is_successor(successor, token.expose()));
+        if is_successor {
+            self.successor = Some(RedactedString::new(successor));
+        }
+        is_successor
+    }
+
+    /// Returns the cipher of the state directory, which depends on the token file alone.
+    pub(crate) fn cipher(&self) -> TokenCipher {
+        TokenCipher::new(self.token.as_ref().map_or("", RedactedString::expose))
     }
 }
 
@@ -107,6 +128,7 @@ impl ZoneCredentials {
             token_file: None,
             ca: ca.to_owned(),
             token: None,
+            successor: None,
         }
     }
 }

@@ -96,6 +96,14 @@ impl Drain {
         }
     }
 
+    /// Starts the drain of an Envoy whose listeners are closed, because another one has its ports.
+    pub(crate) fn with_closed_listeners(timeout: Duration) -> Self {
+        Self {
+            listeners_closed: true,
+            ..Self::new(timeout, Duration::ZERO)
+        }
+    }
+
     /// Returns the next action, given the time since the drain started.
     pub(crate) fn step(&mut self, elapsed: Duration, load: DownstreamLoad) -> DrainStep {
         if load.active > 0 || self.last_total != Some(load.total) {

@@ -65,7 +65,12 @@ pub enum DataplaneError {
         status: u16,
         /// The zone's error message.
         reason: String,
+        /// Whether the cause is that the token was revoked.
+        is_revoked: bool,
     },
+    /// A reload did not replace the running proxy.
+    #[error("failed to reload the proxy: {0}")]
+    Reload(String),
     /// Fetching the bootstrap timed out.
     #[error("timed out after {}s fetching the Envoy bootstrap from {address}: {reason}", .waited.as_secs())]
     BootstrapTimeout {

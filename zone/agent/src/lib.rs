@@ -2,8 +2,8 @@
 //! or ZoneEgress.
 //!
 //! The agent does not decide what Envoy serves. It fetches the bootstrap from the zone, proxies xDS
-//! between Envoy and the zone, and drains Envoy on shutdown. The entry point is
-//! [`AgentFlags::run`].
+//! between Envoy and the zone, saves what Envoy accepted, renews the proxy's token, and drains Envoy
+//! on shutdown or reload. The entry point is [`AgentFlags::run`].
 
 mod access_log;
 mod admin;
@@ -20,15 +20,21 @@ mod envoy;
 mod error;
 mod host_check;
 mod local_services;
+mod memory_limit;
 mod port_check;
 mod readiness;
+mod reload;
 mod resource;
 mod run;
+mod service;
+mod state_dir;
 mod supervisor;
 mod template;
 mod traffic;
 mod unix_http;
 mod work_dir;
+mod worker;
+mod xds_cache;
 mod xds_proxy;
 
 #[cfg(test)]
@@ -38,6 +44,7 @@ pub use admin::EnvoyAdmin;
 pub use config::AgentFlags;
 pub use envoy::{EnvoyVersion, find_envoy};
 pub use error::DataplaneError;
+pub use reload::request_reload;
 
 pub(crate) use access_log::AccessLogs;
 pub(crate) use application_probe::ApplicationProbe;
@@ -49,13 +56,15 @@ pub(crate) use endpoint_failures::EndpointFailures;
 pub(crate) use envoy::{EnvoyOptions, read_version};
 pub(crate) use local_services::{LocalServices, LocalServicesConfig, SharedDnsTable};
 pub(crate) use port_check::wait_for_port;
-pub(crate) use readiness::{ReadinessPort, parse_readiness_address};
+pub(crate) use readiness::{ReadinessCheck, ReadinessPort, parse_readiness_address};
 pub(crate) use resource::read_input_async;
 pub use resource::{ProxyType, StartingProxy, read_input};
+pub(crate) use state_dir::StateDir;
 pub(crate) use supervisor::{ShutdownPlan, supervise};
 pub use template::parse_variable;
 pub(crate) use template::render;
 pub(crate) use traffic::TrafficCounter;
 pub use work_dir::SocketDir;
 pub(crate) use work_dir::WorkDir;
+pub(crate) use xds_cache::XdsCache;
 pub(crate) use xds_proxy::XdsProxy;

@@ -9,7 +9,7 @@ use axum::Router;
 use axum::extract::{Request, State};
 use axum::http::{Method, StatusCode, Uri};
 use axum::routing::get;
-use tokio::net::TcpListener;
+use tokio::net::{TcpListener, TcpSocket};
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
 use tokio_util::sync::{CancellationToken, DropGuard};
@@ -57,38 +57,43 @@ pub(crate) struct ReadinessPort {
 }
 
 impl ReadinessPort {
-    /// Starts the server, on `listener` if the address is already bound. `mesh` is empty for a zone
-    /// ingress or egress.
+    /// Binds the port so that a successor can share it during a reload. Only a successor
+    /// (`is_shared`) can bind a port that is in use.
     ///
     /// # Errors
-    /// Fails if the address cannot be bound.
-    pub(crate) async fn open(
+    /// Fails if the address is not local or the port is in use.
+    pub(crate) fn bind(address: SocketAddr, is_shared: bool) -> std::io::Result<TcpListener> {
+        let socket = match address {
+            SocketAddr::V4(_) => TcpSocket::new_v4(),
+            SocketAddr::V6(_) => TcpSocket::new_v6(),
+        }?;
+        socket.set_reuseaddr(true)?;
+        socket.set_reuseport(is_shared)?;
+        socket.bind(address)?;
+        socket.set_reuseport(true)?;
+        socket.listen(1024)
+    }
+
+    /// Starts the server on the result of [`bind`](Self::bind).
+    ///
+    /// # Errors
+    /// Fails if the address could not be bound.
+    pub(crate) fn open(
         address: SocketAddr,
-        listener: Option<TcpListener>,
-        admin: EnvoyAdmin,
-        mesh: &str,
-        dns_table: Option<SharedDnsTable>,
+        listener: std::io::Result<TcpListener>,
+        check: ReadinessCheck,
         probes: Vec<ApplicationProbe>,
     ) -> Result<Self, DataplaneError> {
         let bind_error = |error: std::io::Error| DataplaneError::Flag {
             flag: FLAG,
             reason: format!("failed to listen on {address}: {error}"),
         };
-        let listener = match listener {
-            Some(listener) => listener,
-            None => TcpListener::bind(address).await.map_err(bind_error)?,
-        };
+        let listener = listener.map_err(bind_error)?;
         let address = listener.local_addr().map_err(bind_error)?;
         let router = Router::new()
             .route("/ready", get(ready))
             .route("/healthy", get(healthy))
-            .with_state(ReadinessState {
-                admin,
-                mesh: mesh.into(),
-                dns_table,
-                ready_since: Arc::default(),
-                permits: Arc::new(Semaphore::new(MAX_CONCURRENT_CHECKS)),
-            })
+            .with_state(check)
             .fallback(move |request: Request| probe_application(address, probes, request));
         let stop = CancellationToken::new();
         let options = ServeOptions {
@@ -108,9 +113,9 @@ impl ReadinessPort {
     }
 }
 
-/// State shared by the handlers.
-#[derive(Clone)]
-struct ReadinessState {
+/// Decides whether the proxy is ready. Clones share the same state.
+#[derive(Clone, Debug)]
+pub(crate) struct ReadinessCheck {
     admin: EnvoyAdmin,
     mesh: Arc<str>,
     /// The DNS table, if the DNS proxy is enabled.
@@ -120,19 +125,33 @@ struct ReadinessState {
     permits: Arc<Semaphore>,
 }
 
-async fn ready(State(state): State<ReadinessState>, uri: Uri) -> (StatusCode, &'static str) {
-    let started = Instant::now();
-    while !state.is_ready().await {
-        if uri.query() != Some("wait") || started.elapsed() > MAX_WAIT {
-            return check_response(false);
-        }
-        // Envoy has no readiness notification, so poll.
-        tokio::time::sleep(WAIT_INTERVAL).await;
-    }
-    check_response(true)
+async fn ready(State(state): State<ReadinessCheck>, uri: Uri) -> (StatusCode, &'static str) {
+    check_response(match uri.query() {
+        Some("wait") => tokio::time::timeout(MAX_WAIT, state.wait()).await.is_ok(),
+        _ => state.is_ready().await,
+    })
 }
 
-impl ReadinessState {
+impl ReadinessCheck {
+    /// `mesh` is empty for a zone ingress or egress.
+    pub(crate) fn new(admin: EnvoyAdmin, mesh: &str, dns_table: Option<SharedDnsTable>) -> Self {
+        Self {
+            admin,
+            mesh: mesh.into(),
+            dns_table,
+            ready_since: Arc::default(),
+            permits: Arc::new(Semaphore::new(MAX_CONCURRENT_CHECKS)),
+        }
+    }
+
+    /// Waits until the proxy is ready.
+    pub(crate) async fn wait(&self) {
+        while !self.is_ready().await {
+            // Envoy has no readiness notification, so poll.
+            tokio::time::sleep(WAIT_INTERVAL).await;
+        }
+    }
+
     async fn is_ready(&self) -> bool {
         // The semaphore is never closed.
         let _permit = self.permits.acquire().await;
@@ -171,7 +190,7 @@ async fn probe_application(
     }
 }
 
-async fn healthy(State(state): State<ReadinessState>) -> (StatusCode, &'static str) {
+async fn healthy(State(state): State<ReadinessCheck>) -> (StatusCode, &'static str) {
     let _permit = state.permits.acquire().await;
     check_response(state.admin.is_alive().await)
 }
@@ -239,16 +258,9 @@ mod tests {
         tokio::spawn(async move { axum::serve(application, router).await });
         let probes = vec![format!("{app_port}/health").parse().unwrap()];
         let (table_tx, dns_table) = watch::channel(None);
-        let port = ReadinessPort::open(
-            any,
-            None,
-            EnvoyAdmin::new(&socket),
-            "m",
-            Some(dns_table),
-            probes,
-        )
-        .await
-        .unwrap();
+        let check = ReadinessCheck::new(EnvoyAdmin::new(&socket), "m", Some(dns_table));
+        let listener = ReadinessPort::bind(any, false);
+        let port = ReadinessPort::open(any, listener, check.clone(), probes).unwrap();
         let health = format!("/{app_port}/health");
         assert_eq!(
             status(port.address, &health).await,
@@ -287,15 +299,9 @@ mod tests {
         std::fs::remove_file(&socket).unwrap();
         assert_eq!(status(port.address, "/healthy").await, 503);
         let address = port.address;
-        let second = ReadinessPort::open(
-            address,
-            None,
-            EnvoyAdmin::new(&socket),
-            "m",
-            None,
-            Vec::new(),
-        )
-        .await;
+        drop(ReadinessPort::bind(address, true).expect("a successor shares the port"));
+        let listener = ReadinessPort::bind(address, false);
+        let second = ReadinessPort::open(address, listener, check, Vec::new());
         assert!(second.unwrap_err().to_string().contains(FLAG));
         drop(port);
         while TcpStream::connect(address).await.is_ok() {

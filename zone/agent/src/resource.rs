@@ -120,6 +120,15 @@ impl StartingProxy {
         format!("{}-{scope}", self.name)
     }
 
+    /// Returns `false` if the proxy is known not to be a builtin gateway.
+    pub(crate) fn may_be_builtin_gateway(&self) -> bool {
+        self.proxy_type == ProxyType::Dataplane
+            && self.outbound_port.is_none()
+            && self
+                .role
+                .is_none_or(|role| role == DataplaneRole::BuiltinGateway)
+    }
+
     /// Parses a template containing one Dataplane, ZoneIngress or ZoneEgress, in Universal or
     /// Kubernetes format.
     ///

@@ -1,63 +1,153 @@
-//! Starts the agent: fetches the bootstrap, opens the local services and supervises Envoy.
+//! Starts a worker: fetches the bootstrap, opens the local services and supervises Envoy.
 
+mod ready;
+mod start;
+
+use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
+use std::process::Stdio;
 
 use http::Uri;
 use jiff::Timestamp;
+use tokio::net::TcpListener;
 use torii_dns::DnsServer;
-use torii_runtime::StopSignals;
-
-use crate::host_check;
-use crate::{
-    AccessLogs, AgentFlags, BootstrapClient, DataplaneError, EnvoyAdmin, EnvoyOptions,
-    LocalServices, LocalServicesConfig, ProxyRequest, ProxyType, ReadinessPort, ShutdownPlan,
-    SocketDir, SocketPaths, StartingProxy, TrafficCounter, WorkDir, XdsProxy, ZoneCredentials,
-    fetch_bootstrap, find_envoy, patch_bootstrap, read_input_async, read_version, supervise,
-    wait_for_port,
-};
 use torii_runtime::process::Launcher;
 
+use crate::bootstrap::ResourceLimits;
+use crate::host_check;
+use crate::memory_limit::max_heap_size;
+use crate::worker::{Command, Control, Event, next_command};
+use crate::xds_cache::Source;
+use crate::{
+    AccessLogs, AgentFlags, BootstrapClient, DataplaneError, EnvoyAdmin, EnvoyOptions,
+    LocalServices, LocalServicesConfig, ProxyRequest, ProxyType, ReadinessCheck, ReadinessPort,
+    ShutdownPlan, SocketDir, SocketPaths, StartingProxy, StateDir, TrafficCounter, WorkDir,
+    XdsCache, XdsProxy, ZoneCredentials, find_envoy, read_input_async, read_version, supervise,
+    wait_for_port,
+};
+use ready::{report_status, wait_for_listeners};
+use start::Start;
+
 impl AgentFlags {
-    /// Runs Envoy until it exits or a stop signal arrives, and returns its exit code.
+    /// Runs one Envoy until it exits or `control` stops it, and returns its exit code.
     ///
     /// # Errors
     /// Fails if a flag is invalid, the zone provides no bootstrap, or Envoy cannot be started.
-    pub async fn run(self) -> Result<u8, DataplaneError> {
-        // Envoy needs a file descriptor per connection and does not raise the limit itself.
-        torii_runtime::fd_limit::raise_limit();
-        torii_runtime::core_dumps::disable();
-        let mut signals = StopSignals::listen().map_err(DataplaneError::Run)?;
-        let prepared = tokio::select! {
-            prepared = self.prepare() => prepared?,
-            name = signals.next() => {
-                tracing::info!(signal = name, "stopped before starting Envoy");
+    pub(crate) async fn run_worker(self, mut control: Control) -> Result<u8, DataplaneError> {
+        let stopped = async {
+            let stops = [Command::Drain, Command::HandOver, Command::Kill];
+            while !stops.contains(&next_command(&mut control.commands).await) {}
+        };
+        let mut prepared = tokio::select! {
+            prepared = Box::pin(self.prepare(control.generation)) => prepared?,
+            () = stopped => {
+                tracing::info!("stopped before starting Envoy");
                 return Ok(0);
             }
         };
         let mut command = Launcher::from_current_exe().command(&prepared.envoy);
         command.args(self.envoy_options().arguments(&prepared.bootstrap));
-        let code = supervise(command, &prepared.shutdown, &mut signals).await?;
+        if control.generation > 0 {
+            command.stdin(Stdio::null());
+        }
+        let port = Cell::new(prepared.readiness_port.take());
+        let serving = async {
+            let is_successor = control.generation > 0;
+            match self.wait_until_ready(&prepared, is_successor, &port).await {
+                Ok(()) => report_status(prepared.shutdown.xds_proxy.cache(), &control.events).await,
+                Err(reason) => control.events.send(Event::Failed(reason)).await,
+            }
+            std::future::pending().await
+        };
+        // A load balancer must not see the failing health check of the old Envoy.
+        let close_port = || drop(port.take());
+        let supervised = supervise(
+            command,
+            &prepared.shutdown,
+            &mut control.commands,
+            serving,
+            close_port,
+        );
+        let (code, has_handed_over) = Box::pin(supervised).await?;
         if let Some(logs) = prepared.access_logs {
             logs.finish().await;
         }
         if let Some(traffic) = prepared.traffic {
             traffic.finish().await;
         }
+        if has_handed_over {
+            prepared.sockets.remove();
+        }
         drop(prepared.work_dir);
         Ok(code)
     }
 
-    /// Fetches and writes the Envoy bootstrap and starts the local services.
-    async fn prepare(&self) -> Result<PreparedProxy, DataplaneError> {
+    /// Waits until the proxy is ready. A successor must also have all of its listeners, and then
+    /// shares the readiness port.
+    async fn wait_until_ready(
+        &self,
+        prepared: &PreparedProxy,
+        is_successor: bool,
+        port: &Cell<Option<ReadinessPort>>,
+    ) -> Result<(), String> {
+        prepared.readiness.wait().await;
+        if is_successor {
+            wait_for_listeners(
+                prepared.shutdown.xds_proxy.cache(),
+                &prepared.shutdown.admin,
+            )
+            .await?;
+            let opened = self.open_readiness_port(None, true, &prepared.readiness);
+            port.set(opened.map_err(|error| error.to_string())?);
+        }
+        if let Some(traffic) = prepared
+            .traffic
+            .as_ref()
+            .filter(|_| is_successor || self.replace)
+        {
+            traffic.report_at_once();
+        }
+        Ok(())
+    }
+
+    /// Starts the readiness server, if the flag is set, on `listener` if that is already bound.
+    fn open_readiness_port(
+        &self,
+        listener: Option<TcpListener>,
+        is_shared: bool,
+        check: &ReadinessCheck,
+    ) -> Result<Option<ReadinessPort>, DataplaneError> {
+        let Some(address) = self.readiness_address else {
+            return Ok(None);
+        };
+        let listener = listener.map_or_else(|| ReadinessPort::bind(address, is_shared), Ok);
+        let probes = self.application_probes.clone();
+        let port = ReadinessPort::open(address, listener, check.clone(), probes)?;
+        tracing::info!(address = %port.address, "readiness endpoint listening");
+        Ok(Some(port))
+    }
+
+    /// Gets and writes the Envoy bootstrap and starts the local services.
+    async fn prepare(&self, generation: u32) -> Result<PreparedProxy, DataplaneError> {
+        let is_successor = generation > 0;
+        if is_successor {
+            self.check_inputs_can_be_reread()?;
+        }
         // Bind now, so that a startup probe waits in the backlog instead of being refused. If a
         // previous instance still has the port, it is bound again later.
-        let readiness_listener = match self.readiness_address {
-            Some(address) => tokio::net::TcpListener::bind(address).await.ok(),
-            None => None,
-        };
+        let readiness_listener = self
+            .readiness_address
+            .filter(|_| !is_successor)
+            .and_then(|address| ReadinessPort::bind(address, false).ok());
         let proxy = self.load_proxy().await?;
+        if is_successor && !proxy.may_be_builtin_gateway() {
+            return Err(DataplaneError::Flag {
+                flag: "--dataplane-file",
+                reason: "only a builtin gateway can share its ports with a second Envoy; restart this proxy instead".to_owned(),
+            });
+        }
         let token_file = self.dataplane_token_file.as_deref();
         let mut credentials = ZoneCredentials::read(&self.ca_cert_file, token_file).await?;
         let zone = self.zone_url()?;
@@ -67,8 +157,8 @@ impl AgentFlags {
             let shutdown_time = self.min_drain_time.0 + self.drain_time.0 + self.stop_timeout.0;
             wait_for_port(address, (!self.replace).then_some(shutdown_time)).await?;
         }
-        let work_dir = WorkDir::create(self.work_dir.as_deref(), &proxy)?;
-        let sockets = work_dir.create_socket_dir(&proxy)?;
+        let work_dir = WorkDir::create(self.work_dir.as_deref(), &proxy, generation)?;
+        let sockets = work_dir.create_socket_dir(&proxy, generation)?;
         let access_logs = start_access_logs(sockets.dir(), &proxy);
         let dns_server = self.bind_dns_server(&proxy).await?;
         let mut request = ProxyRequest {
@@ -79,11 +169,14 @@ impl AgentFlags {
             workdir: absolute_path(sockets.dir()),
             system_ca_path: system_ca_path(),
             ipv6_enabled: torii_transparent_proxy::has_ipv6(),
+            resources: ResourceLimits {
+                max_heap_size_bytes: max_heap_size(self.memory_limit),
+            },
             ..ProxyRequest::new(&proxy.mesh, &proxy.name, &envoy_version)
         }
         .with_process_identity()
         .with_telemetry_variables();
-        if self.replace {
+        if self.replace || is_successor {
             // If two proxies both use `--replace`, the one that started later wins.
             let now = Timestamp::now().as_millisecond().to_string();
             let metadata = &mut request.dynamic_metadata;
@@ -126,32 +219,37 @@ impl AgentFlags {
             envoy = envoy_version.version,
             "fetching the Envoy bootstrap"
         );
-        let client = BootstrapClient {
-            zone: &zone,
-            retry_timeout: self.retry_timeout.0,
-        };
-        let bootstrap = fetch_bootstrap(&client, request.clone(), &mut credentials, |reason| {
-            tracing::warn!(reason, "failed to fetch the Envoy bootstrap; retrying");
-        })
-        .await?;
         let (admin, xds_socket) = (sockets.admin_socket(), sockets.xds_socket());
-        let socket_paths = SocketPaths {
-            admin: &admin,
-            xds: &xds_socket,
+        let start = Start {
+            client: BootstrapClient {
+                zone: &zone,
+                retry_timeout: self.retry_timeout.0,
+            },
+            request: &request,
+            state_dir: &StateDir::new(self.state_dir.as_deref(), &proxy),
+            sockets: SocketPaths {
+                admin: &admin,
+                xds: &xds_socket,
+            },
         };
-        let bootstrap = patch_bootstrap(&bootstrap, socket_paths).map_err(|reason| {
-            DataplaneError::Rejected {
-                address: zone.to_string(),
-                status: 200,
-                reason: format!("invalid bootstrap: {reason}"),
-            }
-        })?;
-        let xds_proxy = XdsProxy::open(&xds_socket, &zone, credentials, EnvoyAdmin::new(&admin));
-        let mut xds_proxy = xds_proxy.map_err(|error| DataplaneError::WorkDir {
+        let (config, source) = start.config(&mut credentials).await?;
+        let bootstrap = sockets.write("bootstrap.yaml", config.bootstrap.as_bytes())?;
+        let cache = XdsCache::new(start.state_dir.clone(), config);
+        let xds_proxy = XdsProxy::open(
+            &xds_socket,
+            &zone,
+            credentials,
+            EnvoyAdmin::new(&admin),
+            cache,
+        );
+        let xds_proxy = xds_proxy.map_err(|error| DataplaneError::WorkDir {
             path: xds_socket,
             source: io::Error::other(error),
         })?;
-        xds_proxy.offer_admin_api(&request, EnvoyAdmin::new(&admin));
+        if source == Source::Disk {
+            xds_proxy.start_from_disk();
+        }
+        xds_proxy.start_calls(&request, EnvoyAdmin::new(&admin), self.renew_token);
         if let Some(traffic) = &mut traffic {
             traffic.report_to(xds_proxy.channel(), request.node(), EnvoyAdmin::new(&admin));
         }
@@ -166,29 +264,15 @@ impl AgentFlags {
             })
         });
         tracing::info!(socket = %admin.display(), "configured the Envoy admin API socket");
-        let readiness = match self.readiness_address {
-            Some(address) => {
-                let probes = self.application_probes.clone();
-                let dns_table = local_services.as_ref().and_then(LocalServices::dns_table);
-                let admin = EnvoyAdmin::new(&admin);
-                let port = ReadinessPort::open(
-                    address,
-                    readiness_listener,
-                    admin,
-                    &proxy.mesh,
-                    dns_table,
-                    probes,
-                )
-                .await?;
-                Some(port)
-            }
-            None => None,
+        let dns_table = local_services.as_ref().and_then(LocalServices::dns_table);
+        let readiness = ReadinessCheck::new(EnvoyAdmin::new(&admin), &proxy.mesh, dns_table);
+        let readiness_port = if is_successor {
+            None
+        } else {
+            self.open_readiness_port(readiness_listener, false, &readiness)?
         };
-        if let Some(port) = &readiness {
-            tracing::info!(address = %port.address, "readiness endpoint listening");
-        }
         Ok(PreparedProxy {
-            bootstrap: sockets.write("bootstrap.yaml", bootstrap.as_bytes())?,
+            bootstrap,
             envoy,
             access_logs,
             traffic,
@@ -200,10 +284,29 @@ impl AgentFlags {
                 min_drain_time: self.min_drain_time.0,
                 stop_timeout: self.stop_timeout.0,
             },
-            _readiness: readiness,
-            _sockets: sockets,
+            readiness,
+            readiness_port,
+            sockets,
             work_dir,
         })
+    }
+
+    /// Fails if the first process has read an input from a pipe.
+    fn check_inputs_can_be_reread(&self) -> Result<(), DataplaneError> {
+        for (flag, path) in [
+            ("--ca-cert-file", Some(&self.ca_cert_file)),
+            ("--dataplane-token-file", self.dataplane_token_file.as_ref()),
+            ("--dataplane-file", self.dataplane_file.as_ref()),
+        ] {
+            if let Some(path) = path.filter(|path| !path.is_file()) {
+                let reason = format!(
+                    "{} is not a regular file, so it cannot be read again",
+                    path.display()
+                );
+                return Err(DataplaneError::Flag { flag, reason });
+            }
+        }
+        Ok(())
     }
 
     /// Binds the DNS proxy's sockets if it is enabled.
@@ -313,9 +416,10 @@ struct PreparedProxy {
     access_logs: Option<AccessLogs>,
     traffic: Option<TrafficCounter>,
     shutdown: ShutdownPlan,
-    _readiness: Option<ReadinessPort>,
+    readiness: ReadinessCheck,
+    readiness_port: Option<ReadinessPort>,
     // Held until Envoy exits because dropping these removes the temporary directories.
-    _sockets: SocketDir,
+    sockets: SocketDir,
     work_dir: WorkDir,
 }
 

@@ -1,19 +1,22 @@
-//! Runs Envoy, drains it on a signal and exits with its exit code.
+//! Runs Envoy, drains it on a command and exits with its exit code.
 
+use std::convert::Infallible;
 use std::future::Future;
 use std::os::unix::process::ExitStatusExt as _;
 use std::process::{Command, ExitStatus};
 use std::time::{Duration, Instant};
 
-use torii_runtime::StopSignals;
+use tokio::sync::mpsc;
 
 use torii_runtime::process::Child;
 
 use super::admin::EnvoyAdmin;
 use super::drain::{Drain, DrainStep};
+use super::worker::{self, next_command};
 use super::{DataplaneError, LocalServices, XdsProxy};
 
 const DRAIN_POLL_INTERVAL: Duration = Duration::from_millis(100);
+const SAVE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The components and timeouts involved in a graceful shutdown.
 #[derive(Debug)]
@@ -32,56 +35,99 @@ pub(crate) struct ShutdownPlan {
     pub(crate) stop_timeout: Duration,
 }
 
-/// Runs Envoy until it exits and returns its exit code.
+/// Runs Envoy until it exits. Returns its exit code, and whether it handed over to another one.
 ///
-/// On the first signal, the proxy deregisters from its zone and drains. A second signal kills
-/// Envoy.
+/// `serving` runs until a handover or a drain begins. `on_hand_over` is called before the listeners
+/// close.
 ///
 /// # Errors
 /// Fails if Envoy cannot be started.
 pub(crate) async fn supervise(
     command: Command,
     shutdown: &ShutdownPlan,
-    signals: &mut StopSignals,
-) -> Result<u8, DataplaneError> {
+    commands: &mut mpsc::Receiver<worker::Command>,
+    serving: impl Future<Output = Infallible>,
+    on_hand_over: impl FnOnce(),
+) -> Result<(u8, bool), DataplaneError> {
     let mut envoy = Child::spawn(command).await.map_err(DataplaneError::Run)?;
     tracing::info!(pid = envoy.id(), "started Envoy");
-    tokio::select! {
+    let stop_command = tokio::select! {
         status = envoy.wait() => {
             let status = status.map_err(DataplaneError::Run)?;
             tracing::warn!(%status, "Envoy exited");
-            return Ok(exit_code(status));
+            return Ok((exit_code(status), false));
         }
-        name = signals.next() => {
-            tracing::info!(signal = name, "draining Envoy; a second signal stops it immediately");
-        }
+        command = shutdown.next_stop(commands) => command,
+        never = serving => match never {},
+    };
+    let hands_over = stop_command == worker::Command::HandOver;
+    if hands_over {
+        on_hand_over();
     }
-    tokio::select! {
-        status = envoy.wait() => return status.map(exit_code).map_err(DataplaneError::Run),
-        () = shutdown.drain() => {}
-        name = signals.next() => {
-            tracing::warn!(signal = name, "killing Envoy");
+    let mut killed = std::pin::pin!(async {
+        if stop_command != worker::Command::Kill {
+            while shutdown.next_stop(commands).await != worker::Command::Kill {}
+        }
+    });
+    let status = tokio::select! {
+        biased;
+        () = &mut killed => {
             envoy.kill();
-            return envoy.wait().await.map(exit_code).map_err(DataplaneError::Run);
+            envoy.wait().await.map_err(DataplaneError::Run)
         }
-    }
-    let status = stop(&mut envoy, shutdown.stop_timeout, signals.next()).await?;
-    Ok(exit_code(status))
+        status = envoy.wait() => status.map_err(DataplaneError::Run),
+        () = shutdown.drain(hands_over) => stop(&mut envoy, shutdown.stop_timeout, killed).await,
+    };
+    Ok((exit_code(status?), hands_over))
 }
 
 impl ShutdownPlan {
-    /// Returns when no requests are in flight or the drain times out.
-    async fn drain(&self) {
-        self.xds_proxy.shut_down();
-        if let Some(local_services) = &self.local_services {
-            local_services.withdraw();
+    /// Carries out commands until one ends the worker, and returns that one.
+    async fn next_stop(&self, commands: &mut mpsc::Receiver<worker::Command>) -> worker::Command {
+        loop {
+            match next_command(commands).await {
+                worker::Command::Pause => {
+                    self.xds_proxy.set_paused(true);
+                    self.save().await;
+                }
+                worker::Command::Resume => self.xds_proxy.set_paused(false),
+                worker::Command::ReopenLogs => match self.admin.reopen_logs().await {
+                    Ok(()) => tracing::info!("reopened Envoy's logs"),
+                    Err(error) => tracing::warn!(%error, "failed to reopen Envoy's logs"),
+                },
+                stop => return stop,
+            }
+        }
+    }
+
+    /// Saves the configuration, unless the disk hangs.
+    async fn save(&self) {
+        let _ = tokio::time::timeout(SAVE_TIMEOUT, self.xds_proxy.save()).await;
+    }
+
+    /// Returns when no requests are in flight or the drain times out. With `hands_over`, another
+    /// Envoy accepts the new connections.
+    async fn drain(&self, hands_over: bool) {
+        if hands_over {
+            self.xds_proxy.hand_over();
+        } else {
+            self.xds_proxy.shut_down();
+            if let Some(local_services) = &self.local_services {
+                local_services.withdraw();
+            }
+            self.save().await;
         }
         if let Err(error) = self.admin.fail_health_check().await {
             tracing::warn!(%error, "failed to start draining Envoy; stopping it now");
             return;
         }
         let started = Instant::now();
-        let mut drain = Drain::new(self.drain_time, self.min_drain_time);
+        let mut drain = if hands_over {
+            self.close_listeners().await;
+            Drain::with_closed_listeners(self.drain_time)
+        } else {
+            Drain::new(self.drain_time, self.min_drain_time)
+        };
         loop {
             let step = match self.admin.downstream_load().await {
                 Ok(load) => drain.step(started.elapsed(), load),
@@ -92,11 +138,7 @@ impl ShutdownPlan {
             };
             match step {
                 DrainStep::Wait => {}
-                DrainStep::CloseListeners => {
-                    if let Err(error) = self.admin.close_listeners().await {
-                        tracing::warn!(%error, "failed to close Envoy's listeners");
-                    }
-                }
+                DrainStep::CloseListeners => self.close_listeners().await,
                 DrainStep::Stop { interrupted: 0 } => return,
                 DrainStep::Stop {
                     interrupted: remaining,
@@ -112,18 +154,24 @@ impl ShutdownPlan {
             tokio::time::sleep(DRAIN_POLL_INTERVAL).await;
         }
     }
+
+    async fn close_listeners(&self) {
+        if let Err(error) = self.admin.close_listeners().await {
+            tracing::warn!(%error, "failed to close Envoy's listeners");
+        }
+    }
 }
 
 async fn stop(
     envoy: &mut Child,
     timeout: Duration,
-    next_signal: impl Future<Output = &'static str>,
+    killed: impl Future<Output = ()>,
 ) -> Result<ExitStatus, DataplaneError> {
     envoy.terminate();
     tokio::select! {
         status = envoy.wait() => return status.map_err(DataplaneError::Run),
         () = tokio::time::sleep(timeout) => tracing::warn!("timed out waiting for Envoy to stop; killing it"),
-        name = next_signal => tracing::warn!(signal = name, "killing Envoy"),
+        () = killed => {}
     }
     envoy.kill();
     envoy.wait().await.map_err(DataplaneError::Run)
@@ -131,7 +179,7 @@ async fn stop(
 
 /// Returns the exit code as a shell reports it: 128 plus the signal number if a signal terminated
 /// the process.
-fn exit_code(status: ExitStatus) -> u8 {
+pub(crate) fn exit_code(status: ExitStatus) -> u8 {
     let code = status
         .code()
         .or_else(|| status.signal().map(|signal| 128 + signal));
@@ -150,7 +198,7 @@ mod tests {
 
     #[tokio::test]
     async fn returns_child_exit_code() {
-        let mut signals = StopSignals::listen().unwrap();
+        let (_sender, mut commands) = mpsc::channel(1);
         let dir = tempfile::tempdir().unwrap();
         let zone = "https://127.0.0.1:1".parse().unwrap();
         let (admin, socket) = (dir.path().join("admin.sock"), dir.path().join("zone.sock"));
@@ -161,6 +209,7 @@ mod tests {
                 &zone,
                 crate::ZoneCredentials::with_ca(""),
                 admin.clone(),
+                crate::XdsCache::default(),
             )
             .unwrap(),
             local_services: None,
@@ -170,8 +219,15 @@ mod tests {
             stop_timeout: Duration::from_secs(10),
         };
         for (script, code) in [("exit 5", 5), ("kill -9 $$", 137)] {
-            let result = supervise(sh(script), &shutdown, &mut signals).await;
-            assert_eq!(result.unwrap(), code, "{script}");
+            let result = supervise(
+                sh(script),
+                &shutdown,
+                &mut commands,
+                std::future::pending(),
+                || (),
+            )
+            .await;
+            assert_eq!(result.unwrap().0, code, "{script}");
         }
     }
 
@@ -180,8 +236,7 @@ mod tests {
         let mut child = Child::spawn(sh("trap '' TERM; exec sleep 600"))
             .await
             .unwrap();
-        let next_signal = std::future::ready("SIGINT");
-        let status = stop(&mut child, Duration::from_secs(600), next_signal)
+        let status = stop(&mut child, Duration::from_secs(600), async {})
             .await
             .unwrap();
         assert!(matches!(exit_code(status), 137 | 143), "{status}");

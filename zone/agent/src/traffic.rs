@@ -47,6 +47,8 @@ pub(crate) struct TrafficCounter {
     /// A write end that prevents EOF until Envoy has exited.
     keep_open: pipe::Sender,
     pending: Arc<PendingTraffic>,
+    /// Canceled to report without waiting for a request.
+    started: CancellationToken,
     /// Canceled when the pipe has been read to its end.
     ended: CancellationToken,
     tasks: JoinSet<()>,
@@ -65,6 +67,7 @@ impl TrafficCounter {
             keep_open: pipe::OpenOptions::new().open_sender(&path)?,
             path,
             pending: Arc::default(),
+            started: CancellationToken::new(),
             ended: CancellationToken::new(),
             tasks: JoinSet::new(),
         };
@@ -85,12 +88,14 @@ impl TrafficCounter {
     /// Starts to report as the proxy `node`. Reports continue while the proxy drains.
     pub(crate) fn report_to(&mut self, zone: ZoneChannel, node: Node, admin: EnvoyAdmin) {
         let (pending, ended) = (Arc::clone(&self.pending), self.ended.clone());
+        let started = self.started.clone();
         self.tasks.spawn(async move {
             // Only gateways write to the pipe, so other proxies never open a stream.
             tokio::select! {
                 biased;
                 () = pending.wait_for_request() => {}
                 () = ended.cancelled() => return,
+                () = started.cancelled() => {}
             }
             // The xDS streams fail for the same reasons, and report them.
             while let Err(status) = report(zone.clone(), &node, &admin, &pending, &ended).await {
@@ -101,6 +106,12 @@ impl TrafficCounter {
                 let _ = tokio::time::timeout(RECONNECT_DELAY, ended.cancelled()).await;
             }
         });
+    }
+
+    /// Reports even before the first request. The zone takes the last reports of a process that this
+    /// one replaces for its own, and expects more.
+    pub(crate) fn report_at_once(&self) {
+        self.started.cancel();
     }
 
     /// Sends the last report, with a timeout. Call it after Envoy exits.

@@ -38,9 +38,11 @@ pub(crate) enum WorkDir {
 }
 
 impl WorkDir {
+    /// `generation` is 0 for the process that the operator started, and counts the reloads.
     pub(crate) fn create(
         explicit: Option<&Path>,
         proxy: &StartingProxy,
+        generation: u32,
     ) -> Result<Self, DataplaneError> {
         let work_dir_error = |path: &Path, source: io::Error| DataplaneError::WorkDir {
             path: path.to_owned(),
@@ -49,7 +51,8 @@ impl WorkDir {
         match explicit {
             Some(path) => {
                 fs::create_dir_all(path).map_err(|error| work_dir_error(path, error))?;
-                let lock = lock_dir(path, proxy).map_err(|error| work_dir_error(path, error))?;
+                let lock = lock_dir(path, proxy, generation > 0)
+                    .map_err(|error| work_dir_error(path, error))?;
                 Ok(Self::Explicit {
                     path: path.to_owned(),
                     _lock: lock,
@@ -75,8 +78,16 @@ impl WorkDir {
     pub(crate) fn create_socket_dir(
         &self,
         proxy: &StartingProxy,
+        generation: u32,
     ) -> Result<SocketDir, DataplaneError> {
-        let path = SocketDir::path(self.path(), &proxy.file_stem());
+        let stem = proxy.file_stem();
+        // A saved configuration can move only to a path of the same length.
+        let path = match (self, generation) {
+            (Self::Temporary(_), _) | (_, 0) => SocketDir::path(self.path(), &stem),
+            _ => self
+                .path()
+                .join(format!("s{:06}-{stem}", generation % 1_000_000)),
+        };
         let path = std::path::absolute(&path).unwrap_or(path);
         let created = if path.as_os_str().len() + 1 + DNS_SOCKET_STEM.len() > MAX_SOCKET_PATH_LEN {
             TempRunDir::create(&std::env::temp_dir(), "sockets").map(|run| SocketDir {
@@ -113,6 +124,11 @@ impl SocketDir {
         &self.path
     }
 
+    /// Deletes the directory of a process that has been replaced. A failure leaves only sockets.
+    pub(crate) fn remove(self) {
+        let _ = fs::remove_dir_all(&self.path);
+    }
+
     /// Creates an owner-only file in the directory.
     ///
     /// # Errors
@@ -145,8 +161,8 @@ impl SocketDir {
 }
 
 /// Locks the directory for this proxy. A second instance would replace the sockets of the first and
-/// cut its Envoy off from the zone.
-fn lock_dir(dir: &Path, proxy: &StartingProxy) -> io::Result<Option<File>> {
+/// cut its Envoy off from the zone. The successors of a reload share the lock.
+fn lock_dir(dir: &Path, proxy: &StartingProxy, is_successor: bool) -> io::Result<Option<File>> {
     let path = dir.join(format!("{}.lock", proxy.file_stem()));
     if path.as_os_str().len() > MAX_SOCKET_PATH_LEN {
         // The sockets do not fit here either, so each instance gets its own temporary directory.
@@ -157,7 +173,12 @@ fn lock_dir(dir: &Path, proxy: &StartingProxy) -> io::Result<Option<File>> {
         .create(true)
         .truncate(false)
         .open(path)?;
-    match file.try_lock() {
+    let exclusive = if is_successor {
+        Ok(())
+    } else {
+        file.try_lock()
+    };
+    match exclusive.and_then(|()| file.try_lock_shared()) {
         Err(TryLockError::WouldBlock) => Err(io::Error::other(format!(
             "proxy {} is already running in this directory; stop it, or use another --work-dir",
             proxy.name
@@ -237,10 +258,10 @@ mod tests {
             ..StartingProxy::default()
         };
         for name in ["gw-1", &"x".repeat(200)] {
-            let explicit = WorkDir::create(Some(dir.path()), &proxy(name)).unwrap();
+            let explicit = WorkDir::create(Some(dir.path()), &proxy(name), 0).unwrap();
             // A killed process leaves its sockets behind.
             for _ in 0..2 {
-                let sockets = explicit.create_socket_dir(&proxy(name)).unwrap();
+                let sockets = explicit.create_socket_dir(&proxy(name), 0).unwrap();
                 let mode = fs::metadata(&sockets.path).unwrap().permissions().mode();
                 assert_eq!(mode & 0o777, 0o700);
                 std::os::unix::net::UnixListener::bind(sockets.dns_socket()).unwrap();
@@ -259,7 +280,7 @@ mod tests {
                 name: name.to_owned(),
                 ..StartingProxy::default()
             };
-            WorkDir::create(Some(dir.path()), &proxy)
+            WorkDir::create(Some(dir.path()), &proxy, 0)
         };
         let first = create("gw-1").unwrap();
         let error = create("gw-1").unwrap_err().to_string();
@@ -271,7 +292,7 @@ mod tests {
                 name: "east".to_owned(),
                 ..StartingProxy::default()
             };
-            WorkDir::create(Some(dir.path()), &proxy)
+            WorkDir::create(Some(dir.path()), &proxy, 0)
         });
         assert!(zone_proxies.iter().all(Result::is_ok), "{zone_proxies:?}");
         drop(first);

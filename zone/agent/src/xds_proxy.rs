@@ -1,26 +1,28 @@
 //! The xDS proxy: forwards Envoy's gRPC streams from a Unix socket to the zone over TLS, adding the
 //! proxy's token.
 //!
-//! The CA file and the token file are reread for each stream. When a token expires, the zone closes
-//! its streams and Envoy reconnects with the renewed token, without affecting traffic. Envoy never
-//! sees the token, and has no connection of its own to the zone.
+//! The CA file and the token file are reread for each stream. After a renewal, Envoy reconnects
+//! with the new token, without affecting traffic. Envoy never sees the token, and has no connection
+//! of its own to the zone.
 
 mod admin_stream;
 mod body;
 mod channel;
 mod load_reports;
+mod messages;
+mod saved_config;
+mod token_renewal;
 
 use std::convert::Infallible;
 use std::io;
 use std::path::Path;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use bytes::Bytes;
 use http::header::{AUTHORIZATION, CONTENT_TYPE, HeaderValue};
 use http::{HeaderMap, Request, Response, Uri, Version};
 use http_body_util::Either;
-use http_body_util::Empty;
 use hyper::body::Incoming;
 use hyper::server::conn::http2;
 use hyper::service::service_fn;
@@ -29,16 +31,22 @@ use hyper_util::client::legacy;
 use hyper_util::client::legacy::connect::HttpConnector;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use tokio::net::{UnixListener, UnixStream};
+use tokio::sync::Notify;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
+use tower::ServiceExt as _;
 
+use torii_api_types::tokens::REVOKED_HEADER;
+use torii_client::context::RedactedString;
 use torii_client::{ClientError, root_cause, tls_config};
 
-use super::{EndpointFailures, EnvoyAdmin, ProxyRequest, ZoneCredentials};
+use super::{EndpointFailures, EnvoyAdmin, ProxyRequest, XdsCache, ZoneCredentials};
+use crate::xds_cache::Source;
 
 use body::{RequestStream, ResponseStream};
 pub(crate) use channel::ZoneChannel;
 use load_reports::EnrichedLoadReports;
+use saved_config::{Observer, SavedAds};
 
 /// HTTP/2 ping interval in both directions. It matches the zone's own, so that the agent does not
 /// hide a hung Envoy. Kuma zones treat pings more frequent than every 15 s as abuse.
@@ -47,13 +55,14 @@ const PING_INTERVAL: Duration = Duration::from_secs(15);
 const PING_TIMEOUT: Duration = Duration::from_secs(15);
 /// gRPC status code for a retryable failure.
 const UNAVAILABLE: &str = "14";
+const PAUSED: &str = "another process is replacing this one";
 
 /// A running xDS proxy. Dropping it stops the proxy.
 #[derive(Debug)]
 pub(crate) struct XdsProxy {
     shutdown: CancellationToken,
     forwarder: Arc<StreamForwarder>,
-    tasks: JoinSet<()>,
+    tasks: Mutex<JoinSet<()>>,
 }
 
 /// Body of a stream to the zone, from Envoy or from the agent itself.
@@ -72,6 +81,17 @@ struct StreamForwarder {
     failures: Arc<tokio::sync::Mutex<EndpointFailures>>,
     /// The last logged error, to avoid repeating it. Empty while the zone serves the proxy.
     last_error: Arc<Mutex<String>>,
+    cache: Arc<XdsCache>,
+    /// Whether the next ADS stream gets the saved configuration.
+    use_saved: AtomicBool,
+    /// Whether new streams to the zone are refused.
+    is_paused: AtomicBool,
+    /// The token of the latest ADS stream.
+    token_in_use: Mutex<Option<RedactedString>>,
+    /// Canceled when the zone first accepts an ADS stream.
+    connected: CancellationToken,
+    /// Notified to close Envoy's connections.
+    disconnect: Notify,
 }
 
 impl XdsProxy {
@@ -85,6 +105,7 @@ impl XdsProxy {
         zone: &Uri,
         credentials: ZoneCredentials,
         admin: EnvoyAdmin,
+        cache: XdsCache,
     ) -> Result<Self, XdsProxyError> {
         let client = zone_client(credentials.ca())?;
         let shutdown = CancellationToken::new();
@@ -94,21 +115,66 @@ impl XdsProxy {
             shutdown: shutdown.clone(),
             failures: Arc::new(tokio::sync::Mutex::new(EndpointFailures::new(admin))),
             last_error: Arc::default(),
+            cache: Arc::new(cache),
+            use_saved: AtomicBool::new(false),
+            is_paused: AtomicBool::new(false),
+            token_in_use: Mutex::default(),
+            connected: CancellationToken::new(),
+            disconnect: Notify::new(),
         });
         let listener = UnixListener::bind(socket)?;
         let mut tasks = JoinSet::new();
         tasks.spawn(accept(listener, Arc::clone(&forwarder)));
+        let saver = Arc::clone(&forwarder);
+        tasks.spawn(async move {
+            let cipher = || saver.with_credentials(|credentials| credentials.cipher());
+            saver.cache.run(cipher).await;
+        });
         Ok(Self {
             shutdown,
             forwarder,
-            tasks,
+            tasks: Mutex::new(tasks),
         })
     }
 
-    /// Lets the zone read the statistics, clusters and config dump of `proxy` from `admin`.
-    pub(crate) fn offer_admin_api(&mut self, proxy: &ProxyRequest, admin: EnvoyAdmin) {
-        let (forwarder, node) = (Arc::clone(&self.forwarder), proxy.node());
-        self.tasks.spawn(admin_stream::run(forwarder, node, admin));
+    /// Starts the agent's own calls as `proxy`: it renews the token if `renews` is set, and lets the
+    /// zone read the statistics, clusters and config dump from `admin`.
+    pub(crate) fn start_calls(&self, proxy: &ProxyRequest, admin: EnvoyAdmin, renews: bool) {
+        let forwarder = || Arc::clone(&self.forwarder);
+        let mut tasks = lock(&self.tasks);
+        tasks.spawn(admin_stream::run(forwarder(), proxy.node(), admin));
+        tasks.spawn(token_renewal::run(forwarder(), proxy.node(), renews));
+    }
+
+    /// Returns what Envoy has accepted.
+    pub(crate) fn cache(&self) -> &XdsCache {
+        &self.forwarder.cache
+    }
+
+    /// Gives Envoy the saved configuration before it tries the zone.
+    pub(crate) fn start_from_disk(&self) {
+        self.forwarder.use_saved.store(true, Ordering::Relaxed);
+    }
+
+    /// Saves what Envoy has accepted now, instead of within a second.
+    pub(crate) async fn save(&self) {
+        let cipher = self
+            .forwarder
+            .with_credentials(|credentials| credentials.cipher());
+        self.forwarder.cache.save(cipher).await;
+    }
+
+    /// Refuses or allows new streams. The zone closes the open ones when a successor takes the
+    /// proxy's name, and would report a conflict if this process asked for it again.
+    pub(crate) fn set_paused(&self, is_paused: bool) {
+        self.forwarder.is_paused.store(is_paused, Ordering::Relaxed);
+    }
+
+    /// Leaves the proxy's name and files to another process. The streams are reset, because a
+    /// graceful close would deregister the proxy.
+    pub(crate) fn hand_over(&self) {
+        self.set_paused(true);
+        lock(&self.tasks).abort_all();
     }
 
     /// Returns a channel for the agent's own streams.
@@ -155,56 +221,107 @@ async fn serve(stream: UnixStream, forwarder: Arc<StreamForwarder>) {
         let forwarder = forwarder.clone();
         async move { Ok::<_, Infallible>(forwarder.forward(request).await) }
     });
-    let served = http2::Builder::new(TokioExecutor::new())
+    let connection = http2::Builder::new(TokioExecutor::new())
         .timer(TokioTimer::new())
         .keep_alive_interval(PING_INTERVAL)
         .keep_alive_timeout(PING_TIMEOUT)
-        .serve_connection(TokioIo::new(stream), forward)
-        .await;
-    if let Err(error) = served {
-        tracing::debug!(%error, "connection from Envoy closed");
+        .serve_connection(TokioIo::new(stream), forward);
+    tokio::select! {
+        () = forwarder.disconnect.notified() => {}
+        served = connection => if let Err(error) = served {
+            tracing::debug!(%error, "connection from Envoy closed");
+        },
     }
 }
 
-type ProxyResponse = Response<Either<ResponseStream, Empty<Bytes>>>;
+type ProxyResponse = Response<Either<ResponseStream, tonic::body::Body>>;
 
 impl StreamForwarder {
-    async fn forward(&self, request: Request<Incoming>) -> ProxyResponse {
+    async fn forward(self: &Arc<Self>, request: Request<Incoming>) -> ProxyResponse {
         if self.shutdown.is_cancelled() {
             return unavailable("the proxy is shutting down");
         }
-        let (client, request) = match self.to_upstream(request) {
-            Ok(upstream) => upstream,
-            Err(reason) => return self.fail(&reason),
-        };
-        match client.request(request).await {
+        let is_cached = request.uri().path() == saved_config::PATH;
+        if is_cached && self.use_saved.swap(false, Ordering::Relaxed) {
+            let Ok(response) = SavedAds::server(Arc::clone(&self.cache))
+                .oneshot(request)
+                .await;
+            return response.map(Either::Right);
+        }
+        if self.is_paused.load(Ordering::Relaxed) {
+            return unavailable(PAUSED);
+        }
+        let is_ads = request.uri().path().ends_with("AggregatedResources");
+        if is_ads {
+            self.cache.start_stream(Source::Zone);
+            *lock(&self.token_in_use) =
+                self.with_credentials(|credentials| credentials.token().cloned());
+        }
+        let observer = || is_cached.then(|| Observer::new(self));
+        let (response, is_accepted) = match self.send(request, observer()).await {
             Ok(response) => {
-                if !log_grpc_error(&self.last_error, response.headers())
-                    && !self.last_error().is_empty()
-                {
+                if response.headers().contains_key(REVOKED_HEADER) {
+                    self.cache.record_revocation();
+                }
+                let is_accepted = !log_grpc_error(&self.last_error, response.headers());
+                if is_accepted && !self.last_error().is_empty() {
                     self.last_error().clear();
                     tracing::info!("connected to the zone");
                 }
-                response
-                    .map(|body| Either::Left(ResponseStream::new(body, self.last_error.clone())))
+                let stream = |body| ResponseStream::new(body, self.last_error.clone(), observer());
+                (response.map(stream).map(Either::Left), is_accepted)
             }
-            Err(error) => self.fail(&root_cause(&error)),
+            Err(reason) => {
+                log_error(&self.last_error, &reason);
+                (unavailable(&reason), false)
+            }
+        };
+        if is_ads {
+            self.cache.set_connected(is_accepted);
+            if is_accepted {
+                self.connected.cancel();
+            } else if self.cache.can_serve() {
+                self.use_saved.store(true, Ordering::Relaxed);
+            }
         }
+        response
     }
 
-    /// Converts a stream from Envoy to a request to the zone.
-    fn to_upstream(
+    /// Sends a stream from Envoy to the zone.
+    async fn send(
         &self,
         request: Request<Incoming>,
-    ) -> Result<(ZoneClient, Request<UpstreamBody>), String> {
+        observer: Option<Observer>,
+    ) -> Result<Response<Incoming>, String> {
         let (head, body) = request.into_parts();
-        let body = RequestStream::new(body, self.shutdown.clone());
+        let body = RequestStream::new(body, self.shutdown.clone(), observer);
         let body = if head.uri.path() == load_reports::PATH {
             Either::Right(EnrichedLoadReports::new(body, self.failures.clone()))
         } else {
             Either::Left(body)
         };
-        self.readdress(Request::from_parts(head, Either::Left(body)))
+        let (client, request) = self.readdress(Request::from_parts(head, Either::Left(body)))?;
+        client
+            .request(request)
+            .await
+            .map_err(|error| root_cause(&error))
+    }
+
+    /// Closes Envoy's connections. It opens its streams again within a second.
+    fn reconnect(&self) {
+        self.disconnect.notify_waiters();
+    }
+
+    /// Calls `access` with the credentials, after reading their files again.
+    fn with_credentials<T>(&self, access: impl FnOnce(&mut ZoneCredentials) -> T) -> T {
+        let (credentials, client) = &mut *lock(&self.upstream);
+        // `reload` accepts only a CA that gives a client.
+        if credentials.reload()
+            && let Ok(trusting) = zone_client(credentials.ca())
+        {
+            *client = trusting;
+        }
+        access(credentials)
     }
 
     /// Readdresses the request to the zone and adds the current token. Also returns the client to
@@ -213,28 +330,23 @@ impl StreamForwarder {
         &self,
         request: Request<UpstreamBody>,
     ) -> Result<(ZoneClient, Request<UpstreamBody>), String> {
+        if self.is_paused.load(Ordering::Relaxed) {
+            return Err(PAUSED.to_owned());
+        }
         let (mut head, body) = request.into_parts();
         let mut uri = self.zone.clone().into_parts();
         uri.path_and_query = head.uri.into_parts().path_and_query;
         head.uri = Uri::from_parts(uri).map_err(|error| error.to_string())?;
         head.version = Version::HTTP_2;
         head.headers.remove(AUTHORIZATION);
-        let (credentials, client) = &mut *lock(&self.upstream);
-        if credentials.reload() {
-            *client = zone_client(credentials.ca()).map_err(|error| error.to_string())?;
-        }
-        if let Some(token) = credentials.token() {
+        if let Some(token) = self.with_credentials(|credentials| credentials.token().cloned()) {
             let mut value =
                 HeaderValue::try_from(token.expose()).map_err(|error| error.to_string())?;
             value.set_sensitive(true);
             head.headers.insert(AUTHORIZATION, value);
         }
-        Ok((client.clone(), Request::from_parts(head, body)))
-    }
-
-    fn fail(&self, reason: &str) -> ProxyResponse {
-        log_error(&self.last_error, reason);
-        unavailable(reason)
+        let client = lock(&self.upstream).1.clone();
+        Ok((client, Request::from_parts(head, body)))
     }
 
     fn last_error(&self) -> std::sync::MutexGuard<'_, String> {
@@ -279,7 +391,7 @@ fn decode_grpc_message(message: &[u8]) -> String {
 
 /// Returns a gRPC `UNAVAILABLE` response, which Envoy retries.
 fn unavailable(reason: &str) -> ProxyResponse {
-    let mut response = Response::new(Either::Right(Empty::new()));
+    let mut response = Response::new(Either::Right(tonic::body::Body::empty()));
     let headers = response.headers_mut();
     headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/grpc"));
     headers.insert("grpc-status", HeaderValue::from_static(UNAVAILABLE));

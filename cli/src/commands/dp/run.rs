@@ -19,7 +19,11 @@ The file contains one of these resources. {{ name }} is replaced with the value 
   ZoneEgress   carries outbound traffic for meshes with routing.zoneEgress; token: torii generate zone-token --scope egress
 
 Envoy logs to standard error. On SIGTERM or SIGINT, the proxy deregisters from its zone, drains in-flight requests and
-exits. A second signal stops it immediately. The exit code is Envoy's.
+exits. A second signal stops it immediately. The exit code is Envoy's. SIGUSR1 reopens the access logs, and SIGHUP
+is like `torii dp reload`.
+
+If the zone is not available, the proxy starts from the last configuration that Envoy accepted, which is in --state-dir.
+While it is connected, it renews its token.
 
 The CA file and the token file are reread whenever Envoy connects to the zone. To replace either, overwrite the file.
 The Envoy admin API listens on a Unix socket that only its owner can access. The path is logged at startup:

@@ -67,7 +67,7 @@ async fn bootstrap_is_private_and_request_identifies_proxy() {
     let zone = StubServer::https(&[StubReply::respond(200, &response.to_string())]).await;
     let dir = tempfile::tempdir().unwrap();
     let run = parse_flags(dir.path(), &zone, &["--dataplane-var", "name=gw-1"]);
-    let prepared = run.prepare().await.unwrap();
+    let prepared = run.prepare(0).await.unwrap();
 
     let written = fs::read_to_string(&prepared.bootstrap).unwrap();
     assert!(
@@ -119,7 +119,7 @@ async fn proxies_sharing_work_dir_use_distinct_files() {
         let variable = format!("name={name}");
         let extra = ["--work-dir", &work_dir, "-v", &variable];
         parse_flags(dir.path(), &zone, &extra)
-            .prepare()
+            .prepare(0)
             .await
             .unwrap()
     };
@@ -155,7 +155,7 @@ async fn invalid_flags_fail_before_contacting_zone() {
         let run = parse_flags(dir.path(), &zone, &[]);
         let run = with_overrides(run, extra);
         let error = run
-            .prepare()
+            .prepare(0)
             .await
             .err()
             .map(|error| error.to_string())
@@ -178,7 +178,7 @@ async fn ingress_or_egress_that_cannot_bind_does_not_contact_zone() {
         let text =
             format!("{{type: {head}, name: x, networking: {{address: {address}, port: {port}}}}}");
         write(dir.path(), "dp.yaml", &text, 0o600);
-        run.prepare()
+        run.prepare(0)
             .await
             .map(drop)
             .map_err(|error| error.to_string())

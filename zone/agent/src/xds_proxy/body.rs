@@ -9,6 +9,7 @@ use hyper::body::{Body, Frame, Incoming, SizeHint};
 use tokio_util::sync::{CancellationToken, WaitForCancellationFutureOwned};
 
 use super::log_grpc_error;
+use super::saved_config::Observer;
 
 /// Body of a stream to the zone.
 ///
@@ -17,12 +18,18 @@ use super::log_grpc_error;
 pub(super) struct RequestStream {
     body: Incoming,
     shutdown: Pin<Box<WaitForCancellationFutureOwned>>,
+    observer: Option<Observer>,
 }
 
 impl RequestStream {
-    pub(super) fn new(body: Incoming, shutdown: CancellationToken) -> Self {
+    pub(super) fn new(
+        body: Incoming,
+        shutdown: CancellationToken,
+        observer: Option<Observer>,
+    ) -> Self {
         Self {
             body,
+            observer,
             shutdown: Box::pin(shutdown.cancelled_owned()),
         }
     }
@@ -40,7 +47,12 @@ impl Body for RequestStream {
             return Poll::Ready(None);
         }
         match ready!(Pin::new(&mut self.body).poll_frame(context)) {
-            Some(Ok(frame)) => Poll::Ready(Some(Ok(frame))),
+            Some(Ok(frame)) => {
+                if let (Some(observer), Some(data)) = (&mut self.observer, frame.data_ref()) {
+                    observer.read_requests(data);
+                }
+                Poll::Ready(Some(Ok(frame)))
+            }
             // hyper also reports a cancelled stream or a closed connection as the end of the body.
             None if self.body.is_end_stream() => Poll::Ready(None),
             None | Some(Err(_)) => Poll::Ready(Some(Err(StreamAborted))),
@@ -58,11 +70,20 @@ pub(super) struct StreamAborted;
 pub(super) struct ResponseStream {
     body: Incoming,
     last_error: Arc<Mutex<String>>,
+    observer: Option<Observer>,
 }
 
 impl ResponseStream {
-    pub(super) fn new(body: Incoming, last_error: Arc<Mutex<String>>) -> Self {
-        Self { body, last_error }
+    pub(super) fn new(
+        body: Incoming,
+        last_error: Arc<Mutex<String>>,
+        observer: Option<Observer>,
+    ) -> Self {
+        Self {
+            body,
+            last_error,
+            observer,
+        }
     }
 }
 
@@ -75,10 +96,12 @@ impl Body for ResponseStream {
         context: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, hyper::Error>>> {
         let polled = Pin::new(&mut self.body).poll_frame(context);
-        if let Poll::Ready(Some(Ok(frame))) = &polled
-            && let Some(trailers) = frame.trailers_ref()
-        {
-            log_grpc_error(&self.last_error, trailers);
+        if let Poll::Ready(Some(Ok(frame))) = &polled {
+            if let Some(trailers) = frame.trailers_ref() {
+                log_grpc_error(&self.last_error, trailers);
+            } else if let (Some(observer), Some(data)) = (&mut self.observer, frame.data_ref()) {
+                observer.read_responses(data);
+            }
         }
         polled
     }

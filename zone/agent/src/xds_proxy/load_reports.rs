@@ -12,11 +12,10 @@ use tokio::sync::Mutex;
 use crate::EndpointFailures;
 
 use super::body::{RequestStream, StreamAborted};
+use super::messages::{MessageBuffer, PREFIX_LEN};
 
 /// gRPC path of the load report stream.
 pub(super) const PATH: &str = "/envoy.service.load_stats.v3.LoadReportingService/StreamLoadStats";
-/// Length of a gRPC message prefix: the compression flag and the message length.
-const PREFIX_LEN: usize = 5;
 
 type FrameResult = Option<Result<Frame<Bytes>, StreamAborted>>;
 /// Resolves to the next frame and the reader for the frames after it.
@@ -33,7 +32,7 @@ impl EnrichedLoadReports {
         let reports = ReportReader {
             body,
             failures,
-            buffer: BytesMut::new(),
+            buffer: MessageBuffer::default(),
             first_message_sent: false,
         };
         Self {
@@ -61,8 +60,7 @@ impl Body for EnrichedLoadReports {
 struct ReportReader {
     body: RequestStream,
     failures: Arc<Mutex<EndpointFailures>>,
-    /// Buffered bytes of the next message.
-    buffer: BytesMut,
+    buffer: MessageBuffer,
     /// Whether the first message, which only identifies the node, has been forwarded.
     first_message_sent: bool,
 }
@@ -74,7 +72,7 @@ impl ReportReader {
 
     async fn read_frame(&mut self) -> FrameResult {
         loop {
-            if let Some(mut message) = self.take_message() {
+            if let Some(mut message) = self.buffer.take() {
                 if self.first_message_sent && message.first() == Some(&0) {
                     let report = &message[PREFIX_LEN..];
                     let supplement = self.failures.lock().await.supplement(report).await;
@@ -85,27 +83,13 @@ impl ReportReader {
             }
             match self.body.frame().await? {
                 Ok(frame) => match frame.into_data() {
-                    Ok(data) => self.buffer.extend_from_slice(&data),
+                    Ok(data) => self.buffer.push(&data),
                     Err(trailers) => return Some(Ok(trailers)),
                 },
                 Err(error) => return Some(Err(error)),
             }
         }
     }
-
-    /// Returns the next message, including its prefix, once it is complete.
-    fn take_message(&mut self) -> Option<BytesMut> {
-        let length = message_length(&self.buffer)?;
-        (self.buffer.len() >= length).then(|| self.buffer.split_to(length))
-    }
-}
-
-/// Returns the length of the message at the start of `buffer`, including its prefix.
-fn message_length(buffer: &[u8]) -> Option<usize> {
-    let length = buffer.get(1..PREFIX_LEN)?.try_into().ok()?;
-    usize::try_from(u32::from_be_bytes(length))
-        .ok()
-        .map(|length| PREFIX_LEN + length)
 }
 
 /// Appends bytes to a message and updates its length prefix.
@@ -119,6 +103,7 @@ fn append(message: &mut BytesMut, extra: &[u8]) {
 
 #[cfg(test)]
 mod tests {
+    use super::super::messages::message_length;
     use super::*;
 
     #[test]

@@ -1,5 +1,6 @@
 //! Tests the xDS proxy between a fake Envoy and a stub zone.
 
+use bytes::Bytes;
 use http_body_util::{BodyExt as _, Full};
 use hyper::client::conn::http2 as client;
 
@@ -14,7 +15,14 @@ async fn open_proxy(dir: &Path, zone: &str, ca_pem: &str) -> XdsProxy {
     std::fs::write(&token, "xx.yy.zz").unwrap();
     let credentials = ZoneCredentials::read(&ca, Some(&token)).await.unwrap();
     let admin = EnvoyAdmin::new(&dir.join("admin"));
-    XdsProxy::open(&dir.join("s"), &zone.parse().unwrap(), credentials, admin).unwrap()
+    XdsProxy::open(
+        &dir.join("s"),
+        &zone.parse().unwrap(),
+        credentials,
+        admin,
+        XdsCache::default(),
+    )
+    .unwrap()
 }
 
 async fn open_stream(socket: &Path) -> Response<Incoming> {

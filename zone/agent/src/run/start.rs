@@ -1,0 +1,100 @@
+//! Decides whether Envoy starts from the zone or from the saved configuration.
+
+use std::time::Duration;
+
+use torii_auth::token::TokenCipher;
+
+use crate::state_dir::StateFile;
+use crate::xds_cache::{SavedConfig, Source};
+use crate::{
+    BootstrapClient, DataplaneError, ProxyRequest, SocketPaths, StateDir, ZoneCredentials,
+    fetch_bootstrap, patch_bootstrap,
+};
+
+/// Time to wait for the zone if there is a saved configuration.
+const ZONE_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// The inputs of a start.
+pub(super) struct Start<'a> {
+    pub(super) client: BootstrapClient<'a>,
+    pub(super) request: &'a ProxyRequest,
+    pub(super) state_dir: &'a StateDir,
+    pub(super) sockets: SocketPaths<'a>,
+}
+
+impl Start<'_> {
+    /// Returns the bootstrap with any saved resources, and where the bootstrap is from. Also gives
+    /// `credentials` their saved successor.
+    ///
+    /// # Errors
+    /// Fails if the zone rejects the proxy, or does not respond and nothing usable is saved.
+    pub(super) async fn config(
+        &self,
+        credentials: &mut ZoneCredentials,
+    ) -> Result<(SavedConfig, Source), DataplaneError> {
+        let cipher = credentials.cipher();
+        if let Some(successor) = self.state_dir.read(StateFile::Token, &cipher) {
+            credentials.set_successor(&String::from_utf8_lossy(&successor));
+        }
+        let Some(saved) = self.read_saved(&cipher) else {
+            let mut config = SavedConfig::new(self.request);
+            config.bootstrap = self.fetch(&self.client, credentials).await?;
+            return Ok((config, Source::Zone));
+        };
+        let once = BootstrapClient {
+            retry_timeout: Duration::ZERO,
+            ..self.client
+        };
+        let reason = match tokio::time::timeout(ZONE_TIMEOUT, self.fetch(&once, credentials)).await
+        {
+            Ok(Ok(bootstrap)) => {
+                let mut config = saved;
+                config.bootstrap = bootstrap;
+                return Ok((config, Source::Zone));
+            }
+            Ok(Err(DataplaneError::BootstrapTimeout { reason, .. })) => reason,
+            Ok(Err(error)) => return Err(error),
+            Err(_) => format!("no response within {ZONE_TIMEOUT:?}"),
+        };
+        let saved_at = saved.saved_at().unwrap_or_default();
+        tracing::warn!(reason, %saved_at, "the zone is not available; starting from the saved configuration");
+        Ok((saved, Source::Disk))
+    }
+
+    fn read_saved(&self, cipher: &TokenCipher) -> Option<SavedConfig> {
+        let bytes = self.state_dir.read(StateFile::Config, cipher)?;
+        let loaded = SavedConfig::load(bytes, self.request);
+        loaded
+            .inspect_err(|reason| tracing::warn!(reason, "ignoring the saved configuration"))
+            .ok()
+    }
+
+    /// Returns the zone's bootstrap, patched for this agent.
+    async fn fetch(
+        &self,
+        client: &BootstrapClient<'_>,
+        credentials: &mut ZoneCredentials,
+    ) -> Result<String, DataplaneError> {
+        let on_retry = |reason: &str| {
+            if !client.retry_timeout.is_zero() {
+                tracing::warn!(reason, "failed to fetch the Envoy bootstrap; retrying");
+            }
+        };
+        let fetched = fetch_bootstrap(client, self.request.clone(), credentials, on_retry).await;
+        if matches!(
+            fetched,
+            Err(DataplaneError::Rejected {
+                is_revoked: true,
+                ..
+            })
+        ) {
+            self.state_dir.remove_after_revocation();
+        }
+        patch_bootstrap(&fetched?, self.sockets).map_err(|reason| DataplaneError::Rejected {
+            address: client.zone.to_string(),
+            status: 200,
+            reason: format!("invalid bootstrap: {reason}"),
+            is_revoked: false,
+        })
+    }
+}

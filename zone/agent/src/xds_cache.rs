@@ -1,0 +1,188 @@
+//! Saves the configuration that Envoy accepted, so that it can start without the zone (decision 037).
+
+mod accepted;
+mod protection;
+mod saved;
+
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use jiff::Timestamp;
+use tokio::sync::{Notify, watch};
+
+use torii_auth::token::TokenCipher;
+use torii_proto::envoy::service::discovery::v3::{DeltaDiscoveryRequest, DeltaDiscoveryResponse};
+
+use crate::StateDir;
+use crate::state_dir::StateFile;
+use accepted::AcceptedConfig;
+pub(crate) use accepted::Source;
+pub(crate) use saved::SavedConfig;
+
+/// Time from a change to its write, in which further changes are collected.
+const WRITE_DELAY: Duration = Duration::from_secs(1);
+/// Interval at which a failed write is repeated, and a replaced token file is noticed.
+const CHECK_INTERVAL: Duration = Duration::from_secs(60);
+
+/// What Envoy has accepted, and its file.
+#[derive(Debug, Default)]
+pub(crate) struct XdsCache {
+    accepted: Mutex<AcceptedConfig>,
+    changed: Notify,
+    /// When the configuration was saved, while Envoy serves it without the zone.
+    serving_saved: watch::Sender<Option<Timestamp>>,
+    /// The bootstrap and the settings of this process, without resources.
+    header: SavedConfig,
+    state_dir: StateDir,
+    /// Locked during a write.
+    written: tokio::sync::Mutex<Written>,
+}
+
+#[derive(Debug, Default)]
+struct Written {
+    /// The version of the accepted configuration that is in the file, and the file's cipher.
+    content: Option<(u64, TokenCipher)>,
+    is_deleted: bool,
+    last_error: String,
+}
+
+impl XdsCache {
+    /// Creates the cache of a new Envoy. `config` has the resources that an earlier one accepted.
+    pub(crate) fn new(state_dir: StateDir, mut config: SavedConfig) -> Self {
+        let accepted = AcceptedConfig::new(config.take_resources());
+        Self {
+            accepted: Mutex::new(accepted),
+            header: config,
+            state_dir,
+            ..Self::default()
+        }
+    }
+
+    /// Returns the directory of the file.
+    pub(crate) fn state_dir(&self) -> &StateDir {
+        &self.state_dir
+    }
+
+    /// Records that Envoy has opened a stream.
+    pub(crate) fn start_stream(&self, source: Source) {
+        let mut accepted = self.lock();
+        accepted.start_stream(source);
+        if source == Source::Disk && !accepted.has_listeners_of_zone() {
+            self.serving_saved.send_replace(self.header.saved_at());
+        }
+    }
+
+    /// Records whether the zone serves Envoy's stream.
+    pub(crate) fn set_connected(&self, is_connected: bool) {
+        self.lock().set_connected(is_connected);
+        if is_connected {
+            self.serving_saved
+                .send_if_modified(|since| since.take().is_some());
+        }
+    }
+
+    /// Records a response to Envoy.
+    pub(crate) fn record_response(&self, response: &DeltaDiscoveryResponse) {
+        self.lock().record_response(response);
+        self.changed.notify_one();
+    }
+
+    /// Records a request of Envoy. Returns whether it rejected a listener that the saved version
+    /// can stand in for.
+    pub(crate) fn record_request(&self, request: &DeltaDiscoveryRequest) -> bool {
+        let needs_fallback = self.lock().record_request(request);
+        self.changed.notify_one();
+        needs_fallback
+    }
+
+    /// Records a request of Envoy, and returns the response from the saved configuration.
+    pub(crate) fn respond(
+        &self,
+        request: &DeltaDiscoveryRequest,
+    ) -> Option<DeltaDiscoveryResponse> {
+        self.lock().respond(request)
+    }
+
+    /// Returns whether Envoy waits for something that the saved configuration has.
+    pub(crate) fn can_serve(&self) -> bool {
+        self.header.saved_at().is_some() && self.lock().lacks_saved_resources()
+    }
+
+    /// Returns a listener that Envoy rejected and has no other version of, with Envoy's error.
+    pub(crate) fn missing_listener(&self) -> Option<(String, String)> {
+        self.lock().missing_listener()
+    }
+
+    /// Returns when the configuration was saved, for as long as Envoy serves it without the zone.
+    pub(crate) fn serving_saved(&self) -> watch::Receiver<Option<Timestamp>> {
+        self.serving_saved.subscribe()
+    }
+
+    /// Records that the token is revoked. The file is deleted, and not written until the zone
+    /// accepts another token.
+    pub(crate) fn record_revocation(&self) {
+        self.lock().record_revocation();
+        self.changed.notify_one();
+    }
+
+    /// Keeps the file up to date. `cipher` returns the cipher of the current token file.
+    pub(crate) async fn run(&self, cipher: impl Fn() -> TokenCipher) {
+        let mut checks = tokio::time::interval(CHECK_INTERVAL);
+        checks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+        loop {
+            tokio::select! {
+                () = self.changed.notified() => tokio::time::sleep(WRITE_DELAY).await,
+                _ = checks.tick() => self.lock().record_minute(),
+            }
+            self.save(cipher()).await;
+        }
+    }
+
+    /// Updates the file, if it is out of date. A failure is logged, and costs only the file.
+    pub(crate) async fn save(&self, cipher: TokenCipher) {
+        let mut written = self.written.lock().await;
+        let state_dir = self.state_dir.clone();
+        if self.lock().is_revoked() {
+            written.content = None;
+            if !std::mem::replace(&mut written.is_deleted, true) {
+                let _ =
+                    tokio::task::spawn_blocking(move || state_dir.remove_after_revocation()).await;
+            }
+            return;
+        }
+        written.is_deleted = false;
+        let (content, resources) = {
+            let accepted = self.lock();
+            let content = accepted.version().map(|version| (version, cipher.clone()));
+            if content.is_none() || content == written.content {
+                return;
+            }
+            (content, accepted.resources())
+        };
+        let header = self.header.clone();
+        let write = tokio::task::spawn_blocking(move || {
+            let bytes = header.encode(resources, Timestamp::now());
+            let result = state_dir.write(StateFile::Config, &cipher, &bytes);
+            // An older configuration may allow what the current one denies.
+            result.inspect_err(|_| state_dir.remove(StateFile::Config))
+        });
+        match write.await.unwrap_or_else(|error| Err(error.into())) {
+            Ok(()) => {
+                *written = Written {
+                    content,
+                    ..Written::default()
+                }
+            }
+            Err(error) if error.to_string() == written.last_error => {}
+            Err(error) => {
+                tracing::warn!(%error, "failed to save the configuration, so this proxy cannot start without its zone");
+                written.last_error = error.to_string();
+            }
+        }
+    }
+
+    fn lock(&self) -> MutexGuard<'_, AcceptedConfig> {
+        // Nothing that runs under the lock panics.
+        self.accepted.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}

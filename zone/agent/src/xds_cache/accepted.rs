@@ -1,0 +1,365 @@
+//! Follows Envoy's delta xDS streams to know which resources it has, and answers its requests from
+//! the saved ones. Pure: no I/O, clock or randomness.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use torii_proto::envoy::service::discovery::v3::{
+    DeltaDiscoveryRequest, DeltaDiscoveryResponse, Resource,
+};
+
+use super::protection::is_as_protected;
+
+const LISTENER: &str = "type.googleapis.com/envoy.config.listener.v3.Listener";
+/// The types of which Envoy requests all resources. It requests the others by name.
+const WILDCARD_TYPES: [&str; 3] = [
+    LISTENER,
+    "type.googleapis.com/envoy.config.cluster.v3.Cluster",
+    "type.googleapis.com/envoy.config.route.v3.ScopedRouteConfiguration",
+];
+/// A zone repeats a rejected version at least every five minutes. If it has not for this long, the
+/// version was withdrawn, which xDS does not announce.
+const REJECTION_MINUTES: u32 = 11;
+
+/// What answers a stream.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Source {
+    /// The zone.
+    #[default]
+    Zone,
+    /// The saved configuration.
+    Disk,
+}
+
+/// A resource that Envoy has accepted.
+#[derive(Clone)]
+pub(super) struct SavedResource {
+    pub(super) resource: Arc<Resource>,
+    /// Whether Envoy rejected a stricter version of this listener. It is then not served at a start
+    /// without the zone.
+    pub(super) is_superseded: bool,
+}
+
+/// The resources of the running Envoy, and those of an earlier one that it lacks.
+#[derive(Default)]
+pub(super) struct AcceptedConfig {
+    types: BTreeMap<String, TypeState>,
+    source: Source,
+    is_connected: bool,
+    is_revoked: bool,
+    has_listeners_of_zone: bool,
+    /// Whether Envoy has responded to any listeners. Before that, its configuration is incomplete.
+    has_listeners: bool,
+    /// Counts the changes that the zone caused.
+    version: u64,
+    /// The listeners whose latest version Envoy rejected.
+    rejected: BTreeMap<String, Rejection>,
+    /// The listeners whose saved version has been tried after a rejection.
+    fallbacks: BTreeSet<String>,
+    last_nonce: u64,
+}
+
+struct Rejection {
+    error: String,
+    /// Minutes of the current stream without a repetition.
+    minutes: u32,
+}
+
+#[derive(Default)]
+struct TypeState {
+    /// What the running Envoy has.
+    held: BTreeMap<String, SavedResource>,
+    /// What only an earlier Envoy had.
+    saved: BTreeMap<String, SavedResource>,
+    subscribed: BTreeSet<String>,
+    /// The responses that Envoy has not answered, with their nonces.
+    offered: Vec<(String, Vec<Arc<Resource>>)>,
+    is_requested: bool,
+    is_requested_on_stream: bool,
+}
+
+impl std::fmt::Debug for AcceptedConfig {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "AcceptedConfig(version {})", self.version)
+    }
+}
+
+impl AcceptedConfig {
+    pub(super) fn new(resources: Vec<SavedResource>) -> Self {
+        let mut config = Self::default();
+        for saved in resources {
+            let Some(any) = &saved.resource.resource else {
+                continue;
+            };
+            let state = config.types.entry(any.type_url.clone()).or_default();
+            state.saved.insert(saved.resource.name.clone(), saved);
+        }
+        config
+    }
+
+    pub(super) fn start_stream(&mut self, source: Source) {
+        self.source = source;
+        self.is_connected = false;
+        for state in self.types.values_mut() {
+            state.is_requested_on_stream = false;
+        }
+        for rejection in self.rejected.values_mut() {
+            rejection.minutes = 0;
+        }
+    }
+
+    pub(super) fn set_connected(&mut self, is_connected: bool) {
+        self.is_connected = is_connected;
+        self.is_revoked &= !is_connected;
+    }
+
+    pub(super) fn record_revocation(&mut self) {
+        self.is_revoked = true;
+        for state in self.types.values_mut() {
+            state.saved.clear();
+        }
+    }
+
+    pub(super) fn is_revoked(&self) -> bool {
+        self.is_revoked
+    }
+
+    pub(super) fn has_listeners_of_zone(&self) -> bool {
+        self.has_listeners_of_zone
+    }
+
+    pub(super) fn record_response(&mut self, response: &DeltaDiscoveryResponse) {
+        let state = self.types.entry(response.type_url.clone()).or_default();
+        // Envoy applies removals even if it rejects the response.
+        for name in &response.removed_resources {
+            state.held.remove(name);
+            state.saved.remove(name);
+            for (_, resources) in &mut state.offered {
+                resources.retain(|resource| resource.name != *name);
+            }
+            if response.type_url == LISTENER {
+                self.rejected.remove(name);
+            }
+        }
+        let resources = response
+            .resources
+            .iter()
+            .filter(|resource| resource.resource.is_some());
+        let resources = resources.cloned().map(Arc::new).collect();
+        state.offered.push((response.nonce.clone(), resources));
+        self.has_listeners_of_zone |= self.source == Source::Zone && response.type_url == LISTENER;
+    }
+
+    /// Returns whether Envoy has just rejected a listener that the saved version can stand in for.
+    pub(super) fn record_request(&mut self, request: &DeltaDiscoveryRequest) -> bool {
+        let state = self.types.entry(request.type_url.clone()).or_default();
+        let (mut accepted, mut rejected) = (Vec::new(), Vec::new());
+        state.is_requested = true;
+        if !std::mem::replace(&mut state.is_requested_on_stream, true) {
+            // The previous stream may have ended between a response and its ACK.
+            let versions = &request.initial_resource_versions;
+            let offered = state.offered.drain(..).flat_map(|(_, resources)| resources);
+            accepted.extend(
+                offered.filter(|resource| versions.get(&resource.name) == Some(&resource.version)),
+            );
+            state.subscribed.clear();
+            if !WILDCARD_TYPES.contains(&request.type_url.as_str()) {
+                let names = BTreeSet::from_iter(&request.resource_names_subscribe);
+                state.held.retain(|name, _| names.contains(name));
+            }
+        }
+        let answered = state
+            .offered
+            .iter()
+            .position(|(nonce, _)| *nonce == request.response_nonce);
+        if let Some(index) = answered {
+            let (_, resources) = state.offered.remove(index);
+            match request.error_detail {
+                None => accepted.extend(resources),
+                Some(_) => rejected = resources,
+            }
+        }
+        let is_change = answered.is_some()
+            || !accepted.is_empty()
+            || !request.resource_names_unsubscribe.is_empty();
+        self.version += u64::from(is_change && self.source == Source::Zone);
+        let is_listener = request.type_url == LISTENER;
+        self.has_listeners |= is_listener && (answered.is_some() || !accepted.is_empty());
+        for resource in accepted {
+            let name = resource.name.clone();
+            if is_listener {
+                self.rejected.remove(&name);
+            }
+            state.saved.remove(&name);
+            let is_superseded = false;
+            state.held.insert(
+                name,
+                SavedResource {
+                    resource,
+                    is_superseded,
+                },
+            );
+        }
+        state
+            .subscribed
+            .extend(request.resource_names_subscribe.iter().cloned());
+        for name in &request.resource_names_unsubscribe {
+            state.subscribed.remove(name);
+            state.held.remove(name);
+        }
+        match &request.error_detail {
+            Some(status) if is_listener => {
+                self.record_rejected_listeners(&rejected, &status.message)
+            }
+            _ => false,
+        }
+    }
+
+    fn record_rejected_listeners(&mut self, listeners: &[Arc<Resource>], error: &str) -> bool {
+        let state = self.types.entry(LISTENER.to_owned()).or_default();
+        for listener in listeners {
+            let (name, error) = (&listener.name, error.to_owned());
+            self.rejected
+                .insert(name.clone(), Rejection { error, minutes: 0 });
+            if let Some(older) = state
+                .held
+                .get_mut(name)
+                .or_else(|| state.saved.get_mut(name))
+            {
+                older.is_superseded = !is_as_protected(&older.resource, listener);
+            }
+        }
+        // Of several listeners, any may be valid. The zone sends them again one by one.
+        let [listener] = listeners else {
+            return false;
+        };
+        self.source == Source::Zone
+            && state
+                .saved
+                .get(&listener.name)
+                .is_some_and(|saved| !saved.is_superseded)
+            && self.fallbacks.insert(listener.name.clone())
+    }
+
+    /// Records that a minute has passed.
+    pub(super) fn record_minute(&mut self) {
+        let Some(listeners) = self.types.get_mut(LISTENER).filter(|_| self.is_connected) else {
+            return;
+        };
+        self.rejected.retain(|name, rejection| {
+            rejection.minutes += 1;
+            if rejection.minutes <= REJECTION_MINUTES {
+                return true;
+            }
+            if let Some(held) = listeners.held.get_mut(name) {
+                held.is_superseded = false;
+            }
+            self.version += 1;
+            false
+        });
+    }
+
+    /// Records a request, and returns the saved resources that it asks for.
+    pub(super) fn respond(
+        &mut self,
+        request: &DeltaDiscoveryRequest,
+    ) -> Option<DeltaDiscoveryResponse> {
+        let type_url = request.type_url.as_str();
+        let is_first = self
+            .types
+            .get(type_url)
+            .is_none_or(|state| !state.is_requested_on_stream);
+        self.record_request(request);
+        let state = self.types.get(type_url)?;
+        let usable = state.saved.values().filter(|saved| !saved.is_superseded);
+        let usable = usable.map(|saved| Resource::clone(&saved.resource));
+        let mut response = DeltaDiscoveryResponse::default();
+        if self.is_revoked {
+            return None;
+        } else if self.has_listeners_of_zone {
+            // Everything else comes from the zone, and so follows the current policies.
+            if is_first && type_url == LISTENER {
+                response.resources = usable
+                    .filter(|listener| {
+                        self.fallbacks.contains(&listener.name)
+                            && self.rejected.contains_key(&listener.name)
+                    })
+                    .collect();
+            }
+        } else if WILDCARD_TYPES.contains(&type_url) {
+            if !is_first {
+                return None;
+            }
+            response.resources = usable.collect();
+        } else {
+            let names = request.resource_names_subscribe.iter();
+            for name in names.filter(|name| !state.held.contains_key(*name)) {
+                match state.saved.get(name) {
+                    Some(saved) => response.resources.push(Resource::clone(&saved.resource)),
+                    // Envoy would wait for it, and start no listener.
+                    None => response.removed_resources.push(name.clone()),
+                }
+            }
+        }
+        // Envoy's start needs a response for each wildcard type, even an empty one.
+        let is_awaited = is_first && !self.has_listeners && WILDCARD_TYPES.contains(&type_url);
+        if response.resources.is_empty() && response.removed_resources.is_empty() && !is_awaited {
+            return None;
+        }
+        self.last_nonce += 1;
+        response.nonce = format!("saved-{}", self.last_nonce);
+        type_url.clone_into(&mut response.type_url);
+        self.record_response(&response);
+        Some(response)
+    }
+
+    /// Returns whether Envoy has yet to get its listeners, or saved resources that they need.
+    pub(super) fn lacks_saved_resources(&self) -> bool {
+        let lacks = |(type_url, state): (&String, &TypeState)| {
+            let is_wildcard = state.is_requested && WILDCARD_TYPES.contains(&type_url.as_str());
+            let mut usable = state.saved.iter().filter(|(_, saved)| !saved.is_superseded);
+            usable.any(|(name, _)| is_wildcard || state.subscribed.contains(name))
+        };
+        !self.is_revoked
+            && !self.has_listeners_of_zone
+            && (!self.has_listeners || self.types.iter().any(lacks))
+    }
+
+    pub(super) fn missing_listener(&self) -> Option<(String, String)> {
+        let held = &self.types.get(LISTENER)?.held;
+        let (name, rejection) = self
+            .rejected
+            .iter()
+            .find(|(name, _)| !held.contains_key(*name))?;
+        Some((name.clone(), rejection.error.clone()))
+    }
+
+    /// Returns a number that changes with [`Self::resources`], or `None` if they are no better than
+    /// the file that they came from.
+    pub(super) fn version(&self) -> Option<u64> {
+        (self.has_listeners && self.version > 0).then_some(self.version)
+    }
+
+    /// Returns what Envoy has, and the saved versions of what it still waits for or has rejected.
+    pub(super) fn resources(&self) -> Vec<SavedResource> {
+        let mut resources = Vec::new();
+        for (type_url, state) in &self.types {
+            let is_needed = |name: &String| {
+                state.subscribed.contains(name)
+                    || type_url == LISTENER && self.rejected.contains_key(name)
+            };
+            let needed = state.saved.iter().filter(|(name, _)| is_needed(name));
+            resources.extend(
+                state
+                    .held
+                    .iter()
+                    .chain(needed)
+                    .map(|(_, saved)| saved.clone()),
+            );
+        }
+        resources
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,165 @@
+use prost::Message as _;
+use torii_proto::envoy::config::core::v3::TransportSocket;
+use torii_proto::envoy::config::listener::v3::{FilterChain, Listener};
+use torii_proto::envoy::google::protobuf::Any;
+use torii_proto::envoy::google::rpc::Status;
+
+use super::*;
+
+const ROUTE: &str = "type.googleapis.com/envoy.config.route.v3.RouteConfiguration";
+
+fn resource(type_url: &str, name: &str, version: &str, value: Vec<u8>) -> Resource {
+    let type_url = type_url.to_owned();
+    Resource {
+        name: name.to_owned(),
+        version: version.to_owned(),
+        resource: Some(Any { type_url, value }),
+        ..Resource::default()
+    }
+}
+
+/// Returns a listener with one filter chain for each entry, which says whether it has TLS.
+fn listener(version: &str, chains: &[bool]) -> Resource {
+    let chain = |has_tls: &bool| FilterChain {
+        transport_socket: has_tls.then(TransportSocket::default),
+        ..FilterChain::default()
+    };
+    let listener = Listener {
+        filter_chains: chains.iter().map(chain).collect(),
+        ..Listener::default()
+    };
+    resource(LISTENER, "web", version, listener.encode_to_vec())
+}
+
+fn request(type_url: &str, names: &[&str]) -> DeltaDiscoveryRequest {
+    DeltaDiscoveryRequest {
+        type_url: type_url.to_owned(),
+        resource_names_subscribe: names.iter().map(ToString::to_string).collect(),
+        ..DeltaDiscoveryRequest::default()
+    }
+}
+
+fn offer(config: &mut AcceptedConfig, resource: Resource) -> DeltaDiscoveryRequest {
+    let type_url = resource.resource.clone().unwrap().type_url;
+    let nonce = resource.version.clone();
+    config.record_response(&DeltaDiscoveryResponse {
+        type_url: type_url.clone(),
+        nonce: nonce.clone(),
+        resources: vec![resource],
+        ..DeltaDiscoveryResponse::default()
+    });
+    DeltaDiscoveryRequest {
+        response_nonce: nonce,
+        ..request(&type_url, &[])
+    }
+}
+
+fn accept(config: &mut AcceptedConfig, resource: Resource) {
+    let ack = offer(config, resource);
+    config.record_request(&ack);
+}
+
+fn reject(config: &mut AcceptedConfig, resource: Resource) -> bool {
+    let nack = DeltaDiscoveryRequest {
+        error_detail: Some(Status::default()),
+        ..offer(config, resource)
+    };
+    config.record_request(&nack)
+}
+
+/// Returns the state of a new Envoy that has asked the zone for listeners.
+fn connected(saved: Vec<SavedResource>) -> AcceptedConfig {
+    let mut config = AcceptedConfig::new(saved);
+    config.start_stream(Source::Zone);
+    config.set_connected(true);
+    config.record_request(&request(LISTENER, &[]));
+    config
+}
+
+/// Returns the versions that a stream from disk gets for a request.
+fn served(config: &mut AcceptedConfig, request: &DeltaDiscoveryRequest) -> Vec<String> {
+    config.start_stream(Source::Disk);
+    let resources = config.respond(request).unwrap_or_default().resources;
+    resources
+        .into_iter()
+        .map(|resource| resource.version)
+        .collect()
+}
+
+fn served_after_restart(config: &AcceptedConfig, type_url: &str, names: &[&str]) -> Vec<String> {
+    served(
+        &mut AcceptedConfig::new(config.resources()),
+        &request(type_url, names),
+    )
+}
+
+#[test]
+fn restart_serves_last_accepted_version_of_what_envoy_uses() {
+    let route = |name, version| resource(ROUTE, name, version, Vec::new());
+    let mut config = connected(Vec::new());
+    config.record_request(&request(ROUTE, &["a", "b", "c"]));
+    accept(&mut config, route("a", "a1"));
+    assert_eq!(config.version(), None, "Envoy has no listeners yet");
+    accept(&mut config, listener("1", &[false]));
+    accept(&mut config, route("b", "b1"));
+    reject(&mut config, route("a", "a2"));
+    config.record_request(&DeltaDiscoveryRequest {
+        resource_names_unsubscribe: vec!["b".to_owned()],
+        ..request(ROUTE, &[])
+    });
+    // The stream ends before the ACK, and the next one shows that Envoy has applied the route.
+    offer(&mut config, route("c", "c1"));
+    config.start_stream(Source::Zone);
+    config.record_request(&DeltaDiscoveryRequest {
+        initial_resource_versions: [("c".to_owned(), "c1".to_owned())].into(),
+        ..request(ROUTE, &["a", "c"])
+    });
+    assert_eq!(
+        served_after_restart(&config, ROUTE, &["a", "b", "c"]),
+        ["a1", "c1"]
+    );
+    assert_eq!(served_after_restart(&config, LISTENER, &[]), ["1"]);
+
+    let mut restarted = AcceptedConfig::new(config.resources());
+    served(&mut restarted, &request(LISTENER, &[]));
+    assert_eq!(restarted.version(), None, "the file must keep its age");
+}
+
+#[test]
+fn rejected_listener_falls_back_only_if_as_protected() {
+    for (older, newer, falls_back) in [
+        (&[false][..], &[false][..], true),
+        (&[true], &[true, false], true),
+        (&[false], &[true], false),
+        (&[true, false], &[true], false),
+    ] {
+        let expected = if falls_back { vec!["1"] } else { Vec::new() };
+        let mut running = connected(Vec::new());
+        accept(&mut running, listener("1", older));
+        let before_change = running.resources();
+        assert!(
+            !reject(&mut running, listener("2", newer)),
+            "Envoy keeps its own"
+        );
+        assert_eq!(served_after_restart(&running, LISTENER, &[]), expected);
+
+        for saved in [before_change, running.resources()] {
+            let mut restarted = connected(saved);
+            assert_eq!(reject(&mut restarted, listener("2", newer)), falls_back);
+            assert!(restarted.missing_listener().is_some());
+            assert_eq!(served(&mut restarted, &request(LISTENER, &[])), expected);
+        }
+    }
+}
+
+#[test]
+fn superseded_listener_is_saved_again_once_zone_stops_sending_newer_one() {
+    let mut config = connected(Vec::new());
+    accept(&mut config, listener("1", &[false]));
+    reject(&mut config, listener("2", &[true]));
+    for (is_connected, expected) in [(false, 0), (true, 1)] {
+        config.set_connected(is_connected);
+        (0..=REJECTION_MINUTES).for_each(|_| config.record_minute());
+        assert_eq!(served_after_restart(&config, LISTENER, &[]).len(), expected);
+    }
+}

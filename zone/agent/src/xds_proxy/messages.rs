@@ -1,0 +1,34 @@
+//! Splits the body of a gRPC stream into its messages.
+
+use bytes::BytesMut;
+
+/// Length of a gRPC message prefix: the compression flag and the message length.
+pub(super) const PREFIX_LEN: usize = 5;
+
+/// The bytes of a stream that are not part of a complete message yet.
+#[derive(Debug, Default)]
+pub(super) struct MessageBuffer(BytesMut);
+
+impl MessageBuffer {
+    pub(super) fn push(&mut self, data: &[u8]) {
+        self.0.extend_from_slice(data);
+    }
+
+    /// Returns the next message, including its prefix, once it is complete.
+    pub(super) fn take(&mut self) -> Option<BytesMut> {
+        let length = message_length(&self.0).filter(|length| self.0.len() >= *length)?;
+        if self.0.len() == length {
+            // An empty remainder would keep the capacity of the largest message.
+            return Some(std::mem::take(&mut self.0));
+        }
+        Some(self.0.split_to(length))
+    }
+}
+
+/// Returns the length of the message at the start of `buffer`, including its prefix.
+pub(super) fn message_length(buffer: &[u8]) -> Option<usize> {
+    let length = buffer.get(1..PREFIX_LEN)?.try_into().ok()?;
+    usize::try_from(u32::from_be_bytes(length))
+        .ok()
+        .map(|length| PREFIX_LEN + length)
+}

@@ -1,0 +1,113 @@
+//! Connects Envoy's ADS streams to the cache: observes those that go to the zone, and serves one from
+//! the saved configuration when Envoy needs that.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use futures::stream::BoxStream;
+use prost::Message;
+use tonic::{Request, Response, Status, Streaming};
+
+use torii_proto::envoy::service::discovery::v3::aggregated_discovery_service_server::{
+    AggregatedDiscoveryService, AggregatedDiscoveryServiceServer,
+};
+use torii_proto::envoy::service::discovery::v3::{
+    DeltaDiscoveryRequest, DeltaDiscoveryResponse, DiscoveryRequest, DiscoveryResponse,
+};
+
+use super::StreamForwarder;
+use super::messages::{MessageBuffer, PREFIX_LEN};
+use crate::XdsCache;
+use crate::xds_cache::Source;
+
+/// gRPC path of the stream that is cached. Torii's zones configure no other for this agent.
+pub(super) const PATH: &str =
+    "/envoy.service.discovery.v3.AggregatedDiscoveryService/DeltaAggregatedResources";
+/// Time without a request after which a stream from disk ends, so that Envoy tries the zone. If that
+/// fails and Envoy needs more, it gets another one.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Reads one direction of an ADS stream to the zone.
+pub(super) struct Observer {
+    forwarder: Arc<StreamForwarder>,
+    messages: MessageBuffer,
+}
+
+impl Observer {
+    pub(super) fn new(forwarder: &Arc<StreamForwarder>) -> Self {
+        Self {
+            forwarder: Arc::clone(forwarder),
+            messages: MessageBuffer::default(),
+        }
+    }
+
+    pub(super) fn read_requests(&mut self, data: &[u8]) {
+        self.messages.push(data);
+        while let Some(message) = self.messages.take() {
+            if decode(&message).is_some_and(|request| self.forwarder.cache.record_request(&request))
+            {
+                tracing::warn!(
+                    "Envoy rejected a listener; falling back to its last accepted version"
+                );
+                self.forwarder.use_saved.store(true, Ordering::Relaxed);
+                self.forwarder.reconnect();
+            }
+        }
+    }
+
+    pub(super) fn read_responses(&mut self, data: &[u8]) {
+        self.messages.push(data);
+        while let Some(message) = self.messages.take() {
+            if let Some(response) = decode(&message) {
+                self.forwarder.cache.record_response(&response);
+            }
+        }
+    }
+}
+
+/// Decodes a message with its prefix. Neither Envoy nor a zone compresses xDS.
+fn decode<T: Message + Default>(message: &[u8]) -> Option<T> {
+    T::decode(message.get(PREFIX_LEN..)?).ok()
+}
+
+/// Serves ADS from the saved configuration.
+pub(super) struct SavedAds(Arc<XdsCache>);
+
+impl SavedAds {
+    pub(super) fn server(cache: Arc<XdsCache>) -> AggregatedDiscoveryServiceServer<Self> {
+        // A request lists the version of every resource that Envoy has.
+        AggregatedDiscoveryServiceServer::new(Self(cache)).max_decoding_message_size(64 << 20)
+    }
+}
+
+#[tonic::async_trait]
+impl AggregatedDiscoveryService for SavedAds {
+    type StreamAggregatedResourcesStream = BoxStream<'static, Result<DiscoveryResponse, Status>>;
+    type DeltaAggregatedResourcesStream =
+        BoxStream<'static, Result<DeltaDiscoveryResponse, Status>>;
+
+    async fn stream_aggregated_resources(
+        &self,
+        _: Request<Streaming<DiscoveryRequest>>,
+    ) -> Result<Response<Self::StreamAggregatedResourcesStream>, Status> {
+        Err(Status::unimplemented("only delta xDS is saved"))
+    }
+
+    async fn delta_aggregated_resources(
+        &self,
+        request: Request<Streaming<DeltaDiscoveryRequest>>,
+    ) -> Result<Response<Self::DeltaAggregatedResourcesStream>, Status> {
+        self.0.start_stream(Source::Disk);
+        let state = (Arc::clone(&self.0), request.into_inner());
+        let responses = futures::stream::unfold(state, |(cache, mut requests)| async move {
+            loop {
+                let request = tokio::time::timeout(IDLE_TIMEOUT, requests.message()).await;
+                if let Some(response) = cache.respond(&request.ok()?.ok()??) {
+                    return Some((Ok(response), (cache, requests)));
+                }
+            }
+        });
+        Ok(Response::new(Box::pin(responses)))
+    }
+}
