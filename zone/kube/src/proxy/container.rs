@@ -91,6 +91,7 @@ impl ProxyContainer<'_> {
             format!("--cp-address={}", self.xds_address),
             format!("--ca-cert-file={IDENTITY_DIR}/{CA_FILE}"),
             format!("--dataplane-token-file={IDENTITY_DIR}/{TOKEN_FILE}"),
+            "--state-dir=/tmp/state".to_owned(),
         ];
         arguments.extend(identity_args);
         arguments.extend([
