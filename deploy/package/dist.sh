@@ -37,6 +37,7 @@ write_archive() {
     mv "$root/usr/bin" "$root/$name/bin"
     mv "$root/usr/share/doc/torii" "$root/$name/doc"
     mv "$root/lib/systemd/system" "$root/$name/systemd"
+    mv "$root/etc/logrotate.d/torii" "$root/$name/systemd/logrotate"
     cp LICENSE "$root/$name/doc"
     cp deploy/systemd/README.md "$root/$name/systemd"
     tar --create --directory "$root" --sort=name --mtime="@$SOURCE_DATE_EPOCH" --owner=0 --group=0 --numeric-owner \

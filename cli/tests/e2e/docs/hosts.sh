@@ -88,6 +88,7 @@ systemctl() {
     setting() { sed -n "s/%i/$instance/; s/^$1=//p" "$unit"; }
     user=$(setting User)
     install -d -o "$user" -g "$user" -m "$(setting StateDirectoryMode)" "/var/lib/$(setting StateDirectory)"
+    [ -z "$(setting RuntimeDirectory)" ] || install -d -o "$user" -g "$user" -m 0700 "/run/$(setting RuntimeDirectory)"
     variables=$(setting Environment; setting EnvironmentFile | xargs -r cat)
     umask "$(setting UMask)"
     cd /
