@@ -36,6 +36,10 @@ PREREQUISITES = {
     "Go": ("command -v go", "install it"),
     "IPv6": ("test -e /proc/net/if_inet6", "enable it in the kernel"),
     "a cluster host": ("chaos/kubernetes/isolate --check", "see `chaos/kubernetes/isolate --check`"),
+    "a memory cgroup": (
+        "test -w /sys/fs/cgroup/memory || { test -w /sys/fs/cgroup && grep -w memory /sys/fs/cgroup/cgroup.subtree_control; }",
+        "run as root, with writable cgroups",
+    ),
     "cargo-fuzz": ("cargo +nightly fuzz --version", "install it, and Rust's nightly toolchain"),
     "the RustSec database": (
         "GIT_TERMINAL_PROMPT=0 timeout 20 git ls-remote https://github.com/RustSec/advisory-db HEAD",

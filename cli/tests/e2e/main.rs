@@ -67,6 +67,7 @@ mod terminal;
 mod tokens;
 mod traffic;
 mod transparent_proxy;
+mod unattended;
 mod upgrade;
 mod vip_cidr;
 mod wait_status;

@@ -1,0 +1,139 @@
+//! Reloads, signals and readiness notification of `torii dp run`.
+
+use std::fs;
+use std::io::ErrorKind;
+use std::net::SocketAddr;
+use std::process::Command;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use tokio::net::UnixDatagram;
+use torii_local::{LocalDeployment, route_with_header, wait_until};
+use torii_testing::Client;
+
+use super::{start, wait_for_log, wait_for_output};
+use crate::wait_status::expect_exit_code;
+use crate::{DEADLINE, wait_for_change_header};
+
+/// Sends requests on new connections until `is_done`, and returns how many succeeded.
+///
+/// A connection that the kernel has queued for the old Envoy is reset when that closes its port,
+/// unless `net.ipv4.tcp_migrate_req` is set. A refusal or an error response fails the test.
+async fn send_requests(address: SocketAddr, path: &str, is_done: &AtomicBool) -> usize {
+    let mut count = 0;
+    while !is_done.load(Ordering::Relaxed) {
+        let request = async {
+            Client::connect(address)
+                .await?
+                .get("foo.example.com", path)
+                .await
+        };
+        match request.await {
+            Ok(response) => {
+                assert_eq!(response.status, 200, "{address}: {}", response.body);
+                count += 1;
+            }
+            Err(error) => assert_ne!(error.kind(), ErrorKind::ConnectionRefused, "{address}"),
+        }
+        tokio::time::sleep(Duration::from_millis(20)).await;
+    }
+    count
+}
+
+fn send_signal(name: &str, pid: &str) {
+    assert!(
+        Command::new("kill")
+            .args(["-s", name, pid])
+            .status()
+            .unwrap()
+            .success()
+    );
+}
+
+async fn expect_notification(socket: &UnixDatagram, expected: &str) {
+    let mut message = [0; 256];
+    let received = tokio::time::timeout(DEADLINE, socket.recv(&mut message)).await;
+    let message = String::from_utf8_lossy(&message[..received.unwrap().unwrap()]);
+    assert!(message.starts_with(expected), "{message}");
+}
+
+/// Renames the access log, and checks that SIGUSR1 makes Envoy create it again.
+async fn rotate_log(deployment: &LocalDeployment, pid: &str) {
+    let file = deployment.layout().file("access.log");
+    let policy = format!(
+        "{{type: MeshAccessLog, mesh: default, name: file, spec: {{targetRef: {{kind: MeshGateway, name: edge-gateway}}, \
+         to: [{{targetRef: {{kind: Mesh}}, default: {{backends: [{{type: File, file: {{path: {file:?}}}}}]}}}}]}}}}"
+    );
+    deployment.apply_and_wait(&policy).await.unwrap();
+    fs::rename(&file, file.with_extension("1")).unwrap();
+    send_signal("USR1", pid);
+    wait_until("the new file has a request", DEADLINE, || async {
+        deployment.request("east", "/rotated").await?;
+        let log = fs::read_to_string(&file).map_err(|error| error.to_string())?;
+        log.contains("/rotated").then_some(()).ok_or(log)
+    })
+    .await
+    .unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Envoy"]
+async fn reload_refuses_no_connection_and_failed_one_changes_nothing() {
+    let deployment = start().await;
+    let (gateway, layout) = (deployment.gateway("east").unwrap(), deployment.layout());
+    let readiness = SocketAddr::from((layout.zone_address(0), 9902));
+    let notify_path = layout.file("notify");
+    let systemd = UnixDatagram::bind(&notify_path).unwrap();
+    gateway.set_flag("--readiness-address", &readiness.to_string());
+    gateway.set_variable("NOTIFY_SOCKET", notify_path.to_str());
+    gateway.restart().await.unwrap();
+    expect_notification(&systemd, "READY=1").await;
+    expect_notification(&systemd, "STATUS=serving the zone's configuration").await;
+    let pid = gateway.id().await.unwrap().to_string();
+    let reload = async || deployment.torii(&["dp", "reload", "--pid", &pid], "").await;
+
+    let is_done = AtomicBool::new(false);
+    let reloads = async {
+        reload().await.unwrap();
+        expect_notification(&systemd, "STATUS=serving the zone's configuration").await;
+        let dataplane = layout.file("gateway-east.yaml");
+        let valid = fs::read(&dataplane).unwrap();
+        fs::write(&dataplane, "type: Dataplane").unwrap();
+        let error = expect_exit_code(1, reload().await);
+        assert!(
+            error.contains("gateway-east.yaml") && error.contains("unchanged"),
+            "{error}"
+        );
+        fs::write(&dataplane, valid).unwrap();
+        deployment
+            .apply_and_wait(&route_with_header("x-change", "one"))
+            .await
+            .unwrap();
+
+        let zone = &deployment.zone("east").unwrap().control_plane;
+        zone.kill9().await;
+        send_signal("HUP", &pid);
+        wait_for_log(&deployment, "gateway-east", "reloaded; ", 1).await;
+        expect_notification(&systemd, "STATUS=serving the configuration saved at").await;
+        zone.start().await.unwrap();
+        deployment
+            .apply(&route_with_header("x-change", "two"))
+            .await
+            .unwrap();
+        wait_for_change_header(&deployment, "the new Envoy follows the zone", "two").await;
+        is_done.store(true, Ordering::Relaxed);
+    };
+    let (requests, checks, ()) = tokio::join!(
+        send_requests((layout.zone_address(0), 8080).into(), "/", &is_done),
+        send_requests(readiness, "/ready", &is_done),
+        Box::pin(reloads),
+    );
+    assert!(requests > 0 && checks > 0);
+    wait_for_output(&deployment, &["status", "--check"], "gateway-east").await;
+    rotate_log(&deployment, &pid).await;
+
+    // The last worker deregisters the gateway, as the first one would.
+    gateway.stop().await;
+    wait_for_output(&deployment, &["status"], "no gateway serves").await;
+    deployment.stop().await;
+}

@@ -1,0 +1,97 @@
+//! Tokens of zones and proxies that expire within seconds.
+
+use std::fs;
+
+use jiff::Timestamp;
+use torii_auth::token;
+use torii_local::{LocalDeployment, route_with_header, wait_until};
+
+use super::{start, wait_for_log, wait_for_output};
+use crate::{DEADLINE, wait_for_change_header};
+
+/// Long enough for a process to start and renew its token on a busy host.
+const LIFETIME: [&str; 2] = ["--valid-for", "25s"];
+
+/// Gives a process a new token from the global control plane or a zone, and returns it.
+async fn replace_token(
+    deployment: &LocalDeployment,
+    process: &str,
+    issuer: Option<&str>,
+    arguments: &[&str],
+) -> String {
+    let arguments = [&["generate"], arguments].concat();
+    let token = match issuer {
+        Some(zone) => deployment.torii_in(zone, &arguments, "").await,
+        None => deployment.torii(&arguments, "").await,
+    };
+    let token = token.unwrap().trim().to_owned();
+    fs::write(
+        deployment.layout().file(&format!("{process}.token")),
+        &token,
+    )
+    .unwrap();
+    token
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Envoy"]
+async fn zone_and_gateway_outlive_their_tokens_until_these_are_revoked() {
+    let deployment = start().await;
+    let (gateway, zone) = (
+        deployment.gateway("east").unwrap(),
+        &deployment.zone("east").unwrap().control_plane,
+    );
+    let dataplane = deployment.layout().file("gateway-east.yaml");
+    let for_gateway = [
+        "dataplane-token",
+        "--dataplane-file",
+        dataplane.to_str().unwrap(),
+    ];
+    let short = [&for_gateway[..], &LIFETIME].concat();
+
+    let for_zone = [&["zone-token", "--zone", "east"][..], &LIFETIME].concat();
+    zone.stop().await;
+    replace_token(&deployment, "east", None, &for_zone).await;
+    zone.start().await.unwrap();
+    gateway.kill9().await;
+    let original = replace_token(&deployment, "gateway-east", None, &short).await;
+    gateway.start().await.unwrap();
+    let expiry = token::expiry(&original).unwrap();
+    wait_until("the original tokens have expired", DEADLINE, || async {
+        (Timestamp::now() > expiry)
+            .then_some(())
+            .ok_or_else(String::new)
+    })
+    .await
+    .unwrap();
+
+    // Both now depend on the successors that they have stored.
+    gateway.kill9().await;
+    zone.restart().await.unwrap();
+    gateway.start().await.unwrap();
+    deployment
+        .apply(&route_with_header("x-change", "renewed"))
+        .await
+        .unwrap();
+    wait_for_change_header(&deployment, "a change reaches the gateway", "renewed").await;
+    wait_for_output(&deployment, &["status", "--check"], "proxy token").await;
+    let revoke = ["tokens", "revoke", &token::id(&original).unwrap()];
+    deployment.torii(&revoke, "").await.unwrap();
+    wait_for_log(&deployment, "gateway-east", "the token is revoked", 0).await;
+
+    // A zone renews its own tokens alone.
+    let log = fs::read_to_string(gateway.log()).unwrap();
+    replace_token(&deployment, "gateway-east", Some("east"), &short).await;
+    gateway.kill9().await;
+    gateway.start().await.unwrap();
+    let renewals = log.matches("renewed the token").count();
+    wait_for_log(&deployment, "gateway-east", "renewed the token", renewals).await;
+
+    // Status warns in the last fifth of the lifetime of a token that is not renewed.
+    let last = [&short[..], &["--no-renewal"]].concat();
+    gateway.kill9().await;
+    replace_token(&deployment, "gateway-east", None, &last).await;
+    gateway.start().await.unwrap();
+    wait_for_output(&deployment, &["status"], "the proxy token expires in").await;
+    deployment.stop().await;
+}
