@@ -32,6 +32,7 @@ impl XdsProtocol for Delta {
             type_url,
             subscribe: message.resource_names_subscribe,
             unsubscribe: message.resource_names_unsubscribe,
+            has_accepted_before: !message.initial_resource_versions.is_empty(),
             initial_versions: message.initial_resource_versions.into_iter().collect(),
             ack: parse_ack(
                 &message.response_nonce,

@@ -33,6 +33,8 @@ pub struct SessionRequest {
     /// Names and versions of the resources that the proxy already has. Only set in the first
     /// request for a type on a stream.
     pub initial_versions: Vec<(String, String)>,
+    /// Whether the proxy reports that it has accepted resources of this type, on any stream.
+    pub has_accepted_before: bool,
     /// ACK or NACK of an earlier response, if any.
     pub ack: Option<Acknowledgement>,
 }
@@ -45,6 +47,7 @@ impl SessionRequest {
             subscribe: Vec::new(),
             unsubscribe: Vec::new(),
             initial_versions: Vec::new(),
+            has_accepted_before: false,
             ack: None,
         }
     }

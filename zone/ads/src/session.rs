@@ -5,6 +5,7 @@
 //! events. The rules are in choices §4:
 //!
 //! - [`warming`] delays resources until their clusters are warm.
+//! - [`startup`] keeps slow clusters from delaying the first listeners.
 //! - [`new_listeners`] orders updates around new listeners.
 //! - [`removal`] decides when resources can be removed.
 //! - [`ack`] handles ACKs and NACKs.
@@ -22,6 +23,7 @@ mod plan;
 mod progress;
 mod removal;
 mod stall;
+mod startup;
 mod timers;
 mod type_state;
 mod warming;
@@ -41,6 +43,7 @@ use new_listeners::DnsTableBarrier;
 use progress::ProgressTracker;
 use removal::PendingRemovals;
 use stall::StallState;
+use startup::Startup;
 use timers::SessionTimers;
 use type_state::TypeState;
 use warming::WarmingState;
@@ -65,6 +68,7 @@ pub struct Session {
     desired: Option<Arc<DesiredConfig>>,
     types: [TypeState; TypeUrl::ALL.len()],
     warming: WarmingState,
+    startup: Startup,
     dns_barrier: DnsTableBarrier,
     pending_removals: PendingRemovals,
     tracker: ProgressTracker,
@@ -89,6 +93,7 @@ impl Session {
             desired: None,
             types: Default::default(),
             warming: WarmingState::default(),
+            startup: Startup::default(),
             dns_barrier: DnsTableBarrier::default(),
             pending_removals: PendingRemovals::default(),
             tracker: ProgressTracker::default(),
@@ -167,6 +172,12 @@ impl Session {
             // A changed cluster of the same name may still be waiting for these endpoints, so send
             // them again.
             request.initial_versions.clear();
+        }
+        if request.type_url == TypeUrl::Cluster
+            && !state.subscription.has_requested()
+            && !request.has_accepted_before
+        {
+            self.startup = Startup::Deferring(BTreeSet::new());
         }
         state.subscribed_at_nonce = self.last_nonce;
         state.subscribe(&request);

@@ -76,6 +76,7 @@ impl XdsProtocol for Sotw {
             state.acked_nonce = state.acked_nonce.max(ack.nonce);
         }
         state.names = names;
+        request.has_accepted_before = !message.version_info.is_empty();
         request.ack = ack;
         request
     }

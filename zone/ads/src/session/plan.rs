@@ -11,6 +11,7 @@ use torii_render::{TypeUrl, XdsResource, XdsSnapshot};
 
 use crate::message::{DesiredConfig, SessionAction, SessionResponse, Timer};
 
+use super::startup::Startup;
 use super::type_state::{InFlightResponse, TypeState};
 use super::{Session, XdsVariant, is_wildcard_type};
 
@@ -24,7 +25,7 @@ const MAX_IN_FLIGHT_CDS: usize = 64;
 const MAX_BATCHED_ROUTE_BYTES: usize = 64 << 10;
 
 /// Name and version of each cluster that a resource is waiting for.
-type Blockers = BTreeSet<(Arc<str>, Arc<str>)>;
+pub(super) type Blockers = BTreeSet<(Arc<str>, Arc<str>)>;
 
 /// Pending upserts of one type, split into those sent together, sent individually and deferred.
 #[derive(Default)]
@@ -42,6 +43,8 @@ impl Session {
         };
         let snapshot = &*desired.snapshot;
         let none = BTreeSet::new();
+        self.types[TypeUrl::Cluster as usize].refresh_pending(TypeUrl::Cluster, snapshot);
+        let deferred = self.defer_slow_clusters(snapshot);
         for type_url in [
             TypeUrl::Runtime,
             TypeUrl::Secret,
@@ -50,7 +53,11 @@ impl Session {
         ] {
             self.types[type_url as usize].refresh_pending(type_url, snapshot);
             let removals = self.take_immediate_removals(type_url);
-            self.send_pending(type_url, &desired, &none, removals, out);
+            let blocked = match type_url {
+                TypeUrl::Cluster => &deferred,
+                _ => &none,
+            };
+            self.send_pending(type_url, &desired, blocked, removals, out);
         }
         let mut blockers = Blockers::new();
         for type_url in [
@@ -61,8 +68,12 @@ impl Session {
         ] {
             self.types[type_url as usize].refresh_pending(type_url, snapshot);
             let mut blocked = self.blocked_names(type_url, snapshot, &mut blockers);
-            if type_url == TypeUrl::Route {
-                self.gate_dns_table(&mut blocked);
+            match type_url {
+                TypeUrl::Listener => {
+                    self.gate_first_listeners(snapshot, &mut blocked, &mut blockers);
+                }
+                TypeUrl::Route => self.gate_dns_table(&mut blocked),
+                _ => {}
             }
             let removals = match type_url {
                 TypeUrl::ExtensionConfig => self.take_immediate_removals(type_url),
@@ -80,7 +91,7 @@ impl Session {
             self.emit(TypeUrl::ScopedRoute, &desired, Vec::new(), removals, out);
         }
         let removals = self.take_unused_clusters(snapshot);
-        self.send_pending(TypeUrl::Cluster, &desired, &none, removals, out);
+        self.send_pending(TypeUrl::Cluster, &desired, &deferred, removals, out);
         self.send_empty_responses(&desired, out);
         if let Some(id) = self.warming.wait_for(blockers) {
             out.push(SessionAction::SetTimer(Timer::Warming(id)));
@@ -341,17 +352,17 @@ impl Session {
             })
     }
 
-    /// Sends an empty response for subscriptions that Envoy is already up to date on, because it
-    /// waits for a response.
+    /// Sends an empty response for subscriptions that Envoy is already up to date on, or whose
+    /// clusters are all deferred, because it waits for a response.
     fn send_empty_responses(&mut self, desired: &DesiredConfig, out: &mut Vec<SessionAction>) {
         for type_url in TypeUrl::ALL {
             let state = &self.types[type_url as usize];
-            if state.subscription.response_due()
-                && state
-                    .pending
-                    .as_ref()
-                    .is_none_or(|pending| pending.is_empty())
-            {
+            let is_complete = state
+                .pending
+                .as_ref()
+                .is_none_or(|pending| pending.is_empty())
+                || type_url == TypeUrl::Cluster && matches!(self.startup, Startup::Deferring(_));
+            if state.subscription.response_due() && is_complete {
                 self.emit(type_url, desired, Vec::new(), Vec::new(), out);
             }
         }

@@ -5,13 +5,9 @@
 
 use std::time::Duration;
 
-use prost::Message as _;
-
-use torii_proto::envoy::config::cluster::v3::Cluster;
-use torii_proto::envoy::config::cluster::v3::cluster::{ClusterDiscoveryType, DiscoveryType};
 use torii_render::{TypeUrl, XdsResource};
 
-use super::Session;
+use super::{Session, warming};
 use crate::message::{STALL_CHECK_INTERVAL, SessionAction, Timer};
 
 /// The limit until the first sync, before which Envoy may have no active listener.
@@ -20,6 +16,8 @@ const STARTUP_TIMEOUT: Duration = Duration::from_secs(8);
 const UPDATE_TIMEOUT: Duration = Duration::from_secs(30);
 /// Maximum number of clusters that a reason names.
 const MAX_NAMED_CLUSTERS: usize = 3;
+/// What clusters wait for if they need nothing from their backends.
+const XDS_DEPENDENCIES: &str = "the endpoints or certificates of its clusters: check its log";
 
 /// How long a session has made no progress.
 #[derive(Debug, Default)]
@@ -77,25 +75,21 @@ impl Session {
         None
     }
 
-    fn has_requested_listeners(&self) -> bool {
+    pub(super) fn has_requested_listeners(&self) -> bool {
         self.types[TypeUrl::Listener as usize]
             .subscription
             .has_requested()
     }
 
     fn describe_stall(&self) -> String {
-        let Some(desired) = &self.desired else {
+        if self.desired.is_none() {
             return "Envoy waits for its configuration: check that its Mesh exists in the zone"
                 .to_owned();
-        };
+        }
         if !self.has_requested_listeners() {
-            let cause = describe_warming(
-                desired
-                    .snapshot
-                    .of_type(TypeUrl::Cluster)
-                    .map(|cluster| &**cluster),
+            return format!(
+                "Envoy has no active listener, because it waits for {XDS_DEPENDENCIES}"
             );
-            return format!("Envoy has no active listener, because it waits for {cause}");
         }
         let cause = match self.types[TypeUrl::Cluster as usize].in_flight.front() {
             Some(response) => describe_warming(response.upserts.iter().map(|cluster| &**cluster)),
@@ -107,21 +101,13 @@ impl Session {
 
 /// Lists what can keep these clusters from warming. xDS does not reveal which one does.
 fn describe_warming<'a>(clusters: impl Iterator<Item = &'a XdsResource>) -> String {
-    let dns = Some(ClusterDiscoveryType::Type(DiscoveryType::StrictDns.into()));
     let causes = clusters.filter_map(|resource| {
-        let cluster = Cluster::decode(resource.body.clone()).ok()?;
-        let cause = if cluster.cluster_discovery_type == dns {
-            "DNS lookup"
-        } else if cluster.health_checks.is_empty() {
-            return None;
-        } else {
-            "first health check"
-        };
+        let cause = warming::backend_wait(resource)?;
         Some(format!("the {cause} of {}", resource.name))
     });
     let causes: Vec<_> = causes.take(MAX_NAMED_CLUSTERS).collect();
     if causes.is_empty() {
-        return "the endpoints or certificates of its clusters: check its log".to_owned();
+        return XDS_DEPENDENCIES.to_owned();
     }
     format!("clusters to warm: check {}", causes.join(", "))
 }

@@ -6,6 +6,7 @@ mod new_listeners;
 mod order;
 mod reject;
 mod scopes;
+mod startup;
 mod status;
 mod subscribe;
 mod timers;
@@ -261,6 +262,7 @@ impl ScriptedEnvoy {
             .iter()
             .map(|resource| (resource.name.clone(), resource.version.to_string()))
             .collect();
+        request.has_accepted_before = !initial.is_empty();
         self.event(SessionEvent::Request(request));
     }
 

@@ -12,7 +12,7 @@ use torii_proto::envoy::config::core::v3::address::Address as AddressKind;
 use torii_proto::envoy::config::core::v3::config_source::ConfigSourceSpecifier;
 use torii_proto::envoy::config::core::v3::header_value_option::HeaderAppendAction;
 use torii_proto::envoy::config::core::v3::socket_address::PortSpecifier;
-use torii_proto::envoy::config::core::v3::health_check::{HealthChecker, TcpHealthCheck};
+use torii_proto::envoy::config::core::v3::health_check::{HealthChecker, HttpHealthCheck, TcpHealthCheck};
 use torii_proto::envoy::config::core::v3::{
     Address, AggregatedConfigSource, ApiVersion, ConfigSource, ExtensionConfigSource, HeaderValue, HeaderValueOption, HealthCheck, SocketAddress,
     TypedExtensionConfig,
@@ -152,6 +152,39 @@ pub(crate) fn dns_cluster(name: &str, host: &str) -> TypedResource {
         host.clone_into(&mut socket.address);
     }
     cluster.load_assignment = Some(assignment(name, vec![endpoint]));
+    typed(name, &cluster)
+}
+
+/// Builds a cluster whose hostname is looked up at `server`, for minutes if it does not respond.
+pub(crate) fn unanswered_dns_cluster(name: &str, server: SocketAddr) -> TypedResource {
+    let (_, resource) = dns_cluster(name, "backend.test");
+    let mut cluster = Cluster::decode(resource.body).expect("a cluster");
+    // Field 1 of the message is `resolvers`.
+    let mut value = Vec::new();
+    prost::encoding::message::encode(1, &address(server), &mut value);
+    let type_url =
+        "type.googleapis.com/envoy.extensions.network.dns_resolver.cares.v3.CaresDnsResolverConfig"
+            .to_owned();
+    cluster.typed_dns_resolver_config = Some(TypedExtensionConfig {
+        name: "envoy.network.dns_resolver.cares".to_owned(),
+        typed_config: Some(Any { type_url, value }),
+    });
+    typed(name, &cluster)
+}
+
+/// Builds an EDS cluster whose health check waits ten minutes for a response.
+pub(crate) fn unanswered_check_cluster(name: &str) -> TypedResource {
+    let (_, resource) = health_checked_cluster(name, "/dev/null");
+    let mut cluster = Cluster::decode(resource.body).expect("a cluster");
+    let check = &mut cluster.health_checks[0];
+    check.timeout = Some(Duration {
+        seconds: 600,
+        nanos: 0,
+    });
+    check.health_checker = Some(HealthChecker::HttpHealthCheck(HttpHealthCheck {
+        path: "/".to_owned(),
+        ..HttpHealthCheck::default()
+    }));
     typed(name, &cluster)
 }
 

@@ -89,6 +89,14 @@ pub(crate) struct Fixture {
 impl Fixture {
     /// Starts the fixture with both listeners routing to `blue`.
     pub(crate) async fn start(address: Ipv4Addr, api: &str) -> Self {
+        let mut fixture = Self::unconfigured(address, api).await;
+        fixture.apply(&fixture.two_routes("blue", "0", "blue"));
+        fixture.wait_for_ack().await;
+        fixture
+    }
+
+    /// Starts the fixture with an Envoy that waits for its first configuration.
+    pub(crate) async fn unconfigured(address: Ipv4Addr, api: &str) -> Self {
         let binary = torii_testing::envoy();
         let (blue, green) = (
             EchoServer::start((address, 0), "blue").await.address,
@@ -119,7 +127,7 @@ impl Fixture {
         let port = || SocketAddr::from((address, process::free_port(address)));
         let (gateway, second) = (port(), port());
         let envoy = process::start_envoy(&binary, server, api);
-        let mut fixture = Self {
+        Self {
             proxy,
             status_table,
             revision: 0,
@@ -129,10 +137,7 @@ impl Fixture {
             green,
             envoy,
             _stop: stop.drop_guard(),
-        };
-        fixture.apply(&fixture.two_routes("blue", "0", "blue"));
-        fixture.wait_for_ack().await;
-        fixture
+        }
     }
 
     /// Builds both listeners, with routes to `backend` and `second_backend` that set `header`, and

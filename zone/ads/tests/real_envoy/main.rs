@@ -10,4 +10,5 @@ mod gateway;
 mod process;
 mod scopes;
 mod sidecar;
+mod startup;
 mod warming;

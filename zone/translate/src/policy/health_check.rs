@@ -1,8 +1,8 @@
 //! Decides the active health check of a cluster. Without a policy there is none.
 //!
-//! Envoy opens no listener, and applies no further cluster update, until every endpoint of a new
+//! Envoy neither uses a new cluster nor acknowledges any cluster update until every endpoint of the
 //! cluster has had its first check. It has no setting that limits the wait. The check's initial
-//! jitter and timeout are therefore limited where one service would hold up the traffic of others.
+//! jitter and timeout are therefore limited where one service would keep others' changes pending.
 
 pub mod legacy;
 mod mesh;
@@ -58,11 +58,11 @@ fn limit_first_check(
     ] {
         let reason = if is_foreign && value > Some(limit) {
             format!(
-                "is shortened to {limit} in the proxies of other namespaces, because Envoy delays all their listeners until the first check has ended: use at most {limit}"
+                "is shortened to {limit} in the proxies of other namespaces, because they stay pending until the first check has ended: use at most {limit}"
             )
         } else if is_gateway && value > Some(mesh::TIMEOUT) {
             format!(
-                "Envoy waits up to this long for the first check of cluster '{name}'. Meanwhile a new gateway proxy opens no port, and a running one stays pending: use a few seconds"
+                "Envoy waits up to this long for the first check of cluster '{name}'. Meanwhile gateway proxies stay pending, and a new one fails the requests to that cluster: use a few seconds"
             )
         } else {
             continue;

@@ -295,7 +295,10 @@ fn rejected_cluster_falls_back_to_version_without_health_check_log() {
     ];
     let mut envoy = ScriptedEnvoy::new(XdsVariant::Delta);
     envoy.desired(&config(1, &all));
-    envoy.subscribe(C, &[]);
+    // A starting Envoy would get the cluster only with its listeners.
+    let mut request = SessionRequest::new(C);
+    request.has_accepted_before = true;
+    envoy.event(SessionEvent::Request(request));
     let with_log = envoy.expect_one("C+blue");
     envoy.subscribe(L, &[]);
     let listeners = envoy.expect_one("L+l");

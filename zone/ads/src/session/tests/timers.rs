@@ -193,16 +193,15 @@ fn proxy_without_listeners_is_late_until_it_requests_them() {
         &[listener("l", "", &[]), slow_cluster("slow", "")],
     ));
     envoy.subscribe(TypeUrl::Cluster, &[]);
-    let clusters = envoy.expect_one("C+slow");
+    let clusters = envoy.expect_one("C");
     assert_eq!(stall_after(&mut envoy, 6), None);
     envoy.ack(&clusters);
     let reason = stall_after(&mut envoy, 2).unwrap();
-    assert!(
-        reason.contains("no active listener") && reason.contains("DNS lookup of slow"),
-        "{reason}"
-    );
+    assert!(reason.contains("no active listener"), "{reason}");
     envoy.subscribe(TypeUrl::Listener, &[]);
     assert_eq!(envoy.progress().stall_reason, None);
+    let reason = stall_after(&mut envoy, 8).unwrap();
+    assert!(reason.contains("DNS lookup of slow"), "{reason}");
 }
 
 #[test]
