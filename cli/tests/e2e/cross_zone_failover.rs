@@ -4,6 +4,7 @@
 //! service.
 
 mod drain;
+mod partition;
 
 use std::collections::BTreeSet;
 
@@ -215,6 +216,8 @@ async fn cross_zone_traffic_fails_over_and_stays_within_mesh() {
             &REMOTE_ZONES,
         )
         .await;
+
+    partition::check_disconnected_proxy_serves_last(&fixture).await;
 
     // Freeze a zone control plane. Its proxies keep serving.
     let north = &fixture.deployment.zone("north").unwrap().control_plane;

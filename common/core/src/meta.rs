@@ -230,7 +230,7 @@ pub mod label {
     pub const ZONES: &str = "torii.io/zones";
     /// Marks a self-registered Dataplane, which is deleted when its proxy is deregistered.
     pub const REGISTERED: &str = "torii.io/registered";
-    /// Set by a zone on a ZoneIngress whose proxy is disconnected, so that other zones stop using it.
+    /// Set by a zone on the resources of disconnected proxies, so that clients use them last or not at all.
     pub const DISCONNECTED: &str = "torii.io/disconnected";
     /// On a ZoneIngress: the port on which it accepts reverse tunnels from ingresses without
     /// inbound connectivity.

@@ -64,4 +64,6 @@ pub use message::{
 pub use server::{Admission, AdsServer, FirstRequest, ProxyStream};
 pub use service::AdsService;
 pub use session::{DEFAULT_WARMING_TIMEOUT, Session, XdsVariant};
-pub use status::{DisconnectReason, ProxyReporter, ProxyStatus, ProxyStatusTable, ResponseTotals};
+pub use status::{
+    AccessRevoked, DisconnectReason, ProxyReporter, ProxyStatus, ProxyStatusTable, ResponseTotals,
+};

@@ -73,8 +73,10 @@ pub enum DisconnectReason {
     Stopped,
     /// The connection failed or timed out.
     Lost(String),
-    /// The proxy was not admitted, or its access was revoked.
+    /// The proxy was not admitted, or its token expired.
     Rejected(String),
+    /// The zone closed the stream because the proxy's access was revoked.
+    Revoked(String),
 }
 
 impl fmt::Display for DisconnectReason {
@@ -82,10 +84,24 @@ impl fmt::Display for DisconnectReason {
         match self {
             Self::Stopped => f.write_str("Envoy was stopped"),
             Self::Lost(reason) => write!(f, "connection lost: {reason}"),
-            Self::Rejected(reason) => write!(f, "connection rejected: {reason}"),
+            Self::Rejected(reason) | Self::Revoked(reason) => {
+                write!(f, "connection rejected: {reason}")
+            }
         }
     }
 }
+
+/// The source of a status that ends a stream with [`DisconnectReason::Revoked`].
+#[derive(Clone, Copy, Debug)]
+pub struct AccessRevoked;
+
+impl fmt::Display for AccessRevoked {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("access revoked")
+    }
+}
+
+impl std::error::Error for AccessRevoked {}
 
 #[derive(Debug)]
 struct Entry {
@@ -178,8 +194,12 @@ impl ProxyStatusTable {
     /// Records that a proxy's connection was rejected. Call only for proxies that exist, so that
     /// unauthenticated clients cannot grow the table.
     pub fn record_connection_rejected(&self, key: &ProxyId, reason: &str) {
-        let disconnect_reason = Some(DisconnectReason::Rejected(reason.to_owned()));
         self.update(key, |entry| {
+            // The proxy's attempts to reconnect must not hide a revocation.
+            let disconnect_reason = Some(match entry.last_status.disconnect_reason {
+                Some(DisconnectReason::Revoked(_)) => DisconnectReason::Revoked(reason.to_owned()),
+                _ => DisconnectReason::Rejected(reason.to_owned()),
+            });
             let differs = entry.streams.is_empty()
                 && entry.last_status.disconnect_reason != disconnect_reason;
             if differs {

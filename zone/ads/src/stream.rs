@@ -26,7 +26,7 @@ use crate::message::{
 };
 use crate::metrics::StageTimes;
 use crate::session::{Session, XdsVariant};
-use crate::status::{DisconnectReason, ProxyReporter};
+use crate::status::{AccessRevoked, DisconnectReason, ProxyReporter};
 
 /// Wire format of one xDS variant.
 pub(crate) trait XdsProtocol: Default + Send + 'static {
@@ -94,6 +94,9 @@ impl StreamEnd {
                 DisconnectReason::Lost("Envoy exited or is not responding".to_owned())
             }
             Self::Broken(status) => DisconnectReason::Lost(status.message().to_owned()),
+            Self::ServerClosed(status) if is_revocation(status) => {
+                DisconnectReason::Revoked(status.message().to_owned())
+            }
             Self::ServerClosed(status) => match status.code() {
                 Code::Unauthenticated | Code::PermissionDenied => {
                     DisconnectReason::Rejected(status.message().to_owned())
@@ -105,6 +108,10 @@ impl StreamEnd {
             },
         }
     }
+}
+
+fn is_revocation(status: &Status) -> bool {
+    std::error::Error::source(status).is_some_and(<dyn std::error::Error>::is::<AccessRevoked>)
 }
 
 impl<W: XdsProtocol> StreamDriver<W> {
@@ -339,4 +346,18 @@ fn h2_error(status: &Status) -> Option<&h2::Error> {
 /// Returns the status sent to clients when this process shuts down.
 pub(crate) fn shutdown_status() -> Status {
     Status::unavailable("the zone control plane is shutting down; reconnect")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_marked_status_is_revocation() {
+        let mut status = Status::unauthenticated("no");
+        let reason = |status: &Status| StreamEnd::ServerClosed(status.clone()).disconnect_reason();
+        assert_eq!(reason(&status), DisconnectReason::Rejected("no".to_owned()));
+        status.set_source(Arc::new(AccessRevoked));
+        assert_eq!(reason(&status), DisconnectReason::Revoked("no".to_owned()));
+    }
 }

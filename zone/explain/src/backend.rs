@@ -105,13 +105,17 @@ pub(crate) fn endpoints<'a>(
     in_mesh.chain(external.iter().map(|external| &external.endpoint))
 }
 
-/// Creates a trace without health information. The zone is set only if it differs from `own_zone`.
+/// Creates a trace without Envoy's health information. The zone is set only if it differs from `own_zone`.
 pub(crate) fn endpoint_trace(endpoint: &ir::Endpoint, own_zone: &str) -> EndpointTrace {
     let zone = endpoint
         .zone()
         .filter(|zone| *zone != own_zone && !own_zone.is_empty());
+    let health = endpoint
+        .is_disconnected()
+        .then_some("disconnected from its control plane");
     EndpointTrace {
         address: endpoint.to_string(),
+        health: health.unwrap_or_default().to_owned(),
         zone: zone.unwrap_or_default().to_owned(),
         ..EndpointTrace::default()
     }

@@ -29,8 +29,8 @@ pub use model::{
     AcceptorIngress, AddressTarget, Egress, Endpoint, ExportedMesh, ExportedService,
     ExternalServiceView, Gateway, GatewayProxy, IndexedExternalService, IndexedRoute,
     IngressTunnels, InitiatorIngress, ListedEndpoint, ListenerPolicies, LocalAddresses, LoopReason,
-    MeshSettings, PodPort, ProxyId, RemoteEndpoint, RemoteService, SecretData, Service,
-    ServiceBackend, SidecarProxy, ZoneProxy, is_ready, parse_ip,
+    MeshSettings, PodPort, ProxyConnection, ProxyId, RemoteEndpoint, RemoteService, SecretData,
+    Service, ServiceBackend, SidecarProxy, ZoneProxy, is_ready, parse_ip,
 };
 pub use model::{IndexedOtlpBackend, OtlpBackends};
 pub use protocol::Protocol;

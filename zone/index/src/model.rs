@@ -2,6 +2,7 @@
 //! what the renderers need.
 
 mod address;
+mod connection;
 mod dataplane;
 mod egress;
 mod exported;
@@ -24,6 +25,7 @@ pub use torii_ir::ProxyId;
 
 pub(crate) use address::{AddressClaim, AddressOwner};
 pub use address::{AddressTarget, PodPort};
+pub use connection::ProxyConnection;
 pub use dataplane::{GatewayProxy, SidecarProxy, is_ready};
 pub(crate) use dataplane::{
     IndexedDataplane, IndexedInbound, PackedSidecar, admin_endpoint, service_and_mesh,

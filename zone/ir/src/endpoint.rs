@@ -6,6 +6,7 @@ use std::sync::Arc;
 use serde::Serialize;
 
 use torii_core::CompactMap;
+use torii_core::meta::label;
 use torii_core::tags::ZONE;
 
 use crate::{Localities, Source, is_default};
@@ -50,6 +51,12 @@ impl Endpoint {
     /// Returns the zone of the target instances.
     pub fn zone(&self) -> Option<&str> {
         self.tags.get(ZONE)
+    }
+
+    /// Returns whether the target instances, or the ingress in front of them, have lost their
+    /// control plane. Such an endpoint is used only after all others.
+    pub fn is_disconnected(&self) -> bool {
+        self.tags.contains_key(label::DISCONNECTED)
     }
 }
 

@@ -12,6 +12,7 @@ use torii_core::tags::SERVICE;
 use torii_ir::{Affinity, Endpoint, Endpoints, ExternalEndpoint, Localities, name};
 use torii_proto::envoy::config::core::v3::Locality;
 use torii_proto::envoy::config::endpoint::v3::cluster_load_assignment::Policy;
+use torii_proto::envoy::config::endpoint::v3::endpoint::HealthCheckConfig;
 use torii_proto::envoy::config::endpoint::v3::lb_endpoint::HostIdentifier;
 use torii_proto::envoy::config::endpoint::v3::{
     ClusterLoadAssignment, Endpoint as EnvoyEndpoint, LbEndpoint, LocalityLbEndpoints,
@@ -21,6 +22,8 @@ use torii_proto::envoy::google::protobuf::value::Kind;
 use crate::resource::XdsResource;
 use crate::wire;
 
+/// The largest priority that Envoy accepts.
+const MAX_PRIORITY: u32 = 128;
 /// Field number of `ClusterLoadAssignment.endpoints`.
 const ENDPOINTS: u32 = 2;
 /// Field number of `LocalityLbEndpoints.lb_endpoints`.
@@ -40,19 +43,29 @@ pub fn encode_metadata(endpoint: &Endpoint) -> Vec<u8> {
 }
 
 /// Renders the load assignment of a cluster, grouped by priority and locality and then ordered by
-/// address and port.
+/// address and port. The priorities of disconnected endpoints follow those of all connected ones.
 ///
 /// Without addresses, the assignment contains only the cluster name and Envoy responds with 503.
 pub fn render(cluster: &str, endpoints: &Endpoints) -> XdsResource {
     let mut groups: BTreeMap<LocalityKey<'_>, Vec<&Endpoint>> = BTreeMap::new();
-    for address in &endpoints.endpoints {
-        let key = LocalityKey::of(address, endpoints);
+    let all = endpoints.endpoints.iter();
+    let keyed = all.map(|address| (LocalityKey::of(address, endpoints), address));
+    let connected = keyed
+        .clone()
+        .filter(|(_, address)| !address.is_disconnected());
+    let last_connected = connected.map(|(key, _)| key.priority).max();
+    for (mut key, address) in keyed {
+        if let Some(last) = last_connected.filter(|_| address.is_disconnected()) {
+            key.priority = MAX_PRIORITY.min(last + 1 + key.priority);
+            key.affinity = None;
+        }
         groups.entry(key).or_default().push(address);
     }
     let localities = endpoints.localities.as_ref();
     let groups = groups.into_iter().map(|(key, addresses)| {
         let weight = localities.and_then(|localities| key.weight(localities, &addresses));
-        encode_locality(key, weight, &addresses)
+        let is_fallback = last_connected.is_some_and(|last| key.priority > last);
+        encode_locality(key, weight, is_fallback, &addresses)
     });
     let policy = localities.map(|localities| Policy {
         overprovisioning_factor: wire::uint32(localities.overprovisioning),
@@ -120,7 +133,7 @@ pub(crate) fn encode_inline(name: &str, endpoints: &[ExternalEndpoint]) -> Vec<u
             priority,
             ..LocalityKey::default()
         };
-        encode_locality(key, None, &addresses)
+        encode_locality(key, None, false, &addresses)
     });
     encode_assignment(name, None, groups)
 }
@@ -142,7 +155,13 @@ fn encode_assignment(
     body
 }
 
-fn encode_locality(key: LocalityKey<'_>, weight: Option<u32>, addresses: &[&Endpoint]) -> Vec<u8> {
+/// `is_fallback` is whether the endpoints are disconnected and come after connected ones.
+fn encode_locality(
+    key: LocalityKey<'_>,
+    weight: Option<u32>,
+    is_fallback: bool,
+    addresses: &[&Endpoint],
+) -> Vec<u8> {
     let sub_zone = key.affinity.map(|tag| format!("{}={}", tag.key, tag.value));
     let mut group = LocalityLbEndpoints {
         locality: (key.zone.is_some() || sub_zone.is_some()).then(|| Locality {
@@ -156,12 +175,16 @@ fn encode_locality(key: LocalityKey<'_>, weight: Option<u32>, addresses: &[&Endp
     }
     .encode_to_vec();
     for address in addresses {
-        wire::append(&mut group, LB_ENDPOINTS, &encode_lb_endpoint(address));
+        wire::append(
+            &mut group,
+            LB_ENDPOINTS,
+            &encode_lb_endpoint(address, is_fallback),
+        );
     }
     group
 }
 
-fn encode_lb_endpoint(address: &Endpoint) -> Vec<u8> {
+fn encode_lb_endpoint(address: &Endpoint, is_fallback: bool) -> Vec<u8> {
     // For automatic host rewrite, Envoy uses the address unless the endpoint has a hostname.
     let hostname =
         Some(name::trim_trailing_dot(&address.host)).filter(|trimmed| *trimmed != address.host);
@@ -170,6 +193,12 @@ fn encode_lb_endpoint(address: &Endpoint) -> Vec<u8> {
         host_identifier: Some(HostIdentifier::Endpoint(EnvoyEndpoint {
             address: Some(wire::address(&address.host, address.port)),
             hostname: hostname.unwrap_or_default().to_owned(),
+            // The host may be gone for good, and the cluster would then need the whole timeout of
+            // a health check to warm.
+            health_check_config: is_fallback.then(|| HealthCheckConfig {
+                disable_active_health_check: true,
+                ..HealthCheckConfig::default()
+            }),
             ..EnvoyEndpoint::default()
         })),
         ..LbEndpoint::default()

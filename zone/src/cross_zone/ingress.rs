@@ -7,11 +7,10 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use prost::Message as _;
 use tokio::sync::Notify;
 
-use torii_index::ProxyId;
+use torii_index::{ProxyConnection, ProxyId};
 use torii_proto::kuma::mesh::v1alpha1::ZoneIngress as IngressSpec;
 use torii_proto::kuma::mesh::v1alpha1::zone_ingress::AvailableService;
 use torii_resource::kinds::ZoneIngress;
-use torii_resource::meta::label;
 use torii_resource::{ParsedResource, Resource};
 use torii_store::{Change, KeyPrecondition, Op, Proposal, View};
 
@@ -62,20 +61,21 @@ impl AdvertisedServices {
 }
 
 /// Returns the change that sets an ingress's services and tunnel settings, or `None` if it is up to
-/// date or cannot be decoded. `services` is `None` if the ingress's proxy is disconnected.
+/// date or cannot be decoded. An ingress whose connection is closed advertises no services.
 pub(crate) fn advertisement_change(
     ingress: &Resource,
-    services: Option<&[AvailableService]>,
+    connection: ProxyConnection,
+    services: &[AvailableService],
     tunnels: Option<&TunnelAdvertisement>,
 ) -> Option<Change> {
     let before: IngressSpec = ingress.decode::<ZoneIngress>().ok()?;
     let (mut after, mut spec) = (ingress.clone(), before.clone());
-    spec.available_services = services.unwrap_or_default().to_vec();
+    spec.available_services = match connection {
+        ProxyConnection::Connected | ProxyConnection::Lost => services.to_vec(),
+        ProxyConnection::Closed => Vec::new(),
+    };
     // Traffic to MeshServices does not depend on the list, which is empty in the mode Exclusive.
-    match services {
-        Some(_) => after.labels.remove(label::DISCONNECTED),
-        None => after.labels.insert(label::DISCONNECTED, "true"),
-    }
+    connection.write_to(&mut after.labels);
     if let Some(tunnels) = tunnels {
         tunnels.apply(&mut after, &mut spec);
     }
@@ -108,7 +108,7 @@ pub(crate) fn preserve_advertised(submitted: &mut ParsedResource, stored: Option
     submitted.spec = spec.encode_to_vec().into();
 }
 
-/// Returns the proposal that stops routing to a disconnected ingress, or `None` if that is already
+/// Returns the proposal that stops routing to a revoked ingress, or `None` if that is already
 /// done or the ingress did not self-register.
 pub(crate) fn mark_unready(view: &View, id: &ProxyId) -> Option<Proposal> {
     let metadata_key = replica::registration_key(id);
@@ -118,7 +118,7 @@ pub(crate) fn mark_unready(view: &View, id: &ProxyId) -> Option<Proposal> {
     submitted.unready_ports.is_empty().then(|| {
         submitted.unready_ports.push(port);
         Proposal {
-            changes: advertisement_change(stored, None, None)
+            changes: advertisement_change(stored, ProxyConnection::Closed, &[], None)
                 .into_iter()
                 .collect(),
             metadata: [(metadata_key, Some(submitted.to_bytes()))].into(),

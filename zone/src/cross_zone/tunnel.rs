@@ -10,6 +10,7 @@ use jiff::Timestamp;
 use torii_auth::local_ca::LocalCaError;
 use torii_auth::tls::{Ca, IssuedCertificate};
 use torii_auth::token::TEN_YEARS;
+use torii_index::ProxyConnection;
 use torii_ir::SecretString;
 use torii_proto::kuma::mesh::v1alpha1::ZoneIngress as IngressSpec;
 use torii_render::ProxyIdentity;
@@ -145,8 +146,8 @@ struct TunnelPeer {
     tunnel_port: Option<u32>,
     address: String,
     port: u32,
-    /// Whether it advertises any services. A disconnected ingress does not.
-    has_services: bool,
+    /// Whether its proxy is connected and it advertises any services.
+    is_serving: bool,
 }
 
 impl TunnelPeer {
@@ -166,7 +167,8 @@ impl TunnelPeer {
             tunnel_port,
             address: networking.advertised_address,
             port: networking.advertised_port,
-            has_services: !spec.available_services.is_empty(),
+            is_serving: !spec.available_services.is_empty()
+                && ProxyConnection::of(&ingress.labels) == ProxyConnection::Connected,
         })
     }
 }
@@ -187,13 +189,8 @@ fn choose_endpoint(
     let mut acceptors: Vec<_> = acceptors
         .filter(|(peer, _)| !peer.address.is_empty())
         .collect();
-    acceptors.sort_by_key(|(peer, _)| {
-        (
-            !peer.has_services,
-            peer.address != local.address,
-            &peer.name,
-        )
-    });
+    acceptors
+        .sort_by_key(|(peer, _)| (!peer.is_serving, peer.address != local.address, &peer.name));
     let (acceptor, port) = acceptors.first()?;
     let same_host = others
         .iter()
@@ -225,7 +222,7 @@ mod tests {
             tunnel_port: Some(9000),
             address: address.to_owned(),
             port: 443,
-            has_services: true,
+            is_serving: true,
         }
     }
 
@@ -324,7 +321,7 @@ mod tests {
             |others: &[TunnelPeer]| choose_endpoint(&local, "hidden", "west", others).unwrap().0;
         assert_eq!(choose(&[first.clone(), second.clone()]), "192.0.2.2");
         let disconnected = TunnelPeer {
-            has_services: false,
+            is_serving: false,
             ..second
         };
         assert_eq!(choose(&[first, disconnected.clone()]), "192.0.2.1");

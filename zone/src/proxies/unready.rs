@@ -1,13 +1,18 @@
-//! Marks the inbounds of a proxy not ready when its connection is lost, and ready again when it
-//! reconnects. The Dataplane is kept, so that status reports the proxy as disconnected.
+//! Records in a proxy's resource that it is disconnected, and reverts that when it reconnects
+//! (decision 009). The resource is kept, so that status reports the proxy as disconnected.
+//!
+//! A proxy whose connection is lost gets a label, and stays an endpoint behind the connected ones.
+//! The inbounds of a proxy whose access was revoked are marked not ready.
 
 use prost::Message as _;
-use torii_index::{ProxyId, is_ready};
+use torii_api::resources::system_change;
+use torii_index::{ProxyConnection, ProxyId, is_ready};
 use torii_proto::kuma::mesh::v1alpha1::Dataplane as DataplaneSpec;
 use torii_proto::kuma::mesh::v1alpha1::dataplane::Networking;
 use torii_proto::kuma::mesh::v1alpha1::dataplane::networking::Inbound;
 use torii_proto::kuma::mesh::v1alpha1::dataplane::networking::gateway::GatewayType;
 use torii_proto::kuma::mesh::v1alpha1::dataplane::networking::inbound::{Health, State};
+use torii_resource::CompactMap;
 use torii_resource::kinds::Dataplane;
 use torii_store::{Change, KeyPrecondition, Op, Proposal, View};
 
@@ -15,8 +20,26 @@ use crate::proxies::registration::SubmittedDataplane;
 use crate::{cross_zone::ingress, storage::replica};
 
 /// Placeholder port recorded for a builtin gateway, which has no inbounds. The index reads it from
-/// the metadata to see that the gateway is disconnected.
+/// the metadata to see that the gateway must get no traffic.
 const GATEWAY_PLACEHOLDER_PORT: u32 = 0;
+
+/// Returns the proposal that puts a proxy behind the connected ones, or `None` if it is already
+/// there or gets no traffic.
+pub(crate) fn mark_lost(view: &View, id: &ProxyId) -> Option<Proposal> {
+    let stored = view.get(&id.key())?;
+    let is_in_use = ProxyConnection::of(&stored.labels) == ProxyConnection::Connected
+        && !replica::is_unready(view, id);
+    // Proxies detect a failed egress themselves.
+    if !is_in_use || id.is_egress() {
+        return None;
+    }
+    let mut lost = (**stored).clone();
+    ProxyConnection::Lost.write_to(&mut lost.labels);
+    Some(Proposal {
+        changes: vec![system_change::copy(lost, Some(stored))?],
+        ..Proposal::default()
+    })
+}
 
 /// Returns the proposal that marks a proxy's inbounds not ready, or `None` if it did not
 /// self-register or has no ready inbounds.
@@ -29,11 +52,12 @@ pub(crate) fn mark_unready(view: &View, id: &ProxyId) -> Option<Proposal> {
         // one.
         return None;
     }
-    update_dataplane(view, id, disable_inbounds)
+    update_dataplane(view, id, |submitted, networking, _| {
+        disable_inbounds(submitted, networking)
+    })
 }
 
-/// Returns the proposal that restores a reconnected proxy's inbounds, or `None` if they were not
-/// marked.
+/// Returns the proposal that restores a reconnected proxy, or `None` if it was not marked.
 pub(crate) fn mark_ready(view: &View, id: &ProxyId) -> Option<Proposal> {
     if id.is_ingress() {
         return ingress::mark_ready(view, id);
@@ -41,7 +65,11 @@ pub(crate) fn mark_ready(view: &View, id: &ProxyId) -> Option<Proposal> {
     if id.is_egress() {
         return None;
     }
-    update_dataplane(view, id, restore_inbounds)
+    update_dataplane(view, id, |submitted, networking, labels| {
+        let was_lost = ProxyConnection::of(labels) != ProxyConnection::Connected;
+        ProxyConnection::Connected.write_to(labels);
+        restore_inbounds(submitted, networking) || was_lost
+    })
 }
 
 /// Marks ready inbounds not ready and records their ports. Returns whether anything changed.
@@ -81,18 +109,19 @@ fn restore_inbounds(submitted: &mut SubmittedDataplane, networking: &mut Network
 fn update_dataplane(
     view: &View,
     id: &ProxyId,
-    update: impl FnOnce(&mut SubmittedDataplane, &mut Networking) -> bool,
+    update: impl FnOnce(&mut SubmittedDataplane, &mut Networking, &mut CompactMap) -> bool,
 ) -> Option<Proposal> {
     let metadata_key = replica::registration_key(id);
     let mut submitted = SubmittedDataplane::from_bytes(view.metadata_value(&metadata_key)?);
     let stored = view.get(&id.key())?;
     let mut spec: DataplaneSpec = stored.decode::<Dataplane>().ok()?;
-    update(&mut submitted, spec.networking.as_mut()?).then(|| Proposal {
+    let mut labels = stored.labels.clone();
+    update(&mut submitted, spec.networking.as_mut()?, &mut labels).then(|| Proposal {
         changes: vec![Change {
             key: stored.key.clone(),
             expect: KeyPrecondition::Modified(stored.modified.revision),
             op: Op::Put {
-                labels: stored.labels.clone(),
+                labels,
                 spec: spec.encode_to_vec().into(),
                 created: None,
             },

@@ -1,10 +1,10 @@
 //! Deregisters disconnected proxies.
 //!
 //! After a graceful shutdown, a self-registered Dataplane is deleted. After a lost connection, it
-//! is marked not ready and reported as disconnected until the proxy reconnects or an operator
-//! deletes it. Operator-created Dataplanes are left unchanged. If most proxies disconnect together,
-//! the control plane itself is probably partitioned, so their grace period is extended (decision
-//! 009).
+//! is put behind the connected endpoints, and after a revocation it is marked not ready. It is then
+//! reported as disconnected until the proxy reconnects or an operator deletes it. Operator-created
+//! Dataplanes are left unchanged. If most proxies disconnect together, the control plane itself is
+//! probably partitioned, so their grace period is extended (decision 009).
 
 use std::cell::LazyCell;
 
@@ -12,7 +12,7 @@ use jiff::Timestamp;
 
 use torii_ads::{DisconnectReason, ProxyStatusTable};
 use torii_api::resources::system_change;
-use torii_index::ProxyId;
+use torii_index::{ProxyConnection, ProxyId};
 use torii_reconcile::{ReconcilePlan, Reconciler};
 use torii_store::{Proposal, ResourceChange, View};
 
@@ -47,12 +47,12 @@ impl Reconciler for DeregistrationReconciler {
             LazyCell::new(|| (self.disconnects.count(is_connected), self.snapshots.count()));
         for id in &expired.proxies {
             let status = self.status_table.get(id);
-            let stopped = status
-                .is_some_and(|status| status.disconnect_reason == Some(DisconnectReason::Stopped));
+            let reason = status.and_then(|status| status.disconnect_reason);
+            let stopped = reason == Some(DisconnectReason::Stopped);
             if !stopped && self.disconnects.extend_grace_period(id, counts.0, counts.1) {
                 continue;
             }
-            if let Some(deregistration) = deregister(view, id, stopped) {
+            if let Some(deregistration) = deregister(view, id, reason.as_ref()) {
                 proposal.changes.extend(deregistration.changes);
                 proposal.metadata.extend(deregistration.metadata);
                 continue;
@@ -84,7 +84,9 @@ impl Reconciler for DeregistrationReconciler {
 
 /// Returns the proposal that deregisters a disconnected proxy, or `None` if there is nothing left
 /// to do.
-fn deregister(view: &View, id: &ProxyId, stopped: bool) -> Option<Proposal> {
+fn deregister(view: &View, id: &ProxyId, reason: Option<&DisconnectReason>) -> Option<Proposal> {
+    let stopped = reason == Some(&DisconnectReason::Stopped);
+    let is_lost = !stopped && !matches!(reason, Some(DisconnectReason::Revoked(_)));
     let metadata_key = replica::registration_key(id);
     let stored = view.get(&id.key());
     if view.metadata_value(&metadata_key).is_none() {
@@ -95,14 +97,21 @@ fn deregister(view: &View, id: &ProxyId, stopped: bool) -> Option<Proposal> {
                 ..Proposal::default()
             });
         }
+        let stored = stored.filter(|_| id.is_ingress())?;
+        if is_lost {
+            return unready::mark_lost(view, id);
+        }
         // Keep an operator-created ingress, but clear its services so that other zones stop routing
         // to it.
         let clear_services =
-            ingress::advertisement_change(stored.filter(|_| id.is_ingress())?, None, None)?;
+            ingress::advertisement_change(stored, ProxyConnection::Closed, &[], None)?;
         return Some(Proposal {
             changes: vec![clear_services],
             ..Proposal::default()
         });
+    }
+    if is_lost && stored.is_some() {
+        return unready::mark_lost(view, id);
     }
     if !stopped && stored.is_some() {
         return unready::mark_unready(view, id);

@@ -230,6 +230,9 @@ fn plan_service(
     let parse = |spec: &[u8]| serde_json::from_slice::<Map<String, Value>>(spec).ok();
     if let (Ok(spec), Some(mut fields)) = (decode_mesh_service(&desired), parse(&desired.spec)) {
         sources.watch(&key.name, &spec).write_to(&mut fields);
+        sources
+            .connection(&key.name, &spec)
+            .write_to(&mut desired.labels);
         desired.spec = match stored {
             Some(stored) if parse(&stored.spec).as_ref() == Some(&fields) => stored.spec.clone(),
             _ => Value::Object(fields).to_string().into(),

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use jiff::Timestamp;
 
-use torii_index::ProxyId;
+use torii_index::{ProxyConnection, ProxyId};
 use torii_reconcile::{ReconcilePlan, Reconciler};
 use torii_resource::Kind as _;
 use torii_resource::kinds::ZoneIngress;
@@ -16,8 +16,8 @@ use crate::cross_zone::tunnel::TunnelAdvertisement;
 use crate::engine::snapshot_cache::SnapshotCache;
 use crate::storage::replica;
 
-/// Writes the zone's services to each ingress whose proxy is connected. An operator-created ingress
-/// without a connected proxy is left unchanged.
+/// Writes the zone's services to each ingress whose proxy is connected or lost. An operator-created
+/// ingress without such a proxy is left unchanged.
 #[derive(Debug)]
 pub(crate) struct ZoneIngressReconciler {
     pub(crate) advertised_services: AdvertisedServices,
@@ -46,14 +46,16 @@ impl Reconciler for ZoneIngressReconciler {
             let registered = view
                 .metadata_value(&replica::registration_key(&id))
                 .is_some();
-            if !registered && !self.snapshots.is_connected(&id) {
-                return None;
-            }
-            let disconnected = replica::is_unready(view, &id);
+            let is_connected = self.snapshots.is_connected(&id);
+            let connection = match ProxyConnection::of(&ingress.labels) {
+                _ if replica::is_unready(view, &id) => ProxyConnection::Closed,
+                ProxyConnection::Lost if !is_connected => ProxyConnection::Lost,
+                _ if registered || is_connected => ProxyConnection::Connected,
+                _ => return None,
+            };
             let tunnels =
                 TunnelAdvertisement::for_ingress(view, &self.zone, &self.tunnel_key, ingress);
-            let services = (!disconnected).then_some(services.as_slice());
-            advertisement_change(ingress, services, tunnels.as_ref())
+            advertisement_change(ingress, connection, &services, tunnels.as_ref())
         });
         ReconcilePlan {
             proposal: Proposal {

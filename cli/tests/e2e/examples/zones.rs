@@ -72,7 +72,7 @@ async fn check_ingress_failover(deployment: &LocalDeployment, runner: &mut Examp
         ))
         .await;
     start_proxy(deployment, runner, "west", "second.yaml", "ingress.token").await;
-    wait_for_advertised(deployment, "second", true).await;
+    wait_for_ingress(deployment, "second", "\"orders\"").await;
     // An ingress is advertised before it listens, and other zones learn of it later.
     let second = SocketAddr::from((deployment.layout().zone_address(1), 10_003));
     crate::wait_for_port(second).await;
@@ -90,7 +90,7 @@ async fn check_ingress_failover(deployment: &LocalDeployment, runner: &mut Examp
     for _ in 0..50 {
         assert_eq!(send_request(deployment).await.unwrap(), "orders from west");
     }
-    wait_for_advertised(deployment, "west-ingress", false).await;
+    wait_for_ingress(deployment, "west-ingress", "torii.io/disconnected").await;
 }
 
 /// With `zoneEgress: true`, cross-zone requests fail until the zone has an egress.
@@ -152,16 +152,14 @@ async fn start_proxy(
         .await;
 }
 
-/// Waits until a ZoneIngress in zone west does or does not advertise the `orders` service.
-async fn wait_for_advertised(deployment: &LocalDeployment, name: &str, advertised: bool) {
-    let description = format!("ingress {name} advertises the service: {advertised}");
+/// Waits until the JSON of a ZoneIngress in zone west has `text`.
+async fn wait_for_ingress(deployment: &LocalDeployment, name: &str, text: &str) {
+    let description = format!("ingress {name} has {text}");
     wait_until(&description, DEADLINE, || async {
         let get = ["get", "zoneingress", name, "-o", "json"];
         let output = deployment.torii_in("west", &get, "").await;
         let output = output.map_err(|error| error.to_string())?;
-        (output.contains("\"orders\"") == advertised)
-            .then_some(())
-            .ok_or(output)
+        output.contains(text).then_some(()).ok_or(output)
     })
     .await
     .unwrap();

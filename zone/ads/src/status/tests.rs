@@ -114,6 +114,12 @@ fn disconnect_reason_is_kept_until_reconnect() {
     table.record_connection_rejected(&key("one"), "its token expired");
     let rejected = DisconnectReason::Rejected("its token expired".to_owned());
     assert_eq!(reason(), Some(rejected));
+    let revoked = |text: &str| DisconnectReason::Revoked(text.to_owned());
+    let stream = table.open(key("one"), String::new());
+    stream.set_disconnect_reason(revoked("first"));
+    drop(stream);
+    table.record_connection_rejected(&key("one"), "second");
+    assert_eq!(reason(), Some(revoked("second")));
     let _back = table.open(key("one"), String::new());
     assert_eq!(reason(), None);
 }

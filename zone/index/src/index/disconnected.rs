@@ -1,6 +1,6 @@
-//! Tracks gateways that disconnected without deregistering. A gateway has no inbounds that could be
-//! marked as not ready, so a disconnected cross-mesh gateway would otherwise keep receiving
-//! requests.
+//! Tracks gateways that were disconnected because their access was revoked. A gateway has no
+//! inbounds that could be marked as not ready, so a cross-mesh gateway would otherwise keep
+//! receiving requests.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

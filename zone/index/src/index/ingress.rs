@@ -11,7 +11,8 @@ use torii_resource::tags::MESH;
 
 use crate::index::tunnel::{Tunnels, compute_tunnels};
 use crate::model::{
-    Ingress, IngressTunnels, ProxyId, RemoteEndpoint, RemoteService, ZoneProxy, ingress,
+    Ingress, IngressTunnels, ProxyConnection, ProxyId, RemoteEndpoint, RemoteService, ZoneProxy,
+    ingress,
 };
 
 /// Endpoints in other zones, by mesh and service.
@@ -31,9 +32,10 @@ pub(super) struct IngressRoutes {
     pub(super) remotes: RemoteEndpoints,
     /// ExternalServices that are reachable only through the egress of another zone.
     pub(super) external: RemoteEndpoints,
-    /// Number of distinct ingress addresses.
+    /// Number of distinct addresses of connected ingresses.
     pub(super) address_count: u32,
-    /// The distinct ingress addresses of each zone, without tags, whether or not they list services.
+    /// The distinct ingress addresses of each zone, whether or not they list services. Their only
+    /// tag is that of a lost connection.
     pub(super) by_zone: BTreeMap<String, Vec<RemoteEndpoint>>,
 }
 
@@ -89,11 +91,12 @@ impl Ingresses {
     /// `previous` keep their `Arc`.
     ///
     /// Ingresses with the same address are replicas, and each reports all instances of its zone.
-    /// Only the first by name that has any services is used.
+    /// Only the first that has any services is used.
     pub(super) fn routes(&self, zone: &str, previous: &IngressRoutes) -> IngressRoutes {
         let mut used_addresses = BTreeSet::new();
+        let mut address_count = 0;
         let (mut internal, mut external) = (EndpointsByService::new(), EndpointsByService::new());
-        for (name, ingress) in &self.by_name {
+        for (name, ingress) in self.connected_first() {
             let remote = !ingress.is_in_zone(zone);
             let reachable = !ingress.advertised_address.is_empty()
                 && ingress.advertised_port > 0
@@ -104,6 +107,7 @@ impl Ingresses {
             {
                 continue;
             }
+            address_count += u32::from(ingress.connection != ProxyConnection::Lost);
             for available in &ingress.services {
                 let Some(service) = ingress::service_name(available) else {
                     continue;
@@ -117,7 +121,7 @@ impl Ingresses {
                 services.entry(service).or_default().push(RemoteEndpoint {
                     address: ingress.advertised_address.clone(),
                     port: ingress.advertised_port,
-                    tags: (&available.tags).into(),
+                    tags: ingress.connection.mark((&available.tags).into()),
                     instances: available.instances.max(1),
                     ingress: name.clone(),
                 });
@@ -126,18 +130,25 @@ impl Ingresses {
         IngressRoutes {
             remotes: share_unchanged(internal, &previous.remotes),
             external: share_unchanged(external, &previous.external),
-            address_count: u32::try_from(used_addresses.len()).unwrap_or(u32::MAX),
+            address_count,
             by_zone: self.addresses_by_zone(zone),
         }
+    }
+
+    /// Returns the ingresses, ordered by the state of their connection and then by name.
+    fn connected_first(&self) -> Vec<(&Arc<str>, &Ingress)> {
+        let mut ingresses = Vec::from_iter(&self.by_name);
+        ingresses.sort_by_key(|(_, ingress)| ingress.connection);
+        ingresses
     }
 
     fn addresses_by_zone(&self, own_zone: &str) -> BTreeMap<String, Vec<RemoteEndpoint>> {
         let mut by_zone: BTreeMap<String, Vec<RemoteEndpoint>> = BTreeMap::new();
         let mut used_addresses = BTreeSet::new();
-        for (name, ingress) in &self.by_name {
+        for (name, ingress) in self.connected_first() {
             let (address, port) = (&ingress.advertised_address, ingress.advertised_port);
             if !ingress.is_in_zone(own_zone)
-                && !ingress.is_disconnected
+                && ingress.connection != ProxyConnection::Closed
                 && !address.is_empty()
                 && port > 0
                 && used_addresses.insert((&ingress.zone, address, port))
@@ -148,7 +159,7 @@ impl Ingresses {
                     .push(RemoteEndpoint {
                         address: address.clone(),
                         port,
-                        tags: CompactMap::default(),
+                        tags: ingress.connection.mark(CompactMap::default()),
                         instances: 1,
                         ingress: name.clone(),
                     });

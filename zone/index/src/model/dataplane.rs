@@ -21,7 +21,7 @@ use torii_resource::targetref::{Attachment, ResourceIdentity};
 use torii_resource::{CompactMap, Resource};
 
 use crate::model::address::{AddressClaim, pod_claims};
-use crate::model::{Endpoint, LocalAddresses, ProxyId, parse_ip};
+use crate::model::{Endpoint, LocalAddresses, ProxyConnection, ProxyId, parse_ip};
 use crate::protocol::Protocol;
 
 /// The Dataplane of a builtin gateway.
@@ -39,6 +39,7 @@ pub struct GatewayProxy {
     pub workload: Option<String>,
     /// Port of Envoy's admin interface on 127.0.0.1, or 0 if it is disabled.
     pub admin_port: u32,
+    pub(crate) connection: ProxyConnection,
 }
 
 impl GatewayProxy {
@@ -252,6 +253,7 @@ impl IndexedDataplane {
             name: resource.key.name.clone(),
         };
         let name: Arc<str> = Arc::from(resource.key.name.as_str());
+        let connection = ProxyConnection::of(&resource.labels);
         let gateway = networking
             .gateway
             .as_ref()
@@ -270,6 +272,7 @@ impl IndexedDataplane {
                         .map(str::to_owned),
                     workload: resource.label(label::WORKLOAD).map(str::to_owned),
                     admin_port: admin_port(&networking),
+                    connection,
                 })
             });
         let uses_vips = uses_vips(&networking);
@@ -288,7 +291,7 @@ impl IndexedDataplane {
             ..
         } = networking;
         let inbounds = inbound.into_iter().filter_map(|inbound| {
-            IndexedInbound::from_spec(&name, &address, &advertised_address, inbound)
+            IndexedInbound::from_spec(&name, &address, &advertised_address, connection, inbound)
         });
         Ok(Self {
             inbounds: inbounds.collect(),
@@ -324,6 +327,7 @@ impl IndexedInbound {
         dataplane: &Arc<str>,
         dataplane_address: &String,
         advertised: &String,
+        connection: ProxyConnection,
         inbound: InboundSpec,
     ) -> Option<Self> {
         if inbound.state() == State::Ignored || !PodInboundRole::is_load_balanced(&inbound.tags) {
@@ -345,7 +349,7 @@ impl IndexedInbound {
             endpoint: Arc::new(Endpoint {
                 address: address.clone(),
                 port: inbound.port,
-                tags: (&inbound.tags).into(),
+                tags: connection.mark((&inbound.tags).into()),
                 dataplane: dataplane.clone(),
             }),
         })

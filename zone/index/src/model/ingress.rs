@@ -3,11 +3,10 @@
 use std::sync::Arc;
 
 use torii_proto::kuma::mesh::v1alpha1::zone_ingress::AvailableService;
-use torii_resource::meta::label;
 use torii_resource::tags::{PROTOCOL, SERVICE};
 use torii_resource::{CompactMap, Resource, kinds};
 
-use crate::model::{ProxyId, TunnelEnd, ZoneProxy};
+use crate::model::{ProxyConnection, ProxyId, TunnelEnd, ZoneProxy};
 use crate::protocol::Protocol;
 
 /// A decoded ZoneIngress.
@@ -21,8 +20,8 @@ pub(crate) struct Ingress {
     pub(crate) advertised_port: u32,
     /// The zone's available services, in document order.
     pub(crate) services: Vec<AvailableService>,
-    /// Whether its zone has reported that the proxy is disconnected.
-    pub(crate) is_disconnected: bool,
+    /// The state of the proxy, as its zone has reported it.
+    pub(crate) connection: ProxyConnection,
     /// The role of the ingress in reverse tunnels, if any.
     pub(crate) tunnel: Option<TunnelEnd>,
     /// The proxy, which is used only in the ingress's own zone.
@@ -46,7 +45,7 @@ impl Ingress {
         Ok(Self {
             proxy: Arc::new(proxy),
             tunnel: TunnelEnd::from_resource(resource),
-            is_disconnected: resource.label(label::DISCONNECTED).is_some(),
+            connection: ProxyConnection::of(&resource.labels),
             zone: spec.zone,
             advertised_address: Arc::from(networking.advertised_address),
             advertised_port: networking.advertised_port,

@@ -13,7 +13,7 @@ pub struct Endpoint {
     pub address: String,
     /// Port. In `1..=65535` for valid resources.
     pub port: u32,
-    /// Tags of the inbound.
+    /// Tags of the inbound, and the [`ProxyConnection`](crate::ProxyConnection) if it is lost.
     pub tags: CompactMap,
     /// Name of the Dataplane, which is in the same mesh as the service.
     pub dataplane: Arc<str>,

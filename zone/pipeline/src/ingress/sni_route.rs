@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use torii_index::{Endpoint, ExportedMesh, ExportedService, IngressView, ServiceBackend};
+use torii_index::{
+    Endpoint, ExportedMesh, ExportedService, IngressView, ProxyConnection, ServiceBackend,
+};
 use torii_ir::{self as ir, ResourceRef};
 use torii_ir::{DiagnosticLocation, Diagnostics};
 use torii_resource::tags::{SERVICE, Tags, match_rank};
@@ -183,12 +185,14 @@ fn usable_addresses<'a>(
     let addresses = hosts.filter_map(|(endpoint, host)| {
         let dataplane =
             ResourceRef::of::<kinds::Dataplane>(mesh.name.clone(), endpoint.dataplane.clone());
+        // An ingress needs no other tag.
+        let mut tags = CompactMap::default();
+        ProxyConnection::of(&endpoint.tags).write_to(&mut tags);
         let endpoint = ir::Endpoint {
             host,
             port: endpoint.port,
             weight: 1,
-            // An ingress needs only the address.
-            tags: CompactMap::default(),
+            tags,
             source: dataplane.field("networking.address"),
         };
         validator.check(endpoint, "networking.inbound", report)
@@ -196,7 +200,7 @@ fn usable_addresses<'a>(
     addresses.collect()
 }
 
-/// Sorts the endpoints and keeps one for each address.
+/// Sorts the endpoints and keeps one for each address. A connected one has no tags, and sorts first.
 fn to_endpoints(mut endpoints: Vec<ir::Endpoint>) -> ir::Endpoints {
     endpoints.sort_unstable();
     endpoints.dedup_by(|next, kept| (&next.host, next.port) == (&kept.host, kept.port));

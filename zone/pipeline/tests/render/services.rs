@@ -1,5 +1,7 @@
 //! Tests MeshServices, MeshExternalServices and MeshMultiZoneServices as destinations.
 
+mod disconnected;
+
 use std::collections::BTreeMap;
 
 use proptest::prelude::*;

@@ -70,7 +70,10 @@ fn add_to_trace(trace: &mut BackendTrace, tracker: &EndpointHealthTracker, proxy
             continue;
         };
         endpoint.answers = health.is_reachable();
-        endpoint.health = health.describe();
+        endpoint.health = match endpoint.health.as_str() {
+            "" => health.describe(),
+            known => format!("{}; {known}", health.describe()),
+        };
     }
     // Without a hostname, the remaining addresses belong to other subsets of the service or no
     // longer exist.

@@ -2,12 +2,14 @@
 //! Applies to ADS, LRS and HDS.
 
 use std::pin::Pin;
+use std::sync::Arc;
 use std::time::Duration;
 
 use tonic::Status;
 
-use torii_api::wait_until_invalid;
-use torii_auth::ProxyToken;
+use torii_ads::AccessRevoked;
+use torii_api::{ReauthError, wait_until_invalid};
+use torii_auth::{ProxyToken, TokenError};
 use torii_index::ProxyId;
 use torii_store::View;
 
@@ -43,8 +45,11 @@ impl ProxyAdmission {
         let token_invalidated = wait_until_invalid(proxy.principal().clone(), self.keys.clone());
         Ok(Box::pin(async move {
             tokio::select! {
-                error = token_invalidated => reauth_status(error),
-                reason = authorization.ended() => Status::unauthenticated(reason.to_string()),
+                error = token_invalidated => match error {
+                    ReauthError::Token(TokenError::Expired { .. }) | ReauthError::Stopped => reauth_status(error),
+                    ReauthError::Token(_) => revocation(reauth_status(error)),
+                },
+                reason = authorization.ended() => revocation(Status::unauthenticated(reason.to_string())),
             }
         }))
     }
@@ -93,6 +98,12 @@ impl ProxyAdmission {
         self.name_conflicts.record(id, reason);
         Status::already_exists(format!("{}: {reason}", id.key()))
     }
+}
+
+/// Marks the end of a stream as one after which the proxy must get no more traffic.
+fn revocation(mut status: Status) -> Status {
+    status.set_source(Arc::new(AccessRevoked));
+    status
 }
 
 /// Explains that a token matches the submitted Dataplane, but not the one that it would replace.

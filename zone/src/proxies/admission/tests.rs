@@ -258,11 +258,19 @@ async fn replacing_dataplane_requires_token_for_stored_one() {
 
 /// Closes a stream the way Envoy does on a graceful shutdown.
 fn stop_gracefully(zone: &TestZone, stream: ProxyStream) {
+    disconnect(zone, stream, DisconnectReason::Stopped);
+}
+
+fn revoke(zone: &TestZone, stream: ProxyStream) {
+    disconnect(zone, stream, DisconnectReason::Revoked(String::new()));
+}
+
+fn disconnect(zone: &TestZone, stream: ProxyStream, reason: DisconnectReason) {
     let reporter = zone
         .admission
         .status_table
         .open(stream.key.clone(), String::new());
-    reporter.set_disconnect_reason(DisconnectReason::Stopped);
+    reporter.set_disconnect_reason(reason);
     drop((reporter, stream));
 }
 
@@ -317,6 +325,8 @@ async fn stream_ends_when_token_is_revoked() {
     let status = ended.await.unwrap();
     assert_eq!(status.code(), Code::Unauthenticated);
     assert!(status.message().contains("revoked"), "{}", status.message());
+    let source = std::error::Error::source(&status).unwrap();
+    assert!(source.is::<torii_ads::AccessRevoked>());
     assert!(futures::poll!(&mut other_ended).is_pending());
     other_ended.abort();
     zone.shutdown().await;

@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use torii_index::ProxyConnection;
 use torii_resource::json_kind::JsonKind as _;
 use torii_resource::kinds::mesh_service::{MeshServiceSelector, MeshServiceSpec};
 use torii_resource::kinds::{Dataplane, KubernetesService, MeshService, MeshServiceTemplate};
@@ -215,6 +216,22 @@ impl ServiceSources {
         self.watched.insert(service.into(), term.clone());
         self.services_by_term.insert(term.clone(), service.into());
         MeshServiceObservation::new(spec, self.with_term(&term))
+    }
+
+    /// Returns [`ProxyConnection::Lost`] if a watched service has ready proxies, and all are lost.
+    pub(super) fn connection(&self, service: &str, spec: &MeshServiceSpec) -> ProxyConnection {
+        let has_ready = |connection| {
+            let members = self.watched.get(service).into_iter();
+            let members = members.flat_map(|term| self.with_term(term));
+            let members =
+                members.filter(|member| ProxyConnection::of(&member.labels) == connection);
+            MeshServiceObservation::new(spec, members).healthy > 0
+        };
+        if has_ready(ProxyConnection::Lost) && !has_ready(ProxyConnection::Connected) {
+            ProxyConnection::Lost
+        } else {
+            ProxyConnection::Connected
+        }
     }
 
     /// Reverts [`Self::watch`].

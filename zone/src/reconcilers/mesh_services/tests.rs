@@ -250,3 +250,20 @@ async fn inbounds_with_same_port_give_one_port() {
     assert_eq!(fixture.spec("shop")["ports"].as_array().unwrap().len(), 1);
     fixture.zone.shutdown().await;
 }
+
+#[tokio::test]
+async fn service_is_labeled_while_all_its_ready_proxies_are_lost() {
+    let fixture = Fixture::new("Everywhere").await;
+    let label = || {
+        let view = fixture.zone.store.view();
+        let service = view.get(&key("shop")).unwrap();
+        service.label(label::DISCONNECTED).map(str::to_owned)
+    };
+    let lost = "{type: Dataplane, name: shop-1, labels: {torii.io/disconnected: lost}, networking: \
+        {address: 10.0.0.2, inbound: [{port: 80, tags: {kuma.io/service: shop}}]}}";
+    fixture.write(lost).await;
+    assert_eq!(label().as_deref(), Some("lost"));
+    assert_eq!(fixture.spec("shop")["state"], "Available");
+    fixture.dataplane("shop-2", "shop", "port: 80").await;
+    assert_eq!(label(), None);
+}

@@ -192,13 +192,16 @@ pub fn egress_endpoints(egresses: &[Egress], tags: &CompactMap) -> impl Iterator
 }
 
 /// Merges endpoints with the same address and sums their weights. Envoy would keep only the first,
-/// with its own weight (mesh-traffic §3.4).
+/// with its own weight (mesh-traffic §3.4). Disconnected instances count only if there are no others
+/// at their address.
 fn merge_duplicates(mut addresses: Vec<Endpoint>) -> Vec<Endpoint> {
     addresses.sort_unstable();
     addresses.dedup_by(|next, merged| {
         let same = (&next.host, next.port) == (&merged.host, merged.port);
-        if same {
+        if same && merged.is_disconnected() == next.is_disconnected() {
             merged.weight = merged.weight.saturating_add(next.weight).min(MAX_WEIGHT);
+        } else if same && merged.is_disconnected() {
+            std::mem::swap(merged, next);
         }
         same
     });

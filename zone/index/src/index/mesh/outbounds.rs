@@ -159,7 +159,7 @@ impl MeshIndex {
                         Arc::new(Endpoint {
                             address: proxy.address.clone(),
                             port,
-                            tags: tags.into(),
+                            tags: proxy.connection.mark(tags.into()),
                             dataplane: Arc::from(proxy.id.name.as_str()),
                         })
                     })

@@ -15,7 +15,7 @@ use crate::index::dataplane::Dataplanes;
 use crate::index::mesh_service::MeshServices;
 use crate::model::{
     ExternalServiceView, IndexedExternalService, IndexedInbound, IndexedMeshService,
-    RemoteEndpoint, RemoteService, Service, ServiceBackend, ServiceDefinition,
+    ProxyConnection, RemoteEndpoint, RemoteService, Service, ServiceBackend, ServiceDefinition,
 };
 
 /// Everything that the ports of a mesh's services are computed from.
@@ -68,9 +68,10 @@ impl<'a> BackendInputs<'a> {
 
     /// Returns the inbounds that serve the port in this zone, one per address.
     fn local_service(self, members: &[Keyed<'a>], port: &CatalogPort) -> Service {
-        // A pod has an inbound for each Service that targets a port. Prefer a ready one, and then
-        // one that the selector matches, because its tags select the permissions.
-        type Preference = (bool, bool);
+        // A pod has an inbound for each Service that targets a port. Prefer a ready one, then a
+        // connected one, and then one that the selector matches, because its tags select the
+        // permissions.
+        type Preference = (bool, bool, bool);
         let mut by_address: BTreeMap<(&str, u32), (Preference, &IndexedInbound)> = BTreeMap::new();
         for (key, member) in members {
             let Some(spec) = member.mesh_service() else {
@@ -87,7 +88,9 @@ impl<'a> BackendInputs<'a> {
                 let (endpoint, tags) = (&inbound.endpoint, spec.selector.dataplane_tags.as_ref());
                 let is_matched =
                     tags.is_some_and(|tags| match_rank(tags, &endpoint.tags).is_some());
-                let rank = (inbound.ready, is_matched);
+                let is_connected =
+                    ProxyConnection::of(&endpoint.tags) == ProxyConnection::Connected;
+                let rank = (inbound.ready, is_connected, is_matched);
                 let best = by_address.entry((&endpoint.address, endpoint.port));
                 let best = best.or_insert((rank, inbound));
                 if rank > best.0 {
@@ -112,20 +115,23 @@ impl<'a> BackendInputs<'a> {
             let is_usable =
                 port.kind == TargetKind::MeshService || spec.state == MeshServiceState::Available;
             let has_port = spec.ports.iter().any(|other| other.port == port.port);
-            member
-                .remote_zone(&self.context.zone)
-                .filter(|_| is_usable && has_port)
+            let zone = member.remote_zone(&self.context.zone);
+            let zone = zone.filter(|_| is_usable && has_port)?;
+            Some((zone, ProxyConnection::of(&member.labels)))
         });
+        let mut zones: Vec<_> = zones.collect();
+        zones.sort_unstable();
+        zones.dedup_by_key(|(zone, _)| *zone);
         let mut remotes = Vec::new();
-        for zone in zones.collect::<BTreeSet<_>>() {
+        for (zone, connection) in zones {
             let ingresses = self.context.ingress_routes.by_zone.get(zone);
             remotes.extend(ingresses.into_iter().flatten().map(|ingress| {
-                RemoteEndpoint {
-                    tags: [(SERVICE, &*port.service), (ZONE, zone)]
-                        .into_iter()
-                        .collect(),
-                    ..ingress.clone()
-                }
+                let mut remote = ingress.clone();
+                remote
+                    .tags
+                    .extend([(SERVICE, &*port.service), (ZONE, zone)]);
+                remote.tags = connection.mark(remote.tags);
+                remote
             }));
         }
         remotes.sort_unstable();

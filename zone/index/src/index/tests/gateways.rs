@@ -99,7 +99,7 @@ fn recreated_mesh_gateway_affects_its_proxies() {
     assert_eq!(view(&index, "a").group.listeners[0].routes.len(), 1);
 }
 
-/// Disconnected applications get no traffic either, because their inbounds are marked as not ready.
+/// Applications whose access was revoked get no traffic either, because their inbounds are marked as not ready.
 #[test]
 fn disconnected_cross_mesh_gateway_is_removed_from_endpoints() {
     let mut index = Index::new("east");

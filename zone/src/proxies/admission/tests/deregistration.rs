@@ -6,12 +6,13 @@ use std::time::Duration;
 use tonic::Code;
 
 use torii_ads::{DisconnectReason, ProxyEvent, ProxyProgress};
+use torii_index::ProxyConnection;
 use torii_reconcile::Reconciler as _;
 use torii_render::DataplaneFeatures;
 use torii_runtime::clock;
 use torii_testing::eventually;
 
-use super::{APPLICATION, admit, apply, call, register, stop_gracefully, stored};
+use super::{APPLICATION, admit, apply, call, register, revoke, stop_gracefully, stored};
 use crate::engine::snapshot_cache::SnapshotCache;
 use crate::proxies::grace_period::DisconnectTracker;
 use crate::proxies::instance_id::ProxyInstanceId;
@@ -132,7 +133,7 @@ async fn zone_is_idle_when_no_connected_proxy_has_pending_config() {
 }
 
 #[tokio::test]
-async fn inbounds_are_not_ready_while_proxy_is_disconnected() {
+async fn inbounds_stay_ready_after_lost_connection_but_not_after_revocation() {
     let zone = TestZone::synced().await;
     let ready = || {
         let stored = stored(&zone, "app").unwrap();
@@ -142,8 +143,17 @@ async fn inbounds_are_not_ready_while_proxy_is_disconnected() {
     let _other = register(&zone, "gw", &token("gw"), "edge").await.unwrap();
     let call = call("app", Some(&token("app")), Some(APPLICATION));
     let stream = admit(&zone, &call).await.unwrap();
-    assert!(ready());
+    let connection = || ProxyConnection::of(&stored(&zone, "app").unwrap().labels);
     drop(stream);
+    eventually("the proxy is lost", async || {
+        connection() == ProxyConnection::Lost
+    })
+    .await;
+    assert!(ready());
+    let stream = admit(&zone, &call).await.unwrap();
+    assert_eq!(connection(), ProxyConnection::Connected);
+
+    revoke(&zone, stream);
     eventually("the inbound is not ready", async || !ready()).await;
     let again = crate::proxies::unready::mark_unready(&zone.store.view(), &id("app"));
     assert!(

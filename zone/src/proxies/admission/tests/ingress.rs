@@ -5,13 +5,13 @@ use std::time::Duration;
 use tokio_util::sync::CancellationToken;
 use tonic::Code;
 
-use torii_index::ProxyId;
+use torii_index::{ProxyConnection, ProxyId};
 use torii_proto::envoy::google::protobuf::{Value, value::Kind};
 use torii_resource::meta::label;
 use torii_runtime::clock;
 use torii_testing::eventually;
 
-use super::{APPLICATION, Call, admit, apply_text, call, register, stop_gracefully};
+use super::{APPLICATION, Call, admit, apply_text, call, register, revoke, stop_gracefully};
 use crate::cross_zone::ingress::AdvertisedServices;
 use crate::engine::Engine;
 use crate::engine::snapshot_cache::SnapshotCache;
@@ -60,6 +60,15 @@ async fn wait_for_advertised(zone: &TestZone, service: &str, instances: u32) {
     .await;
 }
 
+async fn wait_for_connection(zone: &TestZone, expected: ProxyConnection) {
+    eventually("the ingress has the label", async || {
+        let view = zone.store.view();
+        let stored = view.get(&ProxyId::ingress("in").key()).unwrap();
+        ProxyConnection::of(&stored.labels) == expected
+    })
+    .await;
+}
+
 /// Advances the clock, then resumes it because the store runs on its own threads.
 async fn advance_clock(time: Duration) {
     tokio::time::pause();
@@ -97,7 +106,7 @@ async fn ingress_requires_zone_token_with_ingress_scope() {
 }
 
 #[tokio::test]
-async fn ingress_advertises_services_until_disconnected() {
+async fn ingress_advertises_services_until_stopped_or_revoked() {
     let zone = TestZone::synced().await;
     let current = || advertised(&zone);
     let application = [("app".to_owned(), 1)];
@@ -111,6 +120,12 @@ async fn ingress_advertises_services_until_disconnected() {
     .await;
 
     drop(stream);
+    wait_for_connection(&zone, ProxyConnection::Lost).await;
+    assert_eq!(current().unwrap(), application);
+    let stream = admit(&zone, &call).await.unwrap();
+    wait_for_connection(&zone, ProxyConnection::Connected).await;
+
+    revoke(&zone, stream);
     eventually("no service is advertised", async || {
         current().is_some_and(|services| services.is_empty())
     })
@@ -195,12 +210,7 @@ async fn extended_grace_period_of_ingress_is_bounded() {
     assert_eq!(advertised(&zone).unwrap().len(), 1);
 
     advance_clock(MAX_INGRESS_GRACE_PERIOD).await;
-    eventually("no service is advertised", async || {
-        advertised(&zone).is_some_and(|services| services.is_empty())
-    })
-    .await;
-    // The application is still ready, so the first proxy to reconnect finds it.
-    let _reconnected = admit(&zone, &ingress).await.unwrap();
+    wait_for_connection(&zone, ProxyConnection::Lost).await;
     wait_for_advertised(&zone, "app", 1).await;
     zone.shutdown().await;
 }
@@ -208,7 +218,7 @@ async fn extended_grace_period_of_ingress_is_bounded() {
 /// Regression test. A gateway has no inbounds to mark not ready, so only its metadata changes. That
 /// produces no watch event, and the engine used to miss it.
 #[tokio::test]
-async fn disconnected_cross_mesh_gateway_is_not_advertised() {
+async fn revoked_cross_mesh_gateway_is_not_advertised() {
     const CROSS_MESH_GATEWAY: &str = "{type: MeshGateway, name: open, selectors: [{match: {kuma.io/service: edge}}], conf: {listeners: [{port: \
         9080, protocol: HTTP, crossMesh: true}]}}";
     let zone = TestZone::synced().await;
@@ -219,6 +229,13 @@ async fn disconnected_cross_mesh_gateway_is_not_advertised() {
     let stream = register(&zone, "b", &token("b"), "edge").await.unwrap();
     wait_for_advertised(&zone, "edge", 2).await;
     drop(stream);
+    eventually("the lost gateway has its own entry", async || {
+        advertised(&zone).is_some_and(|services| services.len() == 2)
+    })
+    .await;
+    let stream = register(&zone, "b", &token("b"), "edge").await.unwrap();
+    wait_for_advertised(&zone, "edge", 2).await;
+    revoke(&zone, stream);
     wait_for_advertised(&zone, "edge", 1).await;
 
     // A new engine has not observed the disconnect.

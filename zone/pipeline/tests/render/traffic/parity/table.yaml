@@ -660,6 +660,8 @@ not_compared:
   'Limits: Client connections': The proxy's bootstrap sets it, which does not depend on routes.
   "Listeners: Envoy's traffic stats": The proxy's bootstrap sets it, which does not depend on routes.
   'Listeners: A listener that Envoy rejects': The zone's xDS server decides it, from Envoy's response.
+  'Endpoint selection: An instance or ingress that lost': It orders the endpoints of a mesh service, whichever route uses it.
+  "Endpoint selection: A backend's first DNS lookup": The zone's xDS server decides it, from the cluster alone.
   'Requests and responses: Rate limit counters': It concerns a sequence of updates, and this test runs each configuration once.
   'Listeners: Server-first protocols at a sidecar': It concerns only sidecars.
   'Listeners: In a STRICT mesh': It concerns only sidecars.
