@@ -10,6 +10,7 @@ use tokio::sync::watch;
 
 use torii_api::admin::blocked::blocked_problem;
 use torii_api::admin::expiry::{self, CredentialKind, ExpiringCredential};
+use torii_api::admin::mtls_expiry;
 use torii_api::admin::problems;
 use torii_api::inspect::{self, InsightSnapshot};
 use torii_api::rest_certificate;
@@ -274,8 +275,9 @@ impl StatusSource for GlobalRouteState {
             name_remote_ingress(problem, &view);
         }
         crate::status::unmatched::remove_matched_elsewhere(&mut zones, &view);
-        let (expirations, mut problems) =
+        let (mut expirations, mut problems) =
             expiry::report(&self.expiring_credentials(&zones), clock::now());
+        expirations.extend(mtls_expiry::by_zone(&zones));
         problems.extend(disk_problems(&members, &disks));
         problems.extend(problems::template_warnings(&view));
         problems.extend(out_of_scope::problems(&view));

@@ -8,4 +8,5 @@ pub mod expiry;
 pub(crate) mod index;
 pub mod last_backup;
 pub mod maintenance;
+pub mod mtls_expiry;
 pub mod problems;

@@ -12,6 +12,7 @@ use tokio::sync::{Notify, watch};
 
 use torii_api::admin::blocked::blocked_problem;
 use torii_api::admin::expiry::{self, CredentialKind, ExpiringCredential};
+use torii_api::admin::mtls_expiry;
 use torii_api::admin::problems;
 use torii_api::inspect::{self, InsightSnapshot};
 use torii_api::rest_certificate;
@@ -370,7 +371,8 @@ impl StatusSource for ZoneRouteState {
         let local_zone = self.in_local_revisions(&zone, processed, view.epoch());
         let mut credentials = self.expiring_credentials(zone.token);
         credentials.extend(expiry::proxy_tokens(&zone, clock::now()));
-        let (expirations, mut problems) = expiry::report(&credentials, clock::now());
+        let (mut expirations, mut problems) = expiry::report(&credentials, clock::now());
+        expirations.extend(mtls_expiry::by_zone(std::slice::from_ref(&zone)));
         problems.extend(problems::template_warnings(&view));
         problems.extend(
             self.reconcile_status
