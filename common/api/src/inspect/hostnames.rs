@@ -178,6 +178,15 @@ fn find_conflicts(written: &BTreeSet<ResourceKey>, view: &View) -> Vec<String> {
             };
             written.contains(&key).then_some(key)
         };
+        for (name, host, other) in sources.balanced_hostnames(mesh) {
+            let provider = HostnameProvider::ExternalService(name.into());
+            let effect = format!(
+                "that call {host} through a transparent proxy also reach {other}, because it has the same kuma.io/service: give them different services, or set networking.disableHostDNSEntry"
+            );
+            if let Some(key) = written_key(&provider).or_else(|| written_key(&other)) {
+                conflicts.entry((key, effect)).or_default().push(mesh);
+            }
+        }
         for conflict in sources.hostname_table(mesh).conflicts() {
             for (provider, effect) in affected_providers(conflict) {
                 let Some(key) = written_key(provider) else {

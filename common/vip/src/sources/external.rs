@@ -52,6 +52,25 @@ impl HostnameSources {
         };
         self.mesh_mut(mesh).external_services.insert(source);
     }
+
+    /// Returns the name and external hostname of each ExternalService in `mesh` whose hostname also
+    /// leads to other hosts, because they have the same `kuma.io/service`. The provider is one of
+    /// those others.
+    pub fn balanced_hostnames(&self, mesh: &str) -> Vec<(&str, &str, HostnameProvider)> {
+        let mut by_service: BTreeMap<&str, Vec<&ExternalSource>> = BTreeMap::new();
+        let sources = self.meshes.get(mesh).into_iter();
+        for source in sources.flat_map(|mesh| &mesh.external_services) {
+            by_service.entry(&source.service).or_default().push(source);
+        }
+        let balanced = by_service.values().flat_map(|sources| {
+            sources.iter().filter_map(|&source| {
+                let host = source.host.as_deref().filter(|_| source.ip().is_none())?;
+                let other = sources.iter().find(|other| other.host != source.host)?;
+                Some((&*source.name, host, other.provider()))
+            })
+        });
+        balanced.collect()
+    }
 }
 
 impl ExternalSource {

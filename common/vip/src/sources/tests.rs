@@ -338,6 +338,22 @@ fn newer_external_service_loses_declared_address_with_conflict() {
 }
 
 #[test]
+fn external_hostname_is_balanced_if_its_service_has_another_host() {
+    let balanced = |service: &str, address: &str| {
+        let sources = parse_sources(&format!(
+            "{{type: ExternalService, name: a, tags: {{kuma.io/service: db}}, networking: {{address: 'a.example:80'}}}}\n---\n\
+             {{type: ExternalService, name: b, tags: {{kuma.io/service: {service}}}, networking: {{address: '{address}'}}}}"
+        ));
+        let found = sources.balanced_hostnames("default").into_iter();
+        Vec::from_iter(found.map(|(_, host, _)| host.to_owned()))
+    };
+    assert_eq!(balanced("db", "b.example:80"), ["a.example", "b.example"]);
+    assert_eq!(balanced("db", "10.0.0.1:80"), ["a.example"]);
+    assert!(balanced("db", "a.example:81").is_empty());
+    assert!(balanced("web", "b.example:80").is_empty());
+}
+
+#[test]
 fn generated_gateway_hostname_works_with_and_without_hash() {
     let hashed = torii_resource::name::hashed("shop", "gw", &[]);
     let expected = ["gw", &hashed].map(|name| format!("internal.{name}.shop.mesh"));
