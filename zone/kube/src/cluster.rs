@@ -2,9 +2,11 @@
 
 mod cache;
 mod client;
+mod connector;
 mod error;
 mod guard;
 mod namespaces;
+mod pool;
 mod queue;
 mod scope;
 mod watch;
@@ -21,7 +23,7 @@ use serde::de::DeserializeOwned;
 pub(crate) use cache::{CachedObjectChange, ObjectCache};
 #[cfg(test)]
 pub(crate) use client::stub_client;
-pub(crate) use client::{ClientRetries, ConnectError, connect};
+pub(crate) use client::{ClientPurpose, ConnectError, connect};
 pub(crate) use error::ApiError;
 pub(crate) use guard::{Guarded, GuardedEvent};
 pub(crate) use namespaces::NamespaceCache;

@@ -18,7 +18,7 @@ use torii_telemetry::{LogError, Metrics, MetricsError, diagnostics};
 
 use crate::ca_publisher;
 use crate::cluster::{
-    self, ApiError, ClientRetries, ConnectError, NamespaceCache, ReadinessHold, WatchScope, watch,
+    self, ApiError, ClientPurpose, ConnectError, NamespaceCache, ReadinessHold, WatchScope, watch,
     watch_config,
 };
 use crate::config::KubeFlags;
@@ -85,8 +85,8 @@ pub(crate) async fn run(flags: KubeFlags) -> Result<(), RunError> {
         ServeOptions::for_unauthenticated("diagnostics"),
     );
     tasks.spawn("diagnostics", TaskRule::ESSENTIAL, server);
-    let client = cluster::connect(ClientRetries::Enabled).await?;
-    let lease_client = cluster::connect(ClientRetries::Disabled).await?;
+    let client = cluster::connect(ClientPurpose::Controllers).await?;
+    let lease_client = cluster::connect(ClientPurpose::LeaderElection).await?;
     let identity = flags.identity.clone();
     let identity = identity.unwrap_or_else(|| {
         // Include the pod's hostname, because the process ID is the same in every pod.

@@ -1,27 +1,26 @@
 //! Builds the API client from the pod's service account or from a kubeconfig.
 
+use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
 use futures::future::BoxFuture;
 use http::header::USER_AGENT;
 use http::{HeaderValue, Request, Response};
-use kube::client::ClientBuilder;
+use kube::client::ConfigExt as _;
+use kube::client::retry::RetryPolicy;
 use kube::config::InferConfigError;
 use kube::{Client, Config};
 use tokio::time::Instant;
-use tower::Service;
-use tower::layer::layer_fn;
-use tower::timeout::TimeoutLayer;
+use tower::retry::RetryLayer;
+use tower::{Service, ServiceBuilder, service_fn};
 
-use super::watch::WATCH_TIMEOUT_SECS;
+use super::connector::Connectors;
+use super::pool::{ConnectionPool, Keepalive};
 use crate::telemetry;
 
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 /// Timeout for the response headers, including all retries.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
-/// Timeout for the next bytes of a response body. An idle watch ends sooner.
-const READ_TIMEOUT: Duration = Duration::from_secs(WATCH_TIMEOUT_SECS as u64 + 10);
 
 /// Error from building the API client.
 #[derive(Debug, thiserror::Error)]
@@ -36,39 +35,73 @@ pub(crate) enum ConnectError {
         "invalid kubeconfig: insecure-skip-tls-verify is not supported. Set the cluster's certificate-authority instead"
     )]
     Insecure,
-    /// The credentials, the CA certificate or the proxy URL cannot be used.
+    /// The kubeconfig's server name is neither a hostname nor an IP address.
+    #[error("invalid kubeconfig: tls-server-name must be a hostname or an IP address")]
+    ServerName,
+    /// The proxy is not an HTTP proxy. The message omits its URL, which can contain a password.
+    #[error(
+        "invalid proxy for the API server: proxy-url or HTTPS_PROXY must start with http:// or https://"
+    )]
+    ProxyScheme,
+    /// The credentials or the CA certificate cannot be used.
     #[error("invalid Kubernetes client configuration: {0}")]
     Client(#[from] kube::Error),
 }
 
-/// Whether a client retries requests that get 429, 503 or 504.
+/// What a client is used for, which decides how long it tolerates a failing API server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum ClientRetries {
-    /// Retries with backoff, and honors `Retry-After`.
-    Enabled,
-    /// For leader election and failover, whose deadlines require that an outage is seen at once.
-    Disabled,
+pub(crate) enum ClientPurpose {
+    /// Retries requests that get 429, 503 or 504 with backoff, and honors `Retry-After`.
+    Controllers,
+    /// Does not retry, because the deadlines of leader election and failover require that an outage
+    /// is seen at once.
+    LeaderElection,
 }
 
-/// Returns a client for the API server of the in-cluster configuration or the kubeconfig.
-pub(crate) async fn connect(retries: ClientRetries) -> Result<Client, ConnectError> {
-    build(Config::infer().await?, retries)
+impl ClientPurpose {
+    fn keepalive(self) -> Keepalive {
+        let (interval, timeout) = match self {
+            // Closing a connection that is only slow would restart all of its watches.
+            Self::Controllers => (10, 15),
+            // A dead connection is closed before the renew deadline, so the attempt that follows the
+            // deadline gets a new one while the Lease is still valid.
+            Self::LeaderElection => (4, 5),
+        };
+        Keepalive {
+            interval: Duration::from_secs(interval),
+            timeout: Duration::from_secs(timeout),
+        }
+    }
 }
 
-fn build(mut config: Config, retries: ClientRetries) -> Result<Client, ConnectError> {
+/// Returns a client for the API server of the in-cluster configuration or the kubeconfig. Its clones
+/// share its connections.
+pub(crate) async fn connect(purpose: ClientPurpose) -> Result<Client, ConnectError> {
+    build(Config::infer().await?, purpose, purpose.keepalive())
+}
+
+fn build(
+    mut config: Config,
+    purpose: ClientPurpose,
+    keepalive: Keepalive,
+) -> Result<Client, ConnectError> {
     if config.accept_invalid_certs {
         return Err(ConnectError::Insecure);
     }
-    config.default_retry = retries == ClientRetries::Enabled;
-    config.connect_timeout = Some(CONNECT_TIMEOUT);
-    config.read_timeout = Some(READ_TIMEOUT);
-    config.reset_reader_on_write = true;
     let agent = HeaderValue::from_static(concat!("torii-kube/", env!("CARGO_PKG_VERSION")));
     config.headers.push((USER_AGENT, agent));
-    Ok(ClientBuilder::try_from(config)?
-        .with_layer(&TimeoutLayer::new(REQUEST_TIMEOUT))
-        .with_layer(&layer_fn(Measured))
-        .build())
+    let (server, connectors) = (config.cluster_url.clone(), Connectors::new(&config)?);
+    let pool = Arc::new(ConnectionPool::new(server, connectors, keepalive));
+    let retries = RetryLayer::new(RetryPolicy::server_retry());
+    let service = ServiceBuilder::new()
+        .layer_fn(Measured)
+        .timeout(REQUEST_TIMEOUT)
+        .layer(config.base_uri_layer())
+        .option_layer((purpose == ClientPurpose::Controllers).then_some(retries))
+        .option_layer(config.auth_layer()?)
+        .layer(config.extra_headers_layer()?)
+        .service(service_fn(move |request| Arc::clone(&pool).send(request)));
+    Ok(Client::new(service, config.default_namespace))
 }
 
 /// Records the result and the duration of each request.
@@ -108,38 +141,4 @@ pub(crate) fn stub_client(router: axum::Router) -> Client {
 }
 
 #[cfg(test)]
-mod tests {
-    use std::sync::Arc;
-    use std::sync::atomic::{AtomicU32, Ordering};
-
-    use axum::Router;
-    use http::StatusCode;
-
-    use super::*;
-    use crate::cluster::ApiError;
-
-    /// Sends a request to a server that is unavailable once and then refuses it.
-    async fn first_error(retries: ClientRetries) -> ApiError {
-        torii_auth::tls::install_provider();
-        let requests = Arc::new(AtomicU32::new(0));
-        let handler = move || {
-            std::future::ready(match requests.fetch_add(1, Ordering::Relaxed) {
-                0 => StatusCode::SERVICE_UNAVAILABLE,
-                _ => StatusCode::FORBIDDEN,
-            })
-        };
-        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let url = format!("http://{}", listener.local_addr().unwrap());
-        tokio::spawn(async { axum::serve(listener, Router::new().fallback(handler)).await });
-        let mut config = Config::new(url.parse().unwrap());
-        config.root_cert = Some(Vec::new());
-        let client = build(config, retries).unwrap();
-        client.apiserver_version().await.unwrap_err().into()
-    }
-
-    #[tokio::test]
-    async fn client_without_retries_reports_an_outage_at_once() {
-        assert!(first_error(ClientRetries::Disabled).await.is_unavailable());
-        assert!(first_error(ClientRetries::Enabled).await.is_permanent());
-    }
-}
+mod tests;

@@ -21,8 +21,8 @@ use crate::telemetry;
 /// Objects per list page. An object can be 10 KB, mostly unused fields, so paging bounds the memory
 /// that a list needs.
 const PAGE_SIZE: u32 = 100;
-/// Server-side watch timeout, after which the watch resumes from the last resource version. The
-/// client sends no keepalives, so this also bounds how long a dead connection goes unnoticed.
+/// Server-side watch timeout, after which the watch resumes from the last resource version. HTTP/1.1
+/// has no pings, so there this also bounds how long a dead connection goes unnoticed.
 pub(super) const WATCH_TIMEOUT_SECS: u32 = 60;
 /// Initial and maximum delay after a failure. With `kube`'s default, changes would be ignored for
 /// up to a minute after an API server outage.

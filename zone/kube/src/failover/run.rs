@@ -15,7 +15,7 @@ use super::identity_secret::{
 };
 use super::leader_tasks::LeaderTasks;
 use super::standby_snapshot::{StandbySnapshot, remove_if_exists};
-use crate::cluster::{self, ClientRetries};
+use crate::cluster::{self, ClientPurpose};
 use crate::config::FailoverFlags;
 use crate::leader_election::{LeaderElector, RETRY_PERIOD};
 use crate::run::RunError;
@@ -38,9 +38,11 @@ pub(crate) async fn run_failover(flags: FailoverFlags) -> Result<(), RunError> {
     let shutdown = Shutdown::new();
     shutdown.listen_for_signals()?;
     tokio::spawn(metrics.clone().drain_histograms(shutdown.token()));
-    let api = cluster::connect(ClientRetries::Disabled).await?;
+    let api = cluster::connect(ClientPurpose::LeaderElection).await?;
+    // The Lease has its own connection, so that lists and watches never delay a renewal.
+    let leases = cluster::connect(ClientPurpose::LeaderElection).await?;
     let mut candidate = Candidate {
-        elector: LeaderElector::new(api.clone(), LEASE_NAME, &flags.namespace, &flags.identity),
+        elector: LeaderElector::new(leases, LEASE_NAME, &flags.namespace, &flags.identity),
         api,
         flags,
         zone_initialized: false,
