@@ -5,6 +5,7 @@ mod client;
 mod connector;
 mod error;
 mod guard;
+mod leadership;
 mod namespaces;
 mod pool;
 mod queue;
@@ -26,10 +27,13 @@ pub(crate) use client::stub_client;
 pub(crate) use client::{ClientPurpose, ConnectError, connect};
 pub(crate) use error::ApiError;
 pub(crate) use guard::{Guarded, GuardedEvent};
+pub(crate) use leadership::{Leadership, NotLeader};
 pub(crate) use namespaces::NamespaceCache;
-pub(crate) use queue::{BatchQueue, MAX_CONCURRENT_WRITES, MAX_WRITES_PER_ROUND};
+pub(crate) use queue::{BatchQueue, MAX_CONCURRENT_WRITES, MAX_WRITES_PER_ROUND, Role};
 pub(crate) use scope::WatchScope;
-pub(crate) use watch::{ReadinessHold, watch, watch_config, watch_named};
+pub(crate) use watch::{
+    RECOVERY_TIME, ReadinessHold, WatchReadiness, watch, watch_config, watch_named,
+};
 
 /// Field manager name for all writes.
 pub(crate) const FIELD_MANAGER: &str = "torii-kube";

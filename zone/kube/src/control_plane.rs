@@ -25,6 +25,8 @@ use torii_client::{
 use torii_resource::meta::label;
 use torii_resource::{Descriptor, ResourceKey};
 
+use crate::cluster::{Leadership, NotLeader};
+
 pub(crate) use context::ConnectedControlPlane;
 pub(crate) use keys::{ProxyKey, ProxyKeys};
 
@@ -63,6 +65,7 @@ impl ControlPlaneError {
 #[derive(Clone, Debug)]
 pub(crate) struct ControlPlaneClient {
     rest: RestClient,
+    leadership: Leadership,
 }
 
 impl ControlPlaneClient {
@@ -73,7 +76,26 @@ impl ControlPlaneClient {
         let rest = rest
             .with_retry_timeout(Duration::ZERO)
             .without_replica_wait();
-        Ok(Self { rest })
+        let leadership = Leadership::permanent();
+        Ok(Self { rest, leadership })
+    }
+
+    /// Returns a client whose writes and token requests fail while the Lease is not held.
+    pub(crate) fn fenced_by(&self, leadership: &Leadership) -> Self {
+        Self {
+            rest: self.rest.clone(),
+            leadership: leadership.clone(),
+        }
+    }
+
+    fn fence<T>(
+        &self,
+        write: impl Future<Output = Result<T, ClientError>>,
+    ) -> impl Future<Output = Result<T, ControlPlaneError>> {
+        let stopped = |error: NotLeader| ClientError::Request(error.to_string());
+        // Boxed to keep the futures of all callers small.
+        let write = self.leadership.fence(Box::pin(write));
+        async move { Ok(write.await.map_err(stopped)??) }
     }
 
     /// Creates a client from a URL, a PEM CA certificate and an admin token.
@@ -96,7 +118,7 @@ impl ControlPlaneClient {
 
     /// Atomically writes Kubernetes objects as resources.
     pub(crate) async fn write(&self, objects: &[Value]) -> Result<AppliedBatch, ControlPlaneError> {
-        Ok(self.rest.apply_objects(objects).await?)
+        self.fence(self.rest.apply_objects(objects)).await
     }
 
     /// Fails as [`Self::write`] would for one object in JSON, but stores nothing.
@@ -118,8 +140,11 @@ impl ControlPlaneClient {
         kind: &Descriptor,
         key: &ResourceKey,
     ) -> Result<(), ControlPlaneError> {
-        match self.rest.delete(kind, &key.mesh, &key.name).await {
-            Err(error) if error.status() != Some(404) => Err(error.into()),
+        match self
+            .fence(self.rest.delete(kind, &key.mesh, &key.name))
+            .await
+        {
+            Err(error) if error.0.status() != Some(404) => Err(error),
             _ => Ok(()),
         }
     }
@@ -134,7 +159,8 @@ impl ControlPlaneClient {
     ) -> Result<(), ControlPlaneError> {
         let (mut resource, etag) = self.rest.get_with_etag(kind, "", name).await?;
         change(&mut resource);
-        self.rest.replace(kind, "", name, &resource, etag).await?;
+        self.fence(self.rest.replace(kind, "", name, &resource, etag))
+            .await?;
         Ok(())
     }
 
@@ -203,7 +229,8 @@ impl ControlPlaneClient {
         &self,
         deployments: &[torii_api_types::gateway_api::GatewayDeployment],
     ) -> Result<(), ControlPlaneError> {
-        Ok(self.rest.put_gateway_deployments(deployments).await?)
+        self.fence(self.rest.put_gateway_deployments(deployments))
+            .await
     }
 
     /// Lists the members of the global control plane.
@@ -224,7 +251,10 @@ impl ControlPlaneClient {
             address: address.parse().map_err(invalid)?,
             valid_for: go_duration(valid_for),
         };
-        Ok(self.rest.issue_join_token(&request).await?.token)
+        Ok(self
+            .fence(self.rest.issue_join_token(&request))
+            .await?
+            .token)
     }
 
     /// Issues a dataplane token for all builtin gateways that have exactly these tags.
@@ -244,7 +274,7 @@ impl ControlPlaneClient {
             no_renewal: true,
             ..DataplaneTokenRequest::default()
         };
-        Ok(self.rest.issue_dataplane_token(&request).await?)
+        self.fence(self.rest.issue_dataplane_token(&request)).await
     }
 
     /// Issues a dataplane token for one named proxy, whose Dataplane this controller writes. The
@@ -267,7 +297,7 @@ impl ControlPlaneClient {
             no_renewal: true,
             ..DataplaneTokenRequest::default()
         };
-        Ok(self.rest.issue_dataplane_token(&request).await?)
+        self.fence(self.rest.issue_dataplane_token(&request)).await
     }
 }
 

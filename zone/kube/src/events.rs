@@ -6,7 +6,7 @@ use kube::runtime::events::{Event, EventType, Recorder, Reporter};
 use serde_json::Value;
 use tokio::sync::mpsc;
 
-use crate::cluster::{ApiError, FIELD_MANAGER};
+use crate::cluster::{ApiError, FIELD_MANAGER, Leadership};
 
 /// Capacity of the Event queue. Events are dropped when it is full, because conditions carry the
 /// same information.
@@ -26,12 +26,17 @@ const IN_PROGRESS_REASONS: [&str; 5] = [
 pub(crate) struct EventRecorder(mpsc::Sender<(Event, ObjectReference)>);
 
 impl EventRecorder {
-    /// Returns the recorder and a future that publishes the queued Events while it is polled.
-    pub(crate) fn new(client: Client) -> (Self, impl Future<Output = ()> + Send) {
+    /// Returns the recorder and a future that publishes the queued Events while it is polled
+    /// and the Lease is held.
+    pub(crate) fn new(
+        client: Client,
+        leadership: Leadership,
+    ) -> (Self, impl Future<Output = ()> + Send) {
         let (tx, mut rx) = mpsc::channel::<(Event, ObjectReference)>(QUEUE_CAPACITY);
         let reporter = Reporter::from(FIELD_MANAGER);
         let writer = async move {
             while let Some((event, object)) = rx.recv().await {
+                leadership.acquired().await;
                 // A reused `Recorder` counts an Event with an earlier reason as a repetition and
                 // discards its message. Callers report only changes, so every message matters.
                 let recorder = Recorder::new(client.clone(), reporter.clone());

@@ -19,11 +19,10 @@ use tokio::time::sleep;
 use torii_api_types::gateway_api::GatewayDeployment;
 use torii_resource::JsonKind as _;
 use torii_resource::gateway_api::{GROUP, Gateway};
-use torii_runtime::Readiness;
 
 use crate::cluster::{
-    ApiError, GuardedEvent, NamespaceCache, NamespacedName, WatchScope, namespaced_name,
-    post_params, watch, watch_config,
+    ApiError, GuardedEvent, NamespaceCache, NamespacedName, WatchReadiness, WatchScope,
+    namespaced_name, post_params, watch, watch_config,
 };
 use crate::control_plane::ControlPlaneClient;
 
@@ -112,7 +111,7 @@ impl GatewayCopier {
                 let api = Api::all_with(self.client.clone(), &api_resource());
                 // A missing copy must not make the webhooks unready.
                 let config = watch_config().labels(COPY_SELECTOR);
-                copies.events = Some(watch(api, config, &Readiness::new()));
+                copies.events = Some(watch(api, config, &WatchReadiness::default()));
             }
             let mut zone_changed = Box::pin(self.zone.changes(&["Gateway"], revision));
             let mut reported = None;

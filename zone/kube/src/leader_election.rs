@@ -11,7 +11,7 @@ use kube::{Api, Client};
 use tokio::time::Instant;
 use torii_runtime::clock;
 
-use crate::cluster::{ApiError, post_params};
+use crate::cluster::{ApiError, RECOVERY_TIME, post_params};
 
 /// Time without a renewal after which other replicas may acquire the Lease.
 const LEASE_DURATION_SECS: i32 = 15;
@@ -41,7 +41,16 @@ pub(crate) struct LeaderElector {
     /// Time at which the last successful write was sent. Other replicas can see the write long
     /// before its response arrives.
     last_renewed_at: Option<Instant>,
+    /// Time of the last successful read or write.
+    last_contact: Option<Instant>,
+    /// Time at which the API server last responded after [`RENEW_DEADLINE`] or longer.
+    reconnected_at: Option<Instant>,
 }
+
+/// Identifies a period in which this replica is the holder. A late renewal does not end it, but
+/// another holder does.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(crate) struct Term(Option<MicroTime>);
 
 /// What to do with an observed Lease.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -100,16 +109,21 @@ impl LeaderElector {
             last_acquire_time: None,
             last_written: None,
             last_renewed_at: None,
+            last_contact: None,
+            reconnected_at: None,
         }
     }
 
     /// Waits until this replica holds the Lease. Calls `on_wait` after each failed attempt, with
     /// the error, or with `None` if another replica is the holder.
-    pub(crate) async fn acquire(&mut self, mut on_wait: impl FnMut(Option<&str>)) {
+    pub(crate) async fn acquire(&mut self, mut on_wait: impl FnMut(Option<&str>)) -> Term {
         let mut last_logged = None;
         loop {
             let error = match self.try_acquire_or_renew().await {
-                Ok(true) => return,
+                Ok(true) if self.renew_deadline().is_some() => {
+                    return Term(self.last_acquire_time.clone());
+                }
+                Ok(true) => Some("the response came after the renew deadline".to_owned()),
                 Ok(false) => None,
                 Err(error) => Some(error.to_string()),
             };
@@ -129,17 +143,37 @@ impl LeaderElector {
     /// Renews the Lease until it is lost or the renew deadline passes. The caller must then stop
     /// the work that the Lease protects.
     pub(crate) async fn hold(&mut self) {
-        while let Some(renewed) = self.last_renewed_at
-            && renewed.elapsed() < RENEW_DEADLINE
-        {
-            tokio::time::sleep(RETRY_PERIOD).await;
-            match tokio::time::timeout_at(renewed + RENEW_DEADLINE, self.try_acquire_or_renew())
-                .await
-            {
+        while let Some(deadline) = self.renew_deadline() {
+            let renew = async {
+                tokio::time::sleep(RETRY_PERIOD).await;
+                self.try_acquire_or_renew().await
+            };
+            match tokio::time::timeout_at(deadline, renew).await {
                 Ok(Ok(true)) => {}
                 Ok(Ok(false)) | Err(_) => return,
                 Ok(Err(error)) => tracing::warn!(%error, "failed to renew Lease; retrying"),
             }
+        }
+    }
+
+    /// Returns the time at which this replica must stop its work, or `None` if that has passed.
+    fn renew_deadline(&self) -> Option<Instant> {
+        let deadline = self.last_renewed_at? + RENEW_DEADLINE;
+        (Instant::now() < deadline).then_some(deadline)
+    }
+
+    /// Returns whether this replica lost contact with the API server so recently that its watches
+    /// may not have recovered.
+    pub(crate) fn was_recently_disconnected(&self) -> bool {
+        self.reconnected_at
+            .is_some_and(|at| at.elapsed() < RECOVERY_TIME)
+    }
+
+    fn record_contact(&mut self) {
+        let now = Instant::now();
+        let previous = self.last_contact.replace(now);
+        if previous.is_some_and(|previous| now - previous >= RENEW_DEADLINE) {
+            self.reconnected_at = Some(now);
         }
     }
 
@@ -203,6 +237,7 @@ impl LeaderElector {
     /// been unchanged.
     async fn observe(&mut self) -> Result<(Lease, Instant), ApiError> {
         let mut current = self.leases.get_opt(self.name).await?.unwrap_or_default();
+        self.record_contact();
         current.metadata.name = Some(self.name.to_owned());
         let spec = &*current.spec.get_or_insert_default();
         let since = match &self.observed {
@@ -245,6 +280,7 @@ impl LeaderElector {
         };
         match written.map_err(ApiError::from) {
             Ok(written) => {
+                self.record_contact();
                 self.last_written = Some(written);
                 self.last_renewed_at = Some(sent_at);
                 Ok(true)
@@ -315,6 +351,34 @@ mod tests {
         pod.last_renewed_at = Some(renewed);
         pod.hold().await;
         assert_eq!(renewed.elapsed(), RENEW_DEADLINE);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn holder_stops_at_renew_deadline_when_api_server_fails() {
+        let fail = async || http::StatusCode::SERVICE_UNAVAILABLE;
+        let mut pod = elector(Router::new().fallback(fail));
+        let renewed = Instant::now();
+        pod.last_renewed_at = Some(renewed);
+        pod.hold().await;
+        assert_eq!(renewed.elapsed(), RENEW_DEADLINE);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn late_response_does_not_acquire_lease_and_counts_as_disconnection() {
+        let started = Instant::now();
+        let handler = move |Json(lease): Json<Lease>| async move {
+            tokio::time::sleep_until(started + RENEW_DEADLINE).await;
+            Json(lease)
+        };
+        let mut pod = elector(Router::new().fallback(handler));
+        pod.last_written = Some(Lease::default());
+        pod.record_contact();
+        assert!(!pod.was_recently_disconnected());
+        pod.acquire(|_| {}).await;
+        assert!(pod.renew_deadline().is_some());
+        assert!(pod.was_recently_disconnected());
+        tokio::time::sleep(RECOVERY_TIME).await;
+        assert!(!pod.was_recently_disconnected());
     }
 
     #[test]

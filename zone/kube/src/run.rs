@@ -1,9 +1,10 @@
 //! `torii-kube run`: connects to the cluster and the control plane, serves the webhooks, and runs
 //! the controllers while it holds the Lease.
 
+mod leader;
+
 use std::convert::Infallible;
 use std::io;
-use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -11,31 +12,21 @@ use futures::FutureExt as _;
 use k8s_openapi::api::core::v1::Namespace;
 use kube::{Api, Client};
 use tokio::sync::SetOnce;
-use tokio::task::JoinSet;
-use torii_resource::Mode;
 use torii_runtime::{Backoff, Blocker, Readiness, ServeOptions, Shutdown, TaskRule, Tasks};
 use torii_telemetry::{LogError, Metrics, MetricsError, diagnostics};
 
-use crate::ca_publisher;
 use crate::cluster::{
-    self, ApiError, ClientPurpose, ConnectError, NamespaceCache, ReadinessHold, WatchScope, watch,
-    watch_config,
+    self, ApiError, ClientPurpose, ConnectError, Leadership, NamespaceCache, ReadinessHold,
+    WatchReadiness, WatchScope, watch, watch_config,
 };
 use crate::config::KubeFlags;
 use crate::connections::ControlPlaneClients;
 use crate::control_plane::ConnectedControlPlane;
-use crate::events::EventRecorder;
-use crate::gateway_api::{self, GatewayApiContext, ProvisionerLink};
-use crate::gateway_instance::{self, GatewaySettings, InstanceContext};
-use crate::gateway_provisioner;
-use crate::global_gateways::{self, GatewayCopier};
-use crate::ingress_address;
+use crate::gateway_instance::GatewaySettings;
 use crate::injection::InjectionSettings;
-use crate::join_tokens;
 use crate::leader_election::LeaderElector;
 use crate::permissions;
-use crate::pods::{self, PodContext, PodOrigin};
-use crate::resource_sync::{self, ClusterOrigin, ResourceSyncContext};
+use crate::resource_sync::ClusterOrigin;
 use crate::telemetry;
 use crate::webhook::{self, AdmissionValidator, ControlPlaneChecker, Injector};
 
@@ -208,8 +199,11 @@ impl Replica {
         };
         let namespaces = clients.zone().map(|_| {
             let api = Api::all(self.client.clone());
-            let (cache, reflector) =
-                NamespaceCache::new(watch(api, watch_config(), &self.readiness));
+            let readiness = WatchReadiness {
+                process: self.readiness.clone(),
+                leadership: Leadership::permanent(),
+            };
+            let (cache, reflector) = NamespaceCache::new(watch(api, watch_config(), &readiness));
             let reflector = reflector.map(io::Result::Ok);
             self.tasks.spawn("namespaces", TaskRule::LOOP, reflector);
             cache
@@ -229,164 +223,6 @@ impl Replica {
                 injector,
             ),
             namespaces,
-        }
-    }
-
-    /// Runs the controllers whenever this replica holds the Lease. Releases `hold` when another
-    /// replica is the leader, or when the controllers' watches hold back readiness in its place.
-    async fn lead(
-        &self,
-        clients: &ControlPlaneClients,
-        started: &Started,
-        elector: &mut LeaderElector,
-        mut hold: ReadinessHold,
-    ) -> Infallible {
-        loop {
-            let on_wait = |error: Option<&str>| match error {
-                Some(error) => hold.explain(error),
-                None => hold.release(),
-            };
-            elector.acquire(on_wait).await;
-            tracing::info!("acquired Lease; starting controllers");
-            telemetry::set_leader(true);
-            let mut controllers = self.start_controllers(clients, started);
-            hold.release();
-            tokio::select! {
-                () = elector.hold() => tracing::warn!("lost Lease; stopping controllers"),
-                _ = controllers.join_next() => {
-                    tracing::error!("a leader task exited unexpectedly; restarting controllers");
-                    tokio::time::sleep(Duration::from_secs(1)).await;
-                }
-            }
-            controllers.shutdown().await;
-            telemetry::set_leader(false);
-        }
-    }
-
-    /// Starts the leader's tasks, none of which returns. Dropping the set stops them.
-    fn start_controllers(&self, clients: &ControlPlaneClients, started: &Started) -> JoinSet<()> {
-        let (flags, client, origin) = (&self.flags, &self.client, &started.origin);
-        let mut tasks = JoinSet::new();
-        let (events, event_writer) = EventRecorder::new(client.clone());
-        tasks.spawn(event_writer);
-        tasks.spawn(join_tokens::run(
-            client.clone(),
-            clients.primary.client.clone(),
-            flags.namespace.clone(),
-            flags.global_nodes.clone(),
-        ));
-        tasks.spawn(webhook::sync_ca_bundle(
-            client.clone(),
-            flags.webhook_configuration.clone(),
-            Arc::clone(&started.webhook_ca),
-            ReadinessHold::new(&self.readiness, "webhook caBundle"),
-        ));
-        for (target, kinds) in clients.sync_targets() {
-            let context = ResourceSyncContext {
-                client: client.clone(),
-                scope: self.scope.clone(),
-                readiness: self.readiness.clone(),
-                control_plane: target.client.clone(),
-                kinds,
-                origin: origin.clone(),
-                events: events.clone(),
-            };
-            let start = move || resource_sync::start(context.clone());
-            tasks.spawn(supervise(resource_sync::CONTROLLER, start));
-        }
-        let link = ProvisionerLink::default();
-        for target in std::iter::once(&clients.primary).chain(&clients.zone) {
-            let context = GatewayApiContext {
-                client: client.clone(),
-                scope: self.scope.clone(),
-                readiness: self.readiness.clone(),
-                control_plane: target.client.clone(),
-                cluster: origin.cluster.clone(),
-                provisioner: (target.mode() != Mode::Global).then(|| link.clone()),
-            };
-            let start = move || gateway_api::start(context.clone());
-            tasks.spawn(supervise(gateway_api::CONTROLLER, start));
-        }
-        let (Some(zone), Some(namespaces)) = (clients.zone(), &started.namespaces) else {
-            return tasks;
-        };
-        let namespace = flags.namespace.clone();
-        tasks.spawn(ca_publisher::publish(
-            client.clone(),
-            namespace,
-            zone.ca.clone(),
-        ));
-        let copier = GatewayCopier {
-            scope: self.scope.clone(),
-            client: client.clone(),
-            zone: zone.client.clone(),
-            namespaces: namespaces.clone(),
-        };
-        let start = move || copier.clone().run();
-        tasks.spawn(supervise(global_gateways::CONTROLLER, start));
-        let context = PodContext {
-            client: client.clone(),
-            scope: self.scope.clone(),
-            readiness: self.readiness.clone(),
-            namespaces: namespaces.clone(),
-            zone: zone.client.clone(),
-            ca: zone.ca.clone(),
-            origin: PodOrigin {
-                cluster: origin.cluster.clone(),
-                zone: zone.status.name.clone(),
-                namespace: origin.namespace.clone(),
-            },
-            events: events.clone(),
-        };
-        if let Some(service) = flags.ingress_service.clone() {
-            let (zone, origin) = (zone.client.clone(), context.origin.clone());
-            tasks.spawn(ingress_address::run(client.clone(), zone, origin, service));
-        }
-        tasks.spawn(supervise(pods::CONTROLLER, move || {
-            pods::start(context.clone())
-        }));
-        let context = InstanceContext {
-            client: client.clone(),
-            scope: self.scope.clone(),
-            readiness: self.readiness.clone(),
-            namespaces: namespaces.clone(),
-            zone: zone.client.clone(),
-            ca: zone.ca.clone(),
-            settings: gateway_settings(flags, zone, origin.cluster.clone()),
-            events,
-        };
-        let shared = context.clone();
-        let start = move || gateway_provisioner::start(shared.clone(), link.clone());
-        tasks.spawn(supervise(gateway_provisioner::CONTROLLER, start));
-        let start = move || gateway_instance::start(context.clone());
-        tasks.spawn(supervise(gateway_instance::CONTROLLER, start));
-        tasks
-    }
-}
-
-/// Starts a controller at once. The returned future runs it, and restarts it with backoff if it
-/// exits or panics, without affecting the others. It never ends.
-fn supervise<F>(name: &'static str, start: impl Fn() -> F) -> impl Future<Output = ()>
-where
-    F: Future<Output = ()>,
-{
-    const MAX_BACKOFF: Duration = Duration::from_secs(60);
-    let mut backoff = Backoff::new(Duration::from_secs(1), MAX_BACKOFF);
-    let mut controller = Box::pin(start());
-    async move {
-        loop {
-            let started = tokio::time::Instant::now();
-            // The controller's state is dropped with it, so unwinding is safe.
-            let _ = AssertUnwindSafe(controller).catch_unwind().await;
-            tracing::error!(
-                controller = name,
-                "controller exited unexpectedly; restarting"
-            );
-            if started.elapsed() > MAX_BACKOFF {
-                backoff.reset();
-            }
-            backoff.wait().await;
-            controller = Box::pin(start());
         }
     }
 }
@@ -467,30 +303,5 @@ pub(crate) async fn cluster_id(client: &Client, namespace: &str) -> String {
             }
         }
         backoff.wait().await;
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use std::cell::Cell;
-
-    use super::*;
-
-    #[tokio::test(start_paused = true)]
-    async fn supervise_restarts_controller_after_exit_or_panic() {
-        let starts = Cell::new(0);
-        let controller = supervise("test", async || {
-            starts.set(starts.get() + 1);
-            assert!(starts.get() != 2, "test panic");
-        });
-        let others = async {
-            while starts.get() < 3 {
-                tokio::time::sleep(Duration::from_secs(1)).await;
-            }
-        };
-        tokio::select! {
-            () = controller => panic!("the supervisor exited"),
-            () = others => {}
-        }
     }
 }

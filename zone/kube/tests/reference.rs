@@ -14,7 +14,7 @@ const METRICS_INTRODUCTION: &str = "\
 # torii-kube metrics
 
 `torii-kube run` serves these metrics at `/metrics` on port 5690, together with the metrics of
-[all processes](metrics.md#all-processes). Only the replica that holds the Lease runs the controllers. A metric appears once it
+[all processes](metrics.md#all-processes). A replica starts the controllers when it acquires the Lease. A metric appears once it
 has a value.";
 
 #[test]

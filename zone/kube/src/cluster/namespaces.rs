@@ -18,7 +18,7 @@ const MAX_LAG: usize = 1024;
 /// Read access to the cluster's Namespaces. Cheap to clone.
 ///
 /// `kube`'s shared stores do not fit: their subscribers must exist before the watch starts, and a
-/// busy one stops the store. Controllers come and go with the Lease, and the webhook must not wait
+/// busy one stops the store. Controllers start later, and the webhook must not wait
 /// for them.
 #[derive(Clone, Debug)]
 pub(crate) struct NamespaceCache {

@@ -14,7 +14,7 @@ use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-use super::ApiError;
+use super::{ApiError, Leadership};
 use crate::telemetry::{self, QueueTicket};
 
 /// Maximum number of concurrent Kubernetes writes, and of writes per round. The round limit keeps
@@ -27,18 +27,33 @@ const MAX_EVENTS: usize = 1024;
 const TRANSIENT_RETRY_DELAY: Duration = Duration::from_secs(1);
 const REJECTED_RETRY_DELAY: Duration = Duration::from_secs(60);
 
+/// Whether a controller may write in a round.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Role {
+    /// It may.
+    Leader,
+    /// It may again. Another replica may have done the work that has accumulated.
+    ResumedLeader,
+    /// The Lease is lost, so it only updates its caches.
+    Standby,
+}
+
 /// The work for one round of a controller.
 pub(crate) struct WorkBatch<E, K> {
     /// All events since the last round, in order.
     pub(crate) events: Vec<E>,
     /// Objects that are due for a Kubernetes write.
     pub(crate) writes: Vec<K>,
+    pub(crate) role: Role,
 }
 
 /// Collects events of type `E` while the controller is busy, and schedules Kubernetes writes to
 /// objects identified by `K`. Dropping it stops its sources.
 pub(crate) struct BatchQueue<E, K> {
     controller: &'static str,
+    leadership: Leadership,
+    /// Whether the Lease has been lost since the last round that could write.
+    is_paused: bool,
     sources: JoinSet<()>,
     event_tx: mpsc::Sender<(E, QueueTicket)>,
     event_rx: mpsc::Receiver<(E, QueueTicket)>,
@@ -50,11 +65,13 @@ pub(crate) struct BatchQueue<E, K> {
 
 impl<E: Send + 'static, K: Clone + Eq + Hash + Send + 'static> BatchQueue<E, K> {
     /// Creates a queue whose metrics are labeled with `controller`.
-    pub(crate) fn new(controller: &'static str) -> Self {
+    pub(crate) fn new(controller: &'static str, leadership: Leadership) -> Self {
         let (event_tx, event_rx) = mpsc::channel(MAX_EVENTS);
         let (write_tx, write_rx) = unbounded();
         Self {
             controller,
+            leadership,
+            is_paused: false,
             sources: JoinSet::new(),
             event_tx,
             event_rx,
@@ -118,22 +135,43 @@ impl<E: Send + 'static, K: Clone + Eq + Hash + Send + 'static> BatchQueue<E, K> 
 
     /// Waits for an event, a due write or `deadline`. Returns `None` if a source has exited, which
     /// only happens because of a bug.
+    ///
+    /// Without the Lease, it waits for an event or the Lease, and keeps the due writes.
     pub(crate) async fn next(&mut self, deadline: Option<Instant>) -> Option<WorkBatch<E, K>> {
         let (mut events, mut writes) = (Vec::new(), None);
+        let is_leader = self.leadership.is_held();
+        self.is_paused |= !is_leader;
         tokio::select! {
             biased;
             Some(_) = self.sources.join_next() => return None,
-            due = self.due_writes.next() => writes = due,
+            () = self.leadership.acquired(), if self.is_paused => {}
+            due = self.due_writes.next(), if is_leader => writes = due,
             event = self.event_rx.recv() => events.extend(event),
-            () = tokio::time::sleep_until(deadline.unwrap_or_else(Instant::now)), if deadline.is_some() => {}
+            () = tokio::time::sleep_until(deadline.unwrap_or_else(Instant::now)), if is_leader && deadline.is_some() => {}
         }
+        let was_paused = std::mem::replace(&mut self.is_paused, !self.leadership.is_held());
+        let role = if self.is_paused {
+            // The Lease was lost during the wait.
+            for object in writes.take().into_iter().flatten() {
+                self.schedule(object, Duration::ZERO);
+            }
+            Role::Standby
+        } else if was_paused {
+            Role::ResumedLeader
+        } else {
+            Role::Leader
+        };
         events.extend(std::iter::from_fn(|| self.event_rx.try_recv().ok()).take(MAX_EVENTS));
         let writes = writes.unwrap_or_default();
         for object in &writes {
             self.tickets.remove(object);
         }
         let events = events.into_iter().map(|(event, _)| event).collect();
-        Some(WorkBatch { events, writes })
+        Some(WorkBatch {
+            events,
+            writes,
+            role,
+        })
     }
 }
 
@@ -150,7 +188,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn waiting_events_form_one_batch_and_an_ended_source_is_noticed() {
-        let mut queue = BatchQueue::<u32, ()>::new("test");
+        let mut queue = BatchQueue::<u32, ()>::new("test", Leadership::permanent());
         queue.add_stream(stream::iter(0..3).chain(stream::pending()));
         assert_eq!(queue.next(None).await.unwrap().events, [0, 1, 2]);
         queue.add_stream(stream::empty());
@@ -158,8 +196,28 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
+    async fn standby_gets_events_and_keeps_writes_until_it_leads() {
+        let (is_leader, leadership) = Leadership::new();
+        let mut queue = BatchQueue::new("test", leadership);
+        queue.add_stream(stream::iter([1]).chain(stream::pending()));
+        queue.schedule_write("due");
+        let due = Some(Instant::now());
+        let batch = queue.next(due).await.unwrap();
+        assert_eq!((batch.events, batch.role), (vec![1], Role::Standby));
+        let idle = tokio::time::timeout(Duration::from_secs(60), queue.next(due));
+        assert!(idle.await.is_err());
+        is_leader.send_replace(true);
+        assert_eq!(queue.next(None).await.unwrap().role, Role::ResumedLeader);
+        let batch = queue.next(None).await.unwrap();
+        assert_eq!((batch.writes, batch.role), (vec!["due"], Role::Leader));
+    }
+
+    #[tokio::test(start_paused = true)]
     async fn failed_writes_wait_unless_their_object_changes() {
-        let (mut queue, started) = (BatchQueue::<(), _>::new("test"), Instant::now());
+        let (mut queue, started) = (
+            BatchQueue::<(), _>::new("test", Leadership::permanent()),
+            Instant::now(),
+        );
         queue.retry_write("rejected", &status_error(403));
         queue.retry_write("transient", &status_error(503));
         queue.retry_write("changed", &status_error(403));

@@ -18,9 +18,8 @@ use kube::runtime::watcher::{Config, Event};
 use kube::{Api, Client, Resource};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
-use torii_runtime::Readiness;
 
-use super::watch::{Access, list_all, watch, watch_with_access};
+use super::watch::{Access, WatchReadiness, list_all, watch, watch_with_access};
 use super::{ApiError, Guarded, GuardedEvent, NamespacedName, namespaced_name};
 
 /// The namespaces whose objects `torii-kube` reads. All by default. Cheap to clone.
@@ -84,7 +83,7 @@ impl WatchScope {
         &self,
         api: Api<Guarded<K>>,
         config: Config,
-        readiness: &Readiness,
+        readiness: &WatchReadiness,
     ) -> BoxStream<'static, GuardedEvent<K>>
     where
         K: Resource + Clone + Debug + DeserializeOwned + Send + 'static,
@@ -115,7 +114,7 @@ impl WatchScope {
         &self,
         client: &Client,
         config: Config,
-        readiness: &Readiness,
+        readiness: &WatchReadiness,
     ) -> BoxStream<'static, GuardedEvent<K>>
     where
         K: Resource<DynamicType = (), Scope = NamespaceResourceScope>,
@@ -318,11 +317,11 @@ mod tests {
         };
         let client = stub_client(Router::new().fallback(respond));
         let scope = WatchScope::new(&["shop", "deleted"].map(str::to_owned), "system");
-        let readiness = Readiness::new();
+        let readiness = WatchReadiness::default();
         let mut events = scope.watch_builtin::<Pod>(&client, watch_config(), &readiness);
         let first = events.by_ref().take(3).map(|event| describe(&event));
         assert_eq!(first.collect::<Vec<_>>().await, ["[", "web", "]"]);
-        assert!(readiness.is_ready());
+        assert!(readiness.process.is_ready());
         assert_eq!(scope.list::<Pod>(&client).await.unwrap().len(), 1);
 
         let without_own_role = WatchScope::new(&["shop".to_owned()], "other");

@@ -15,7 +15,7 @@ use serde::de::DeserializeOwned;
 use tokio::time::Instant;
 use torii_runtime::{Backoff, Blocker, Readiness};
 
-use super::{ApiError, Guarded, GuardedEvent, namespaced_name};
+use super::{ApiError, Guarded, GuardedEvent, Leadership, namespaced_name};
 use crate::telemetry;
 
 /// Objects per list page. An object can be 10 KB, mostly unused fields, so paging bounds the memory
@@ -33,7 +33,7 @@ const MAX_BACKOFF: Duration = Duration::from_secs(10);
 const FAILURE_TOLERANCE: Duration = Duration::from_secs(20);
 /// Time without a failure after which an idle watch has recovered. `kube` reports nothing when a
 /// watch resumes, so this must exceed the longest backoff plus the request timeout.
-const RECOVERY_TIME: Duration = Duration::from_secs(45);
+pub(crate) const RECOVERY_TIME: Duration = Duration::from_secs(45);
 
 /// Keeps the process from being ready until it is released or dropped.
 pub(crate) struct ReadinessHold(Option<Blocker>);
@@ -61,6 +61,23 @@ impl ReadinessHold {
 impl Drop for ReadinessHold {
     fn drop(&mut self) {
         self.release();
+    }
+}
+
+/// The readiness that a watch holds back. The default affects no process.
+#[derive(Clone)]
+pub(crate) struct WatchReadiness {
+    pub(crate) process: Readiness,
+    /// Failures count only while this is held, because a paused controller does not use its cache.
+    pub(crate) leadership: Leadership,
+}
+
+impl Default for WatchReadiness {
+    fn default() -> Self {
+        Self {
+            process: Readiness::new(),
+            leadership: Leadership::permanent(),
+        }
     }
 }
 
@@ -96,7 +113,7 @@ pub(crate) fn watch_config() -> watcher::Config {
 pub(crate) fn watch<K>(
     api: Api<Guarded<K>>,
     config: watcher::Config,
-    readiness: &Readiness,
+    readiness: &WatchReadiness,
 ) -> BoxStream<'static, GuardedEvent<K>>
 where
     K: Resource + Clone + Debug + DeserializeOwned + Send + 'static,
@@ -108,7 +125,7 @@ where
 pub(super) fn watch_with_access<K>(
     api: Api<Guarded<K>>,
     config: watcher::Config,
-    readiness: &Readiness,
+    readiness: &WatchReadiness,
     access: Access,
 ) -> BoxStream<'static, GuardedEvent<K>>
 where
@@ -150,7 +167,7 @@ where
 
 /// Holds back readiness while a watch's cache is incomplete or stale.
 struct WatchHealth {
-    readiness: Readiness,
+    readiness: WatchReadiness,
     name: String,
     hold: Option<ReadinessHold>,
     /// Whether a list has started and not completed.
@@ -160,10 +177,10 @@ struct WatchHealth {
 }
 
 impl WatchHealth {
-    fn new(readiness: &Readiness, name: String) -> Self {
+    fn new(readiness: &WatchReadiness, name: String) -> Self {
         Self {
             readiness: readiness.clone(),
-            hold: Some(ReadinessHold::new(readiness, &name)),
+            hold: Some(ReadinessHold::new(&readiness.process, &name)),
             name,
             is_listing: true,
             failing_since: None,
@@ -182,9 +199,12 @@ impl WatchHealth {
     }
 
     fn on_failure(&mut self, reason: &str) {
+        if !self.readiness.leadership.is_held() {
+            return self.on_success();
+        }
         let since = self.failing_since.get_or_insert_with(Instant::now);
         if self.hold.is_none() && since.elapsed() >= FAILURE_TOLERANCE {
-            self.hold = Some(ReadinessHold::new(&self.readiness, &self.name));
+            self.hold = Some(ReadinessHold::new(&self.readiness.process, &self.name));
         }
         if let Some(hold) = &self.hold {
             hold.explain(reason);
@@ -298,15 +318,15 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn failing_list_backs_off_and_holds_back_readiness_until_dropped() {
         let client = stub_client(Router::new().fallback(async || StatusCode::FORBIDDEN));
-        let readiness = Readiness::new();
+        let readiness = WatchReadiness::default();
         let mut events = watch::<Pod>(Api::all(client), watch_config(), &readiness);
         let minute = tokio::time::sleep(Duration::from_secs(60));
         let attempts = events.by_ref().take_until(minute).count().await;
         assert!((6..60).contains(&attempts), "{attempts} attempts");
         let blocker = ["watch of pods", "the API server returned 403"].map(str::to_owned);
-        assert_eq!(readiness.status(), [blocker.into()]);
+        assert_eq!(readiness.process.status(), [blocker.into()]);
         drop(events);
-        assert!(readiness.is_ready());
+        assert!(readiness.process.is_ready());
     }
 
     #[tokio::test(start_paused = true)]
@@ -329,17 +349,26 @@ mod tests {
             (StatusCode::OK, "")
         };
         let client = stub_client(Router::new().fallback(respond));
-        let readiness = Readiness::new();
+        let (is_leader, leadership) = Leadership::new();
+        is_leader.send_replace(true);
+        let readiness = WatchReadiness {
+            leadership,
+            ..WatchReadiness::default()
+        };
         let events = watch::<Pod>(Api::all(client), watch_config(), &readiness);
         tokio::spawn(events.count());
         let is_ready_after = async |seconds| {
             tokio::time::sleep(Duration::from_secs(seconds)).await;
-            readiness.is_ready()
+            readiness.process.is_ready()
         };
         assert!(is_ready_after(15).await, "a short failure is tolerated");
         for _ in 0..10 {
             assert!(!is_ready_after(20).await);
         }
+        is_leader.send_replace(false);
+        assert!(is_ready_after(40).await, "a standby needs no cache");
+        is_leader.send_replace(true);
+        assert!(!is_ready_after(50).await);
         IS_FORBIDDEN.store(false, Ordering::Relaxed);
         assert!(is_ready_after(50).await);
     }

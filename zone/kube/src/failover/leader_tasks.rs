@@ -12,12 +12,11 @@ use kube::{Api, Client, ResourceExt as _};
 use serde_json::json;
 use tokio::sync::Notify;
 use torii_auth::tls::write_private;
-use torii_runtime::Readiness;
 
 use super::dir_watch::DirWatcher;
 use super::identity_secret::{self, ZoneIdentityFiles};
 use super::standby_snapshot::remove_snapshot;
-use crate::cluster::{ApiError, patch_params};
+use crate::cluster::{ApiError, Leadership, WatchReadiness, patch_params};
 use crate::config::FailoverFlags;
 use crate::control_plane::ConnectedControlPlane;
 use crate::gateway_api::{self, GatewayApiContext, ProvisionerLink};
@@ -103,8 +102,9 @@ impl LeaderTasks<'_> {
         let zone = ConnectedControlPlane::connect(&self.flags.data_dir.join(CONTEXT_FILE)).await?;
         let context = GatewayApiContext {
             client: self.api.clone(),
+            leadership: Leadership::permanent(),
             scope: self.flags.watched.scope(&self.flags.namespace),
-            readiness: Readiness::new(),
+            readiness: WatchReadiness::default(),
             control_plane: zone.client,
             cluster: cluster_id(self.api, &self.flags.namespace).await,
             provisioner: Some(ProvisionerLink::default()),

@@ -17,7 +17,7 @@ use tokio_stream::wrappers::WatchStream;
 use torii_api_types::gateway_api::StatusEvent;
 use torii_resource::Kind as _;
 use torii_resource::kinds::Dataplane;
-use torii_runtime::{Readiness, clock};
+use torii_runtime::clock;
 
 use super::cache::ClusterCache;
 use super::forwarder::{self, Rejections};
@@ -29,7 +29,8 @@ use super::status::StatusReports;
 use super::watches::{self, ClusterEvent, STATUS_VERSION};
 use super::{GatewayInfrastructures, ProvisionerLink, backend_service};
 use crate::cluster::{
-    ApiError, BatchQueue, MAX_CONCURRENT_WRITES, MAX_WRITES_PER_ROUND, WatchScope, patch_params,
+    ApiError, BatchQueue, Leadership, MAX_CONCURRENT_WRITES, MAX_WRITES_PER_ROUND, WatchReadiness,
+    WatchScope, patch_params,
 };
 use crate::control_plane::ControlPlaneClient;
 use crate::control_plane::mirror::{self, MirrorEvent};
@@ -50,10 +51,12 @@ const LISTENER_STATUS_DELAY: Duration = Duration::from_millis(400);
 pub(crate) struct GatewayApiContext {
     /// Kubernetes API client.
     pub(crate) client: Client,
+    /// Whether the controller may write.
+    pub(crate) leadership: Leadership,
     /// The namespaces whose objects are read.
     pub(crate) scope: WatchScope,
     /// Readiness of the process, which waits for the initial lists.
-    pub(crate) readiness: Readiness,
+    pub(crate) readiness: WatchReadiness,
     /// Control plane that the objects are written to.
     pub(crate) control_plane: ControlPlaneClient,
     /// ID of this cluster.
@@ -125,7 +128,7 @@ fn new_controller(context: GatewayApiContext) -> Controller {
         Some(_) => SyncTarget::Zone,
         None => SyncTarget::Global,
     };
-    let mut queue = BatchQueue::new(CONTROLLER);
+    let mut queue = BatchQueue::new(CONTROLLER, context.leadership.clone());
     for kind in WatchedKind::API {
         let events = watches::api_objects(
             kind,
@@ -284,15 +287,21 @@ impl Controller {
             .rejections
             .update(&changes.resources, report, &self.cache);
         self.schedule_statuses(changes.statuses.into_iter().chain(verdicts));
-        self.start_status_writes();
+        if self.context.leadership.is_held() {
+            self.start_status_writes();
+        }
     }
 
     /// Writes or deletes the resources of the `changed` objects, and all others that are due.
+    /// Without the Lease, it only queues them.
     async fn forward(&mut self, changed: &BTreeSet<WatchedKey>) -> FlushReport {
         for resource in changed.iter().filter_map(WatchedKey::resource) {
             self.writer.enqueue(resource);
         }
         let (cache, context) = (&self.cache, &self.context);
+        if !context.leadership.is_held() {
+            return FlushReport::default();
+        }
         self.writer
             .flush(
                 &context.control_plane,

@@ -13,14 +13,14 @@ use kube::runtime::watcher::Event;
 use kube::{Api, Client, Resource};
 use serde::Deserialize;
 use torii_resource::gateway_api::GROUP;
-use torii_runtime::Readiness;
 
 use super::backend_service::SERVICE_LABEL;
 use super::key::{WatchedKey, WatchedKind};
 use super::object::{ApiObject, CachedObject, SyncTarget};
 use super::selection::ObjectLinks;
 use crate::cluster::{
-    Guarded, GuardedEvent, WatchScope, namespaced_name, watch, watch_config, watch_named,
+    Guarded, GuardedEvent, WatchReadiness, WatchScope, namespaced_name, watch, watch_config,
+    watch_named,
 };
 
 /// Type of the Secrets that hold certificates.
@@ -84,7 +84,7 @@ pub(super) fn api_objects(
     target: SyncTarget,
     client: &Client,
     scope: &WatchScope,
-    readiness: &Readiness,
+    readiness: &WatchReadiness,
 ) -> ClusterEvents {
     let (client, scope, readiness) = (client.clone(), scope.clone(), readiness.clone());
     let crd = format!("{}.{GROUP}", kind.descriptor().plural);
@@ -123,7 +123,7 @@ pub(super) fn core_objects(
     target: SyncTarget,
     client: &Client,
     scope: &WatchScope,
-    readiness: &Readiness,
+    readiness: &WatchReadiness,
 ) -> Vec<(WatchedKind, ClusterEvents)> {
     let all = watch_config;
     let certificates = all().fields(&format!("type={TLS_SECRET_TYPE}"));

@@ -2,10 +2,8 @@
 
 use kube::Client;
 
-use torii_runtime::Readiness;
-
 use super::settings::GatewaySettings;
-use crate::cluster::{NamespaceCache, WatchScope};
+use crate::cluster::{Leadership, NamespaceCache, WatchReadiness, WatchScope};
 use crate::control_plane::ControlPlaneClient;
 use crate::events::EventRecorder;
 
@@ -14,10 +12,12 @@ use crate::events::EventRecorder;
 pub(crate) struct InstanceContext {
     /// Kubernetes API client.
     pub(crate) client: Client,
+    /// Whether the controller may write.
+    pub(crate) leadership: Leadership,
     /// The namespaces whose objects are read.
     pub(crate) scope: WatchScope,
     /// Readiness of the process, which waits for the initial lists.
-    pub(crate) readiness: Readiness,
+    pub(crate) readiness: WatchReadiness,
     /// Namespaces of the cluster.
     pub(crate) namespaces: NamespaceCache,
     /// Zone control plane that the gateways connect to.

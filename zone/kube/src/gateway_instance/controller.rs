@@ -330,8 +330,14 @@ impl Reconciler {
     }
 
     async fn reconcile(&self, instance: Arc<GatewayInstance>) -> Result<Action, RetryAfter> {
-        let (id, uid) = (namespaced_name(&*instance), instance.uid());
+        self.context.leadership.acquired().await;
+        let id = namespaced_name(&*instance);
         lock(&self.queued).remove(&id);
+        // The instance may have changed during the wait.
+        let Some(instance) = self.instances.get(&object_ref(&id)) else {
+            return Ok(Action::await_change());
+        };
+        let uid = instance.uid();
         let Some(input) = self.input(instance).await else {
             return Ok(Action::await_change());
         };

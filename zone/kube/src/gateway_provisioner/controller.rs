@@ -224,10 +224,12 @@ impl Provisioner {
                 }
             }
             backoff.wait().await;
+            self.context.leadership.acquired().await;
         }
     }
 
     async fn reconcile(&self, id: NamespacedName) -> Result<Action, RetryAfter> {
+        self.context.leadership.acquired().await;
         // The caches fail only when the controller is stopping.
         let has_synced = self.services.wait_until_ready().await.is_ok()
             && self.deployments.wait_until_ready().await.is_ok();

@@ -22,7 +22,7 @@ use super::observed::SlimPod;
 use super::ownership::SELF_REGISTERED_KINDS;
 use super::token_issuer::PodTokenIssuer;
 use crate::cluster::{
-    ApiError, BatchQueue, MAX_CONCURRENT_WRITES, NamespacedName, patch_params, watch_config,
+    ApiError, BatchQueue, MAX_CONCURRENT_WRITES, NamespacedName, Role, patch_params, watch_config,
 };
 use crate::control_plane::ProxyKeys;
 use crate::control_plane::mirror::{self, MirrorEvent};
@@ -48,7 +48,7 @@ type PodQueue = BatchQueue<ControllerEvent, NamespacedName>;
 /// The loop ends only if a watch task fails.
 pub(crate) fn start(context: PodContext) -> impl Future<Output = ()> + Send {
     let (client, scope, readiness) = (&context.client, &context.scope, &context.readiness);
-    let mut queue = PodQueue::new(CONTROLLER);
+    let mut queue = PodQueue::new(CONTROLLER, context.leadership.clone());
     let pods = scope.watch_builtin(client, watch_config(), readiness);
     let services = scope.watch_builtin(client, watch_config(), readiness);
     let custom_slices = watch_config().labels(CUSTOM_SLICES);
@@ -100,6 +100,14 @@ async fn run(context: PodContext, mut queue: PodQueue) {
         }
         for event in batch.events {
             controller.handle_event(event, &mut queue);
+        }
+        match batch.role {
+            Role::Standby => continue,
+            Role::ResumedLeader => {
+                controller.sync.cancel_forced_deletions();
+                controller.startup_gc_done = false;
+            }
+            Role::Leader => {}
         }
         let succeeded = controller.reconcile(&context).await;
         let failed = annotate_services(&context.client, &controller.cache, batch.writes).await;

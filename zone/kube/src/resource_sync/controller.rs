@@ -7,12 +7,14 @@ use tokio::time::Instant;
 use torii_api_types::status::{ResourceStatusEvent, has_status};
 use torii_resource::kinds::{GlobalSecret, Mesh, Secret};
 use torii_resource::{Descriptor, Kind as _, Mode};
-use torii_runtime::{Readiness, clock};
+use torii_runtime::clock;
 
 use super::convert::ClusterOrigin;
 use super::object_kind::{api_resource, core_secret_selector};
 use super::state::{ObjectId, StoredResource, SyncState};
-use crate::cluster::{BatchQueue, GuardedEvent, WatchScope, watch_config};
+use crate::cluster::{
+    BatchQueue, GuardedEvent, Leadership, Role, WatchReadiness, WatchScope, watch_config,
+};
 use crate::control_plane::ControlPlaneClient;
 use crate::control_plane::mirror::{self, MirrorEvent};
 use crate::events::EventRecorder;
@@ -26,10 +28,12 @@ pub(crate) const CONTROLLER: &str = "resources";
 pub(crate) struct ResourceSyncContext {
     /// Kubernetes API client.
     pub(crate) client: Client,
+    /// Whether the controller may write.
+    pub(crate) leadership: Leadership,
     /// The namespaces whose objects are read.
     pub(crate) scope: WatchScope,
     /// Readiness of the process, which waits for the initial lists.
-    pub(crate) readiness: Readiness,
+    pub(crate) readiness: WatchReadiness,
     /// Control plane that the objects are written to.
     pub(crate) control_plane: ControlPlaneClient,
     /// Kinds to sync.
@@ -50,7 +54,7 @@ enum SyncEvent {
 /// Starts the watches and returns the loop that syncs objects to the control plane and updates
 /// their status. The loop ends only if a watch task fails.
 pub(crate) fn start(context: ResourceSyncContext) -> impl Future<Output = ()> + Send {
-    let mut queue = BatchQueue::new(CONTROLLER);
+    let mut queue = BatchQueue::new(CONTROLLER, context.leadership.clone());
     for &kind in &context.kinds {
         let (client, resource) = (context.client.clone(), api_resource(kind));
         let (api, config) = match core_secret_selector(kind) {
@@ -102,6 +106,11 @@ async fn run(context: ResourceSyncContext, mut queue: BatchQueue<SyncEvent, Obje
                 SyncEvent::ControlPlane(event) => state.on_control_plane_event(event),
                 SyncEvent::States(event) => state.on_states(event, started),
             }
+        }
+        match batch.role {
+            Role::Standby => continue,
+            Role::ResumedLeader => state.cancel_forced_deletions(),
+            Role::Leader => {}
         }
         had_work |= state.flush(&context.control_plane, |_| false).await;
         let failed = state

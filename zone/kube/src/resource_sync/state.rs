@@ -115,6 +115,11 @@ impl SyncState {
         self.writer.delete(key);
     }
 
+    /// See [`ControlPlaneWriter::cancel_forced_deletions`].
+    pub(crate) fn cancel_forced_deletions(&mut self) {
+        self.writer.cancel_forced_deletions();
+    }
+
     /// Returns the time of the next scheduled work, or `None` if there is none until the next
     /// event.
     pub(crate) fn next_deadline(&self) -> Option<Instant> {

@@ -153,6 +153,16 @@ impl ControlPlaneWriter {
         self.enqueue(key);
     }
 
+    /// Lets the label decide about each resource that was passed to [`Self::delete`]. Call it after
+    /// a pause, in which another leader may have deleted it and a user may have reused its name.
+    pub(crate) fn cancel_forced_deletions(&mut self) {
+        for (key, record) in &mut self.records {
+            if std::mem::take(&mut record.must_delete) {
+                self.unplanned.insert(key.clone());
+            }
+        }
+    }
+
     /// Looks up again each desired state that was [`Unknown`](DesiredState::Unknown).
     pub(crate) fn recheck(&mut self) {
         self.unplanned.extend(std::mem::take(&mut self.retained));

@@ -51,6 +51,8 @@ pub(crate) struct Fixture {
     torii: PathBuf,
     dir: TempDir,
     subnet: u8,
+    /// The HTTP proxy through which `torii-kube run` reaches the API server.
+    pub(crate) proxy_url: Option<String>,
 }
 
 impl Drop for Fixture {
@@ -71,6 +73,7 @@ impl Fixture {
             torii: torii_testing::torii_binary(),
             dir: tempfile::tempdir().unwrap(),
             subnet,
+            proxy_url: None,
         };
         fixture.start_api_server();
         fixture.start_global();
@@ -314,7 +317,7 @@ impl Fixture {
         std::fs::write(self.path("accounts.key"), key.key_pem()).unwrap();
         std::fs::write(self.path("accounts.crt"), key.certificate_pem()).unwrap();
         std::fs::write(self.path("tokens.csv"), "test,admin,admin,system:masters\n").unwrap();
-        std::fs::write(self.path("kubeconfig"), kubeconfig(&ip, "test")).unwrap();
+        std::fs::write(self.path("kubeconfig"), kubeconfig(&ip, "test", None)).unwrap();
         let clients = format!("http://{ip}:2379");
         self.start(
             "etcd",
@@ -419,7 +422,8 @@ impl Fixture {
     fn spawn_torii_kube(&mut self, host: u8, flags: &str) {
         let token = self.run("create token torii-kube -n torii-system");
         let (name, ip) = (format!("kube-{host}"), self.ip(host));
-        std::fs::write(self.path(&name), kubeconfig(&self.ip(1), token.trim())).unwrap();
+        let config = kubeconfig(&self.ip(1), token.trim(), self.proxy_url.as_deref());
+        std::fs::write(self.path(&name), config).unwrap();
         let mut command = self.command(
             Path::new(TORII_KUBE),
             &format!("run --diagnostics-address {ip}:5690 --webhook-address {ip}:5443 {flags}"),
@@ -458,10 +462,11 @@ impl Fixture {
     }
 }
 
-fn kubeconfig(ip: &str, token: &str) -> String {
+fn kubeconfig(ip: &str, token: &str, proxy_url: Option<&str>) -> String {
+    let proxy = proxy_url.map_or_else(String::new, |url| format!(", proxy-url: '{url}'"));
     format!(
         "{{ apiVersion: v1, kind: Config, current-context: it, contexts: [{{ name: it, context: {{ cluster: it, user: it }} }}],
-            clusters: [{{ name: it, cluster: {{ server: 'https://{ip}:6443', certificate-authority: apiserver.crt }} }}],
+            clusters: [{{ name: it, cluster: {{ server: 'https://{ip}:6443', certificate-authority: apiserver.crt{proxy} }} }}],
             users: [{{ name: it, user: {{ token: '{token}' }} }}] }}"
     )
 }

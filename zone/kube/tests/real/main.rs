@@ -16,4 +16,5 @@ mod pods;
 mod provisioning;
 mod readiness;
 mod resource_sync;
+mod slow_api_server;
 mod webhooks;

@@ -313,3 +313,15 @@ fn control_plane_event_looks_up_only_changed_resource() {
     });
     assert_eq!((lookups.get(), &written[..]), (1, &keys[7..8]));
 }
+
+#[test]
+fn canceled_forced_deletion_spares_resource_without_label() {
+    let (mut writer, now) = new_writer();
+    writer.enqueue(gateway("own"));
+    writer.accept_all(now, 1, |_| Present);
+    writer.delete(gateway("own"));
+    writer.delete(gateway("reused"));
+    writer.plan(now, |_| Absent);
+    writer.cancel_forced_deletions();
+    assert_eq!(writer.accept_all(now, 2, |_| Absent).1, [gateway("own")]);
+}
