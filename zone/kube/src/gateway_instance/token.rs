@@ -111,7 +111,7 @@ impl fmt::Display for TokenAnnotation {
 }
 
 /// Returns the name of the token Secret of the workload with this name.
-pub(super) fn secret_name(workload: &str) -> String {
+pub(crate) fn secret_name(workload: &str) -> String {
     format!("{workload}-torii-proxy")
 }
 

@@ -75,8 +75,10 @@ fn gateway_objects_follow_its_parameters_listeners_and_class() {
     fixture.wait_for_output(image, &original);
     fixture.wait_for_output(ports, "udp-53 tcp-80");
 
+    fixture.start_controller_manager();
+    fixture.run("get secret edge-torii-torii-proxy");
     fixture.apply(&gateway("other", ""));
-    let objects = || fixture.kubectl("get deployments,services -o name", "");
+    let objects = || fixture.kubectl("get deployments,services,secrets -o name", "");
     fixture.wait_for(objects, |names| !names.contains("edge"));
 }
 
