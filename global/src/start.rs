@@ -214,7 +214,7 @@ pub async fn run(
         trust.clone(),
     )
     .with_extra_sans(&config.san);
-    members.reissue_if_expired(&path);
+    members.reissue_if_invalid(&path);
     let renewal = members::renew_certificate(members.clone(), path.clone());
     tasks.spawn_loop("certificate", renewal);
     let watcher = ca_rotation::watch_ca_rotation(members.clone(), path.clone());

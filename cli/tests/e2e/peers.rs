@@ -241,7 +241,7 @@ pub(super) async fn served_certificate(
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn expired_and_long_lived_node_certificates_are_replaced() {
+async fn expired_premature_and_long_lived_node_certificates_are_replaced() {
     let deployment = LocalDeployment::start(without_envoy().zones(&[]))
         .await
         .unwrap();
@@ -255,7 +255,11 @@ async fn expired_and_long_lived_node_certificates_are_replaced() {
         let pem = read(&format!("{name}/node.crt"));
         CertificateInfo::parse(&certificates_from_pem(pem.as_bytes()).unwrap()[0]).unwrap()
     };
-    for (not_before, lifetime) in [(now, 3650 * DAY), (now - 60 * DAY, 30 * DAY)] {
+    for (not_before, lifetime) in [
+        (now, 3650 * DAY),
+        (now - 60 * DAY, 30 * DAY),
+        (now + 25 * DAY, 30 * DAY),
+    ] {
         for node in deployment.globals() {
             node.stop().await;
         }

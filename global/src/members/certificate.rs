@@ -50,16 +50,19 @@ pub(super) struct NodeSans<'a> {
 
 /// Returns the time at which to renew a certificate, normally after two thirds of its lifetime.
 ///
-/// Returns a time in the past if the certificate lacks a SAN, has an unusually long lifetime, or
-/// was not issued by `issuer`. `issuer` is `None` if the CA has never been rotated.
+/// Returns a time in the past if the certificate is not valid at `now`, lacks a SAN, has an
+/// unusually long lifetime, or was not issued by `issuer`. `issuer` is `None` if the CA has never
+/// been rotated.
 pub(super) fn renew_at(
     info: &CertificateInfo,
     sans: NodeSans<'_>,
     issuer: Option<&str>,
+    now: Timestamp,
 ) -> Timestamp {
     let lifetime = info.not_after.saturating_sub(info.not_before);
     let max_lifetime = (CERTIFICATE_VALIDITY + LIFETIME_TOLERANCE).as_secs();
-    let is_current = info.ip_addresses.contains(&sans.address)
+    let is_current = is_valid_at(info, now)
+        && info.ip_addresses.contains(&sans.address)
         && sans.extra.iter().all(|name| has_san(info, name))
         && lifetime.unsigned_abs() <= max_lifetime
         && issuer.is_none_or(|issuer| info.issuer == issuer);
@@ -69,6 +72,12 @@ pub(super) fn renew_at(
         0
     };
     Timestamp::from_second(due).unwrap_or(Timestamp::MIN)
+}
+
+/// Returns whether `now` is in the certificate's validity period. The period starts in the future if
+/// the certificate was issued while a clock was ahead.
+fn is_valid_at(info: &CertificateInfo, now: Timestamp) -> bool {
+    (info.not_before..info.not_after).contains(&now.as_second())
 }
 
 /// Returns whether the certificate covers a DNS name or IP address.
@@ -105,7 +114,7 @@ pub(crate) async fn renew_periodically(members: Members, dir: PathBuf) {
         let issuer = issuer.as_ref().map(|applied| applied.issuer.as_str());
         let info = members.certificate.info();
         metrics::set_certificate_expiry(&info);
-        let due = renew_at(&info, members.sans(), issuer);
+        let due = renew_at(&info, members.sans(), issuer, clock::now());
         if let Ok(remaining) = Duration::try_from(due.duration_since(clock::now()))
             && !remaining.is_zero()
         {
@@ -121,7 +130,8 @@ pub(crate) async fn renew_periodically(members: Members, dir: PathBuf) {
                 members.trust.notify_renewed();
                 // A leader that has not seen the CA rotation yet signs with the old CA. Back off in
                 // that case.
-                if renew_at(&members.certificate.info(), members.sans(), issuer) > clock::now() {
+                let now = clock::now();
+                if renew_at(&members.certificate.info(), members.sans(), issuer, now) > now {
                     backoff.reset();
                 } else {
                     backoff.wait().await;
@@ -130,8 +140,8 @@ pub(crate) async fn renew_periodically(members: Members, dir: PathBuf) {
             Err(error) => {
                 let expires = Timestamp::from_second(info.not_after).unwrap_or_default();
                 tracing::warn!(%error, %expires, "failed to renew node certificate; retrying");
-                // The node cannot reach the leader with an expired certificate.
-                members.reissue_if_expired(&dir);
+                // The node cannot reach the leader with a certificate that is not valid now.
+                members.reissue_if_invalid(&dir);
                 backoff.wait().await;
             }
         }
@@ -157,15 +167,14 @@ impl Members {
         Ok(())
     }
 
-    /// Reissues the certificate locally if it has expired. This works because every member has the
-    /// cluster CA key.
+    /// Reissues the certificate locally if it has expired or is not valid yet. This works because
+    /// every member has the cluster CA key.
     ///
     /// The node key is reused because peers identify the node by it. A later regular renewal
     /// replaces the key.
-    pub(crate) fn reissue_if_expired(&self, dir: &Path) {
+    pub(crate) fn reissue_if_invalid(&self, dir: &Path) {
         let info = self.certificate.info();
-        let now = clock::now();
-        if info.not_after > now.as_second() {
+        if is_valid_at(&info, clock::now()) {
             return;
         }
         let reissue = || -> Result<(), String> {
@@ -180,10 +189,12 @@ impl Members {
             installed.map_err(|error| error.to_string())
         };
         match tokio::task::block_in_place(reissue) {
-            Ok(()) => tracing::warn!("node certificate had expired; reissued it locally"),
+            Ok(()) => tracing::warn!(
+                "node certificate had expired or was not valid yet; reissued it locally"
+            ),
             Err(error) => tracing::error!(
                 %error,
-                "node certificate has expired and cannot be reissued from local data. Run `torii global members add` for this node's name on another node, delete this node's directory, and start it with --join and the token"
+                "node certificate has expired or is not valid yet, and cannot be reissued from local data. Check this host's clock. If it is right, run `torii global members add` for this node's name on another node, delete this node's directory, and start it with --join and the token"
             ),
         }
     }
@@ -278,7 +289,7 @@ mod tests {
         );
         let store = store.await.unwrap();
         let (members, presented) = member(&node_dir, &store);
-        members.reissue_if_expired(&path);
+        members.reissue_if_invalid(&path);
         assert!(presented.info().not_after > clock::now().as_second());
         store.shutdown().await;
     }
@@ -333,16 +344,21 @@ mod tests {
             CertificateInfo::parse(&certificates_from_pem(pem.as_bytes()).unwrap()[0]).unwrap()
         };
         let standard = info(CERTIFICATE_VALIDITY);
-        let due = renew_at(&standard, original, None);
+        let due = renew_at(&standard, original, None, now);
         assert!(due > now + CERTIFICATE_VALIDITY / 2 && due < now + CERTIFICATE_VALIDITY * 3 / 4);
         assert!(
-            renew_at(&info(CERTIFICATE_VALIDITY * 120), original, None) < now,
+            renew_at(&info(CERTIFICATE_VALIDITY * 120), original, None, now) < now,
             "ten-year certificate"
         );
+        let corrected = now - CERTIFICATE_VALIDITY / 2;
+        assert!(
+            renew_at(&standard, original, None, corrected) < corrected,
+            "not valid yet"
+        );
         let relocated = sans(14);
-        assert!(renew_at(&standard, relocated, None) < now);
-        assert_eq!(renew_at(&standard, original, Some("ca")), due);
-        assert!(renew_at(&standard, original, Some("next-ca")) < now);
+        assert!(renew_at(&standard, relocated, None, now) < now);
+        assert_eq!(renew_at(&standard, original, Some("ca"), now), due);
+        assert!(renew_at(&standard, original, Some("next-ca"), now) < now);
         assert_eq!(
             next_sans(&standard, relocated),
             ["c", "localhost", "127.0.0.14"]
@@ -352,9 +368,9 @@ mod tests {
             extra: &extra[..count],
             ..original
         };
-        assert_eq!(renew_at(&standard, with_extra(1), None), due);
+        assert_eq!(renew_at(&standard, with_extra(1), None, now), due);
         assert!(
-            renew_at(&standard, with_extra(2), None) < now,
+            renew_at(&standard, with_extra(2), None, now) < now,
             "missing SAN"
         );
         assert_eq!(
