@@ -20,6 +20,8 @@ pub const CLOCK_ERROR_ALLOWANCE: Duration = Duration::from_secs(24 * 3600);
 const MAX_WARNING_PERIOD: Duration = Duration::from_secs(30 * 24 * 3600);
 /// Warnings start in the last fifth of the lifetime. Timely renewals happen before that.
 const WARNING_LIFETIME_DIVISOR: i32 = 5;
+/// Maximum length of a subject in a message.
+const MAX_SUBJECT_CHARS: usize = 200;
 
 /// The validity period of a token or certificate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, ToSchema)]
@@ -76,6 +78,26 @@ impl Validity {
             .min(SignedDuration::try_from(MAX_WARNING_PERIOD).unwrap_or(lifetime));
         self.until.duration_since(now) <= warning_period
     }
+}
+
+/// Returns the subject of the intermediate CA that ends the validity of a chain in PEM data, or
+/// `None` if no intermediate CA expires before the leaf certificate.
+pub fn limiting_intermediate(bytes: &[u8]) -> Option<String> {
+    let parsed = pem_blocks(bytes).filter_map(|block| Some((parse_block(block)?, block)));
+    let parsed: Vec<_> = parsed.collect();
+    let first_to_expire = |position| {
+        let matching = parsed.iter().filter(|((role, _), _)| *role == position);
+        matching
+            .map(|((_, validity), block)| (validity.until, *block))
+            .min()
+    };
+    let (leaf_end, _) = first_to_expire(ChainPosition::Leaf)?;
+    let (_, block) =
+        first_to_expire(ChainPosition::Intermediate).filter(|(end, _)| *end < leaf_end)?;
+    let der = CertificateDer::from_pem_slice(block).ok()?;
+    let (_, certificate) = X509Certificate::from_der(&der).ok()?;
+    let subject = certificate.subject().to_string();
+    Some(subject.chars().take(MAX_SUBJECT_CHARS).collect())
 }
 
 /// Returns the PEM certificate blocks embedded in `bytes`.

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use jiff::Timestamp;
 
 use torii_auth::Validity;
+use torii_auth::validity::limiting_intermediate;
 use torii_gateway_api::{ResolvedCertificate, ResolvedListener};
 use torii_ir::ResourceRef;
 use torii_resource::ResourceKey;
@@ -58,8 +59,15 @@ impl CertificateChecker {
                     .is_some_and(|validity| now < validity.from || validity.is_expired(now));
                 if let Some(problem) = validity.and_then(|validity| date_problem(validity, now)) {
                     let secret = &resolved.secret;
+                    let intermediate = validity
+                        .filter(|validity| validity.from <= now)
+                        .and_then(|_| limiting_intermediate(resolved.certificate.chain.as_bytes()));
+                    let certificate = intermediate.map_or_else(
+                        || "certificate".to_owned(),
+                        |subject| format!("intermediate CA {subject:?}"),
+                    );
                     found.push(format!(
-                        "the certificate in Secret {secret} {problem}: replace it"
+                        "the {certificate} in Secret {secret} {problem}: replace it"
                     ));
                 }
             }

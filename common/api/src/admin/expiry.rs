@@ -7,6 +7,7 @@ use std::sync::Arc;
 use jiff::Timestamp;
 use tokio::sync::watch;
 use torii_auth::token::LoginId;
+use torii_auth::validity::limiting_intermediate;
 use torii_auth::{Principal, Validity};
 use torii_proto::kuma::system::v1alpha1::DataSource;
 use torii_proto::kuma::system::v1alpha1::data_source::Type;
@@ -300,6 +301,8 @@ struct Certificates(BTreeMap<ResourceKey, CertificateUsage>);
 #[derive(Debug, Default)]
 struct CertificateUsage {
     validity: Option<Validity>,
+    /// Subject of the intermediate CA that ends `validity`, if it is not the leaf that does.
+    intermediate: Option<String>,
     /// Secrets that the resource references.
     secret_refs: Vec<ResourceKey>,
     /// Set for a TLSSecret, which objects refer to by this name instead of its key.
@@ -390,18 +393,22 @@ impl Certificates {
             }
         }
         let credential = |(key, kind): (&ResourceKey, CredentialKind)| {
+            let usage = self.0.get(key)?;
             Some(ExpiringCredential {
                 kind,
                 owner: key.to_string(),
                 resource: Some(key.clone()),
-                validity: self.0.get(key)?.validity?,
-                remedy: match kind {
-                    CredentialKind::MeshCa => {
+                validity: usage.validity?,
+                remedy: match (kind, &usage.intermediate) {
+                    (CredentialKind::MeshCa, _) => {
                         "switch the mesh to a new CA so that its proxies get new certificates"
+                            .to_owned()
                     }
-                    _ => "replace it with a new certificate",
-                }
-                .to_owned(),
+                    (_, Some(subject)) => format!(
+                        "this is the intermediate CA {subject:?}, not the leaf. Replace it in the chain"
+                    ),
+                    (_, None) => "replace it with a new certificate".to_owned(),
+                },
             })
         };
         in_use.into_iter().filter_map(credential).collect()
@@ -423,6 +430,7 @@ impl CertificateUsage {
 
     fn from_resource(resource: &Resource) -> Self {
         let mut validity = Validity::common_to_pem(&resource.spec);
+        let mut intermediate = limiting_intermediate(&resource.spec);
         let mut secret_refs = Vec::new();
         let mut tls_secret = None;
         let key = &resource.key;
@@ -472,6 +480,7 @@ impl CertificateUsage {
                 // JSON escapes the line breaks of PEM, so the spec must be decoded.
                 let spec = TLSSecret::decode(&resource.spec).unwrap_or_default();
                 validity = Validity::common_to_pem(spec.certificate.as_bytes());
+                intermediate = limiting_intermediate(spec.certificate.as_bytes());
                 let meta = SourceMeta::of(resource);
                 tls_secret = Some((meta.name, meta.is_global));
             }
@@ -479,6 +488,7 @@ impl CertificateUsage {
         }
         Self {
             validity,
+            intermediate,
             secret_refs,
             tls_secret,
             tls_secret_refs: tls_secret_refs(resource),

@@ -76,6 +76,34 @@ fn referenced_certificate_is_reported_before_expiry() {
 }
 
 #[test]
+fn problem_names_intermediate_that_expires_before_leaf() {
+    use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair};
+    let key = KeyPair::generate().unwrap();
+    let issuer = Issuer::new(CertificateParams::default(), &key);
+    let pem = |name: &str, is_ca, year| {
+        let mut params = CertificateParams::default();
+        params.distinguished_name.push(DnType::CommonName, name);
+        (params.is_ca, params.not_after) = (is_ca, rcgen::date_time_ymd(year, 1, 1));
+        params.signed_by(&key, &issuer).unwrap().pem()
+    };
+    for (leaf_year, is_named) in [(2030, true), (2020, false)] {
+        let ca = || IsCa::Ca(BasicConstraints::Unconstrained);
+        let chain =
+            pem("leaf", IsCa::NoCa, leaf_year) + &pem("R2", ca(), 2040) + &pem("R1", ca(), 2025);
+        let data = Some(chain.into_bytes());
+        let mut certificates = Certificates::default();
+        for resource in [
+            Resource::new::<Secret>("default", "site", &SecretSpec { data }),
+            gateway("site"),
+        ] {
+            certificates.update(&resource.key, Some(&resource));
+        }
+        let reason = report(&certificates.in_use(), at(0)).1.remove(0).reason;
+        assert_eq!(reason.contains("CA \"CN=R1\""), is_named, "{reason}");
+    }
+}
+
+#[test]
 fn tls_secret_is_reported_while_gateway_api_object_refers_to_it() {
     let object = |kind: &str, name: &str, origin: &str, spec: serde_json::Value| Resource {
         key: ResourceKey::new(kind, "", name),
