@@ -132,7 +132,10 @@ async fn remove(
     let ca_warning = format!(
         "{name} also had the cluster CA key and can impersonate a node to zones and users whose connections it intercepts. Run `torii global ca --rotate` to generate a new CA"
     );
-    let warnings = vec![keys_warning, ca_warning];
+    let secrets_warning = format!(
+        "{name} also had the token signing keys, every mesh CA key and all other Secrets. If it may be compromised, run `torii tokens rotate` for user, zone and dataplane tokens, delete the old keys, and replace the mesh CAs and Secrets"
+    );
+    let warnings = vec![keys_warning, ca_warning, secrets_warning];
     Ok(Json(RemoveMemberResponse { warnings }).into_response())
 }
 
