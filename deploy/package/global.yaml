@@ -18,3 +18,10 @@ address: 127.0.0.1
 # audit-log: /var/log/torii/global-audit.log
 # audit-log-max-size: 100
 # audit-log-max-backups: 9
+
+# Scheduled backups. `torii global snapshot save FILE --key-file backup.keys` creates a key file. Keep a copy of it elsewhere,
+# and let only the user torii read this one. For a directory outside /var/lib/torii, add it to the service's ReadWritePaths.
+# backup-dir: /var/lib/torii/backups
+# backup-key-file: /etc/torii/backup.keys
+# backup-interval: 24h
+# backup-keep: 7

@@ -3823,6 +3823,14 @@ components:
               Failure tolerance, round-trip times, commit latency and elections. Absent on a
               zone.
           - type: "null"
+        lastBackup:
+          type:
+          - string
+          - "null"
+          format: date-time
+          description: >-
+            Time of the last manual or scheduled backup. Absent on a zone, and if there has
+            been none.
         zones:
           type: array
           items:

@@ -5,6 +5,7 @@
 //! clap).
 
 use std::net::{IpAddr, SocketAddr};
+use std::num::NonZeroU16;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -17,6 +18,7 @@ use torii_resource::duration::DurationArg;
 use torii_runtime::settings::{self, SettingsError};
 use torii_store::{InvalidRaftTimeouts, RaftTimeouts};
 
+use crate::backup::schedule::BackupSchedule;
 use crate::zone_allowlist::{UnauthenticatedZoneError, ZoneAllowlist};
 
 /// Default port of the diagnostics server.
@@ -29,6 +31,10 @@ pub const API_PORT: u16 = 5682;
 pub const KDS_PORT: u16 = 5685;
 /// Port for Raft and the other peer services.
 pub const PEER_PORT: u16 = 5686;
+/// Default time between scheduled backups. The alert `ToriiBackupOld` allows an hour more.
+const BACKUP_INTERVAL: Duration = Duration::from_secs(24 * 3600);
+/// Default number of scheduled backups to keep.
+const BACKUP_KEEP: NonZeroU16 = NonZeroU16::new(7).unwrap();
 
 /// Settings from flags, environment variables or the configuration file, before defaults are
 /// applied.
@@ -69,6 +75,20 @@ pub struct GlobalFlags {
         value_name = "NUMBER"
     )]
     pub audit_log_max_backups: Option<u16>,
+    /// Directory in which this node saves backups on a schedule. Requires --backup-key-file
+    /// [default: no scheduled backups]
+    #[arg(long, env = "TORII_GLOBAL_BACKUP_DIR", value_name = "DIR")]
+    pub backup_dir: Option<PathBuf>,
+    /// Existing key file that encrypts scheduled backups, as created by `torii global snapshot save
+    /// --key-file`
+    #[arg(long, env = "TORII_GLOBAL_BACKUP_KEY_FILE", value_name = "FILE")]
+    pub backup_key_file: Option<PathBuf>,
+    /// Time between scheduled backups [default: 24h]
+    #[arg(long, env = "TORII_GLOBAL_BACKUP_INTERVAL", value_name = "DURATION")]
+    pub backup_interval: Option<DurationArg>,
+    /// Number of this node's scheduled backups to keep. Other files are never deleted [default: 7]
+    #[arg(long, env = "TORII_GLOBAL_BACKUP_KEEP", value_name = "NUMBER")]
+    pub backup_keep: Option<NonZeroU16>,
     /// IP address to advertise and listen on. Diagnostics use --diagnostics-address, and --http
     /// always uses loopback [default: the previous address, or 127.0.0.1]
     #[arg(long, env = "TORII_GLOBAL_ADDRESS", value_name = "IP")]
@@ -170,6 +190,8 @@ pub struct GlobalConfig {
     pub data_dir: PathBuf,
     /// Destination of audit events.
     pub audit: AuditConfig,
+    /// Scheduled backups, if this node saves any.
+    pub backups: Option<BackupSchedule>,
     /// Advertised address for all ports. Defaults to the address in the node directory's member
     /// list, or 127.0.0.1.
     pub address: Option<IpAddr>,
@@ -240,6 +262,9 @@ pub enum GlobalConfigError {
     /// Invalid `--heartbeat-interval` or `--election-timeout` value.
     #[error("--heartbeat-interval and --election-timeout: {0}")]
     Timeouts(#[from] InvalidRaftTimeouts),
+    /// Incomplete or invalid `--backup-*` values.
+    #[error("invalid backup schedule: {0}")]
+    Backups(&'static str),
     /// Invalid `--san` value.
     #[error("--san: {0}")]
     San(#[from] TlsError),
@@ -253,6 +278,9 @@ impl GlobalFlags {
     /// be determined.
     pub fn resolve(self) -> Result<GlobalConfig, GlobalConfigError> {
         let file: Self = settings::read(self.config.as_deref())?;
+        let backups = self
+            .backup_schedule(&file)
+            .map_err(GlobalConfigError::Backups)?;
         let dir = self.dir.or(file.dir);
         let data_dir = match self.data_dir.or(file.data_dir) {
             Some(path) => path,
@@ -277,6 +305,7 @@ impl GlobalFlags {
             election.map_or_else(|| defaults.election(), |timeout| timeout.0),
         )?;
         Ok(GlobalConfig {
+            backups,
             history,
             raft_timeouts,
             dir,
@@ -310,6 +339,36 @@ impl GlobalFlags {
             ))?,
         })
     }
+
+    fn backup_schedule(&self, file: &Self) -> Result<Option<BackupSchedule>, &'static str> {
+        let dir = self.backup_dir.as_ref().or(file.backup_dir.as_ref());
+        let key_file = self
+            .backup_key_file
+            .as_ref()
+            .or(file.backup_key_file.as_ref());
+        let interval = self.backup_interval.or(file.backup_interval);
+        let keep = self.backup_keep.or(file.backup_keep);
+        if dir.is_none() && key_file.is_none() && interval.is_none() && keep.is_none() {
+            return Ok(None);
+        }
+        let dir = dir.ok_or("the other --backup-* settings have no effect without --backup-dir")?;
+        let key_file = key_file.ok_or("backups contain private keys, so set --backup-key-file")?;
+        if key_file.starts_with(dir) {
+            return Err(
+                "--backup-key-file must not be in --backup-dir, with the backups that it protects",
+            );
+        }
+        let interval = interval.map_or(BACKUP_INTERVAL, |interval| interval.0);
+        if interval < Duration::from_secs(1) {
+            return Err("--backup-interval must be at least 1s");
+        }
+        Ok(Some(BackupSchedule {
+            dir: dir.clone(),
+            key_file: key_file.clone(),
+            interval,
+            keep: keep.unwrap_or(BACKUP_KEEP),
+        }))
+    }
 }
 
 impl GlobalConfig {
@@ -333,100 +392,4 @@ impl GlobalConfig {
 }
 
 #[cfg(test)]
-mod tests {
-    use clap::{Args as _, Command};
-
-    use super::GlobalFlags;
-
-    #[test]
-    fn history_age_example_in_help_parses() {
-        let command = GlobalFlags::augment_args(Command::new("run"));
-        let mut flags = command.get_arguments();
-        let flag = flags.find(|flag| flag.get_long() == Some("history-age"));
-        let help = flag.unwrap().get_help().unwrap().to_string();
-        let example = help
-            .split("e.g. ")
-            .nth(1)
-            .and_then(|rest| rest.split(' ').next());
-        let flags = GlobalFlags {
-            history_age: example.map(|example| example.parse().unwrap()),
-            data_dir: Some("data".into()),
-            ..GlobalFlags::default()
-        };
-        assert!(flags.resolve().unwrap().history.age.is_some());
-    }
-
-    #[test]
-    fn heartbeat_interval_must_fit_the_election_timeout() {
-        let flags = GlobalFlags {
-            heartbeat_interval: Some("1s".parse().unwrap()),
-            data_dir: Some("data".into()),
-            ..GlobalFlags::default()
-        };
-        let error = flags.resolve().unwrap_err().to_string();
-        assert!(
-            error.contains("--election-timeout") && error.contains("between 4s"),
-            "{error}"
-        );
-    }
-
-    /// An invalid SAN would make every certificate renewal fail, and the node would lose contact
-    /// with its peers a month later.
-    #[test]
-    fn invalid_san_is_rejected_at_startup() {
-        let resolved = |san: &str| {
-            let flags = GlobalFlags {
-                san: san.split(',').map(str::to_owned).collect(),
-                data_dir: Some("data".into()),
-                ..GlobalFlags::default()
-            };
-            flags.resolve().map_err(|error| error.to_string())
-        };
-        for invalid in ["https://torii.example.com", "a.test,torii.example.com:5682"] {
-            let error = resolved(invalid).unwrap_err();
-            assert!(
-                error.contains("--san") && error.contains("torii"),
-                "{error}"
-            );
-        }
-        // An empty flag means no SANs.
-        assert_eq!(resolved("").unwrap().san, Vec::<String>::new());
-        assert_eq!(resolved("a.test,10.0.0.1,").unwrap().san.len(), 2);
-    }
-
-    #[test]
-    fn flag_overrides_file_and_file_overrides_default() {
-        let dir = tempfile::tempdir().unwrap();
-        let path = dir.path().join("global.yaml");
-        std::fs::write(&path, "kds-port: 7001\napi-port: 7002\ndata-dir: data\n").unwrap();
-        let config = GlobalFlags {
-            config: Some(path),
-            api_port: Some(8002),
-            ..GlobalFlags::default()
-        }
-        .resolve()
-        .unwrap();
-        assert_eq!(
-            (config.kds_port, config.api_port, config.diagnostics_port),
-            (7001, 8002, 5680)
-        );
-    }
-
-    #[test]
-    fn unknown_key_error_names_file_and_key() {
-        let dir = tempfile::tempdir().unwrap();
-        let path = dir.path().join("global.yaml");
-        std::fs::write(&path, "kds-prot: 7001\n").unwrap();
-        let error = GlobalFlags {
-            config: Some(path),
-            ..GlobalFlags::default()
-        }
-        .resolve()
-        .unwrap_err()
-        .to_string();
-        assert!(
-            error.contains("global.yaml") && error.contains("kds-prot"),
-            "{error}"
-        );
-    }
-}
+mod tests;

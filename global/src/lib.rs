@@ -6,6 +6,7 @@
 
 mod admission;
 mod adoption;
+pub mod backup;
 mod bootstrap;
 pub mod ca_rotation;
 mod ca_state;

@@ -10,8 +10,7 @@ use tokio::sync::watch;
 
 use torii_api::admin::blocked::blocked_problem;
 use torii_api::admin::expiry::{self, CredentialKind, ExpiringCredential};
-use torii_api::admin::mtls_expiry;
-use torii_api::admin::problems;
+use torii_api::admin::{last_backup, mtls_expiry, problems};
 use torii_api::inspect::{self, InsightSnapshot};
 use torii_api::rest_certificate;
 use torii_api::status::{Observation, StatusEvaluator, StatusSource, changes_of};
@@ -279,6 +278,9 @@ impl StatusSource for GlobalRouteState {
             expiry::report(&self.expiring_credentials(&zones), clock::now());
         expirations.extend(mtls_expiry::by_zone(&zones));
         problems.extend(disk_problems(&members, &disks));
+        let schedules = members.nodes.iter();
+        problems
+            .extend(schedules.filter_map(|node| last_backup::schedule_problem(&view, &node.name)));
         problems.extend(problems::template_warnings(&view));
         problems.extend(out_of_scope::problems(&view));
         problems.extend(zones::withheld_secret_problems(&view));
@@ -301,6 +303,7 @@ impl StatusSource for GlobalRouteState {
             epoch: view.epoch(),
             revision: view.revision().0,
             nodes,
+            last_backup: last_backup::time(&view),
             raft: Some(raft_timing(&self.store)),
             zones,
             warnings,

@@ -29,6 +29,7 @@ use torii_telemetry::diagnostics;
 use torii_telemetry::metrics::{Metrics, MetricsError};
 
 use crate::admission::GlobalAdmissionHooks;
+use crate::backup;
 use crate::bootstrap;
 use crate::ca_rotation;
 use crate::ca_state::{self, CurrentTrust};
@@ -241,6 +242,11 @@ pub async fn run(
     tasks.spawn_loop("peer status", watcher);
     let cleanup = shared.clone().forget_deleted_zones(store.clone());
     tasks.spawn_loop("zone status cleanup", cleanup);
+
+    let cluster = node_dir.cluster.cluster_id.clone();
+    let backups =
+        backup::schedule::run(store.clone(), config.backups.clone(), cluster, node.clone());
+    tasks.spawn_loop("scheduled backups", backups);
 
     let certificates_tx = watch::Sender::default();
     let certificates = certificates_tx.subscribe();

@@ -41,6 +41,9 @@ fn render_headline(status: &Status) -> String {
     if !status.client_version.is_empty() {
         headline = format!("{headline}, CLI {}", status.client_version);
     }
+    if let Some(time) = status.last_backup {
+        headline = format!("{headline}\nlast backup: {time}");
+    }
     headline + "\n"
 }
 

@@ -1,14 +1,17 @@
 //! Maintenance of a running global control plane: audit log, backup, key rotation and restore.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::time::Duration;
 
 use serde_json::Value;
 
-use torii_local::{LocalDeployment, route_with_header};
+use torii_api_types::status::{ProblemCode, Status};
+use torii_local::{LocalDeployment, route_with_header, wait_until};
 use torii_resource::Revision;
+use torii_store::StoreKeys;
 
-use crate::{wait_for_change_header, with_envoy, without_envoy};
+use crate::{DEADLINE, wait_for_change_header, with_envoy, without_envoy};
 
 /// Returns whether any file under `dir` contains `text`.
 fn any_file_contains(dir: &Path, text: &str) -> bool {
@@ -31,10 +34,36 @@ async fn apply_change(deployment: &LocalDeployment, value: &str) {
     wait_for_change_header(deployment, "the change is served", value).await;
 }
 
+async fn wait_for_failing_schedules(deployment: &LocalDeployment, nodes: usize) -> Status {
+    wait_until("status reports the failing schedules", DEADLINE, || async {
+        let status = deployment
+            .status()
+            .await
+            .map_err(|error| error.to_string())?;
+        let problems = status.problems.iter();
+        let failing = problems.filter(|problem| problem.code == ProblemCode::BackupFailed);
+        if failing.count() == nodes {
+            Ok(status)
+        } else {
+            Err(format!("{:?}", status.problems))
+        }
+    })
+    .await
+    .unwrap()
+}
+
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs Envoy"]
 async fn restore_reaches_gateways_and_secrets_are_encrypted_at_rest() {
-    let options = with_envoy();
+    let dir = tempfile::tempdir().unwrap();
+    let (file, keys) = (dir.path().join("a.backup"), dir.path().join("a.keys"));
+    let (file, keys) = (file.to_str().unwrap(), keys.to_str().unwrap());
+    let scheduled = dir.path().join("scheduled");
+    let mut options = with_envoy();
+    options.global_arguments.extend([
+        format!("--backup-dir={}", scheduled.display()),
+        format!("--backup-key-file={keys}"),
+    ]);
     let deployment = LocalDeployment::start(options.zones(&["east"]))
         .await
         .unwrap();
@@ -43,14 +72,28 @@ async fn restore_reaches_gateways_and_secrets_are_encrypted_at_rest() {
     deployment.apply(&secret).await.unwrap();
     apply_change(&deployment, "before").await;
 
-    let dir = tempfile::tempdir().unwrap();
-    let (file, keys) = (dir.path().join("a.backup"), dir.path().join("a.keys"));
-    let (file, keys) = (file.to_str().unwrap(), keys.to_str().unwrap());
+    // The key file does not exist yet. Any node reports the failures of all.
+    let status = wait_for_failing_schedules(&deployment, 3).await;
+    assert_eq!(status.last_backup, None);
     let torii = async |arguments: &[&str]| deployment.torii(arguments, "").await;
     let snapshot = async |verb: &str, extra: &[&str]| {
         let with_key = ["global", "snapshot", verb, file, "--key-file", keys];
         torii(&[&with_key, extra].concat()).await
     };
+    StoreKeys::open(Path::new(keys)).unwrap();
+    let status = wait_for_failing_schedules(&deployment, 0).await;
+    assert!(status.last_backup.is_some());
+    let scheduled_files = || {
+        let entries = std::fs::read_dir(&scheduled).unwrap();
+        BTreeSet::from_iter(entries.map(|entry| entry.unwrap().path()))
+    };
+    let first_files = scheduled_files();
+    assert_eq!(first_files.len(), 3, "{first_files:?}");
+    let first = first_files.first().unwrap().to_str().unwrap();
+    torii(&["global", "snapshot", "verify", first, "--key-file", keys])
+        .await
+        .unwrap();
+
     snapshot("save", &[]).await.unwrap();
     assert!(
         snapshot("save", &[]).await.is_err(),
@@ -131,6 +174,7 @@ async fn restore_reaches_gateways_and_secrets_are_encrypted_at_rest() {
     }
     assert_eq!(deployment.status().await.unwrap().epoch, epoch);
     apply_change(&deployment, "later").await;
+    assert_eq!(scheduled_files(), first_files, "no backup is due yet");
 
     // Without a quorum, one node's local state can still be read, and the error suggests `--stale`.
     for node in &deployment.globals()[1..] {

@@ -191,13 +191,17 @@ fn duration_keys_in_files_share_grammar_of_flags() {
     for server in ["global", "zone"] {
         for flag in duration_flags(&run_command(server)) {
             let key = flag.get_long().unwrap();
-            let expected = resolve(server, Some(&format!("--{key}=36h")), "");
+            let required = match key {
+                "backup-interval" => "backup-dir: backups\nbackup-key-file: backup.key\n",
+                _ => "",
+            };
+            let expected = resolve(server, Some(&format!("--{key}=36h")), required);
             // The Raft timeouts cannot be that long. Their error shows the parsed value.
             if let Err(error) = &expected {
                 assert!(error.contains("129600s"), "{key}: {error}");
             }
             for text in ["1.5d", "35h60m", "129600"] {
-                let from_file = resolve(server, None, &format!("{key}: {text}"));
+                let from_file = resolve(server, None, &format!("{required}{key}: {text}"));
                 assert_eq!(from_file, expected, "{key}: {text}");
             }
         }

@@ -62,6 +62,9 @@ pub struct Status {
     /// Failure tolerance, round-trip times, commit latency and elections. Absent on a zone.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub raft: Option<RaftTiming>,
+    /// Time of the last manual or scheduled backup. Absent on a zone, and if there has been none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last_backup: Option<Timestamp>,
     /// All known zones: those that are connected and those that have a Zone resource.
     pub zones: Vec<ReportedZone>,
     /// Persistent warnings, such as a zone that was admitted without a token.

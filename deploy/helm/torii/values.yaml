@@ -151,6 +151,18 @@ controlPlane:
     requests:
       cpu: 20m
       memory: 64Mi
+  backup:
+    # Saves encrypted backups of the global control plane on a schedule. Not allowed in `zone` mode.
+    enabled: false
+    # Secret with the key file that encrypts the backups, in the key `backup.keys`. Required if backups are enabled.
+    keySecretName: ""
+    # Time between backups.
+    interval: 24h
+    # Number of backups that each pod keeps.
+    keep: 7
+    # PersistentVolumeClaim for the backups, which must be `ReadWriteMany` for several replicas. If empty, they are in
+    # `/data/backups` on each pod's own volume, and are lost with it.
+    existingClaim: ""
   auditLog:
     # Destination of audit events. With `stdout`, the cluster's log collector gets them from the `global` and `zone`
     # containers. With `file`, they are written to `audit.log` in the data directory.

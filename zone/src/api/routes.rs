@@ -393,6 +393,7 @@ impl StatusSource for ZoneRouteState {
             name: self.queries.zone.to_string(),
             version: env!("CARGO_PKG_VERSION").to_owned(),
             client_version: String::new(),
+            last_backup: None,
             cluster_version: 0,
             cluster_id: zone.cluster_id.clone(),
             epoch: zone.epoch,

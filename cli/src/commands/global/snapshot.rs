@@ -1,7 +1,7 @@
 //! `torii global snapshot`: backs up and restores the global control plane's state.
 
 use std::fs::File;
-use std::io::{self, BufReader, BufWriter};
+use std::io::{self, BufReader};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
@@ -29,7 +29,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 const EXAMPLES: &str = "\
 A backup contains every resource at one revision, including private keys and tokens. Protect it like the nodes
-themselves, or encrypt it with --key-file. Saving a backup does not affect the cluster.
+themselves, or encrypt it with --key-file. Saving a backup does not affect the cluster. To save backups on a schedule,
+see `torii global run --backup-dir`.
 
 A restore atomically replaces all data on every node of a running global control plane. It starts a new epoch, so zones
 accept the restored state, and existing connections stay open. Afterwards, only tokens signed by the backup's keys are
@@ -329,23 +330,10 @@ fn file_error(path: &Path, error: &dyn std::fmt::Display) -> Failure {
     Failure::Other(format!("{}: {error}", path.display()))
 }
 
-/// Writes a new owner-only file atomically. The temporary file is created exclusively, so other
-/// users cannot open it even if they can write to the directory.
 fn write_backup(path: &Path, backup: &Backup, keys: Option<&StoreKeys>) -> io::Result<()> {
-    let dir = path.parent().filter(|dir| !dir.as_os_str().is_empty());
-    let name = format!("{}.", path.file_name().unwrap_or_default().display());
-    let file = tempfile::Builder::new()
-        .prefix(&name)
-        .suffix(".part")
-        .tempfile_in(dir.unwrap_or_else(|| Path::new(".")))?;
-    let mut output = BufWriter::new(file);
-    backup.write(&mut output, keys)?;
-    let file = output
-        .into_inner()
-        .map_err(io::IntoInnerError::into_error)?;
-    file.as_file().sync_all()?;
-    let written = file.persist_noclobber(path);
-    written.map(drop).map_err(|error| error.error)
+    let mut bytes = Vec::new();
+    backup.write(&mut bytes, keys)?;
+    torii_global::backup::write_file(path, &bytes)
 }
 
 fn describe(header: &Header) -> String {
@@ -357,41 +345,4 @@ fn describe(header: &Header) -> String {
         header.time,
         if header.encrypted { ", encrypted" } else { "" }
     )
-}
-
-#[cfg(test)]
-mod tests {
-    use std::os::unix::fs::PermissionsExt as _;
-
-    use super::*;
-
-    #[test]
-    fn write_backup_never_reuses_existing_files() {
-        let dir = tempfile::tempdir().unwrap();
-        let path = dir.path().join("backup");
-        let foreign = dir.path().join("backup.part");
-        std::fs::write(&foreign, "").unwrap();
-        std::fs::set_permissions(&foreign, std::fs::Permissions::from_mode(0o666)).unwrap();
-        let backup = Backup {
-            header: Header {
-                revision: Revision(1),
-                epoch: 1,
-                time: Timestamp::UNIX_EPOCH,
-                resources: 0,
-                encrypted: false,
-            },
-            resources: Vec::new(),
-        };
-        write_backup(&path, &backup, None).unwrap();
-        assert_eq!(std::fs::read(&foreign).unwrap(), b"");
-        // A file that another user created after the existence check is not overwritten.
-        assert!(write_backup(&foreign, &backup, None).is_err());
-        assert_eq!(std::fs::read(&foreign).unwrap(), b"");
-        let mode = path.metadata().unwrap().permissions().mode();
-        assert_eq!(mode & 0o777, 0o600);
-        assert_eq!(
-            read_backup(&path, None).unwrap().header.revision,
-            Revision(1)
-        );
-    }
 }

@@ -148,6 +148,8 @@ problem_codes! {
         DiskFull,
         /// A write to a store's disk does not finish.
         DiskStalled,
+        /// A global node fails to save or delete its scheduled backups.
+        BackupFailed,
         /// The network between global nodes is too slow for their heartbeats.
         SlowNetwork,
         /// The versions of two components are not supported together.

@@ -29,6 +29,10 @@
 {{- /* These keys are missing after `helm upgrade --reuse-values` from an older chart. */}}
 {{- $providers := dig "oidc" "providers" list $controlPlane }}
 {{- $apiCertificate := dig "tls" "apiServer" "secretName" "" $controlPlane }}
+{{- $backup := $controlPlane.backup | default dict }}
+{{- if and $backup.enabled (eq $mode "zone") }}
+{{- fail "controlPlane.backup.enabled is not allowed in zone mode. Set it on the release of the global control plane" }}
+{{- end }}
 {{- $dataDir := printf "/data/.local/share/torii/zone-%v" $controlPlane.zone }}
 {{- $container := printf "image: %s\nimagePullPolicy: %s\nsecurityContext:\n%s\nenv:\n%s" (include "torii.image" .) .Values.image.pullPolicy (include "torii.containerSecurityContext" . | indent 2) (include "torii.env" . | indent 2) }}
 apiVersion: v1
@@ -125,6 +129,12 @@ spec:
         - name: global
           {{- $container | nindent 10 }}
             {{- include "torii.apiEnv" (list "GLOBAL" $providers $apiCertificate) | nindent 12 }}
+            {{- if $backup.enabled }}
+            - { name: TORII_GLOBAL_BACKUP_DIR, value: {{ empty $backup.existingClaim | ternary "/data/backups" "/backups" }} }
+            - { name: TORII_GLOBAL_BACKUP_KEY_FILE, value: /var/run/secrets/torii.io/backup/backup.keys }
+            - { name: TORII_GLOBAL_BACKUP_INTERVAL, value: {{ $backup.interval | default "24h" | quote }} }
+            - { name: TORII_GLOBAL_BACKUP_KEEP, value: {{ $backup.keep | default 7 | quote }} }
+            {{- end }}
           {{- if eq $mode "global" }}
             - name: SAN
               value: {{ include "torii.san" . }}
@@ -162,6 +172,12 @@ spec:
             - { name: data, mountPath: /data }
             - { name: tmp, mountPath: /tmp }
             {{- include "torii.apiVolumeMounts" (list $providers $apiCertificate) | nindent 12 }}
+            {{- if $backup.enabled }}
+            - { name: backup-key, mountPath: /var/run/secrets/torii.io/backup, readOnly: true }
+            {{- if $backup.existingClaim }}
+            - { name: backups, mountPath: /backups }
+            {{- end }}
+            {{- end }}
             {{- if eq $mode "global" }}
             - { name: scripts, mountPath: /scripts, readOnly: true }
             - { name: join-tokens, mountPath: /join-tokens, readOnly: true }
@@ -293,6 +309,15 @@ spec:
               {{- with $controlPlane.oidc.secretName }}
               - secret: { name: {{ . | quote }} }
               {{- end }}
+        {{- end }}
+        {{- if $backup.enabled }}
+        # Optional, so that a missing key fails the backups, which status reports, and not the control plane.
+        - name: backup-key
+          secret: { secretName: {{ required "controlPlane.backup.keySecretName is required for scheduled backups. Set it to the name of a Secret with a key file in the key `backup.keys`" $backup.keySecretName | quote }}, optional: true }
+        {{- with $backup.existingClaim }}
+        - name: backups
+          persistentVolumeClaim: { claimName: {{ . | quote }} }
+        {{- end }}
         {{- end }}
         {{- with $apiCertificate }}
         - name: api-certificate
