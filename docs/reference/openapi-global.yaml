@@ -15104,6 +15104,39 @@ paths:
           $ref: "#/components/responses/Unavailable"
         "504":
           $ref: "#/components/responses/OutcomeUnknown"
+  /torii/restore-impact:
+    post:
+      tags:
+      - Maintenance
+      summary: >-
+        Lists the connected zones, and the zones and proxies that a restore would lock
+        out.
+      operationId: getRestoreImpact
+      requestBody:
+        content:
+          application/json:
+            schema:
+              $ref: "#/components/schemas/RestoreImpactRequest"
+        required: true
+      responses:
+        "200":
+          description: The zones and proxies.
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/RestoreImpact"
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "413":
+          $ref: "#/components/responses/ContentTooLarge"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+        "504":
+          $ref: "#/components/responses/OutcomeUnknown"
   /torii/secrets:
     get:
       tags:
@@ -15136,6 +15169,14 @@ paths:
       parameters:
       - $ref: "#/components/parameters/consistency"
       - $ref: "#/components/parameters/revision"
+      - name: record
+        in: query
+        description: >-
+          With `false`, the download does not count as the last backup in status and
+          metrics.
+        required: false
+        schema:
+          type: boolean
       responses:
         "200":
           description: The backup.
@@ -17859,6 +17900,46 @@ components:
               Record of the admin token that the client issued itself for use after the restore. Storing
               it allows that token to be revoked by user name, like any other.
           - type: "null"
+    RestoreImpact:
+      type: object
+      description: The zones and proxies that a restore would affect.
+      required:
+      - connectedZones
+      - rejected
+      - unknownZones
+      properties:
+        connectedZones:
+          type: array
+          items:
+            type: string
+          description: >-
+            Names of the zones that are connected, or may be connected to an unreachable
+            node.
+        rejected:
+          type: array
+          items:
+            type: string
+          description: |-
+            The connected zones and proxies whose tokens would be rejected, such as `zone east` and
+            `default/edge-1 in zone east`.
+        unknownZones:
+          type: array
+          items:
+            type: string
+          description: Zones that could not be asked about their tokens, such as `zone west`.
+    RestoreImpactRequest:
+      type: object
+      description: Request for the zones and proxies that a restore would affect.
+      required:
+      - removedKeys
+      properties:
+        removedKeys:
+          type: array
+          items:
+            $ref: openapi-schemas.yaml#/components/schemas/ResourceKey
+          description: >-
+            The secrets with the zone and dataplane token signing keys that the backup
+            lacks.
     RestoreResponse:
       type: object
       description: The state after a restore.

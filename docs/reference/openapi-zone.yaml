@@ -14510,6 +14510,14 @@ paths:
       parameters:
       - $ref: "#/components/parameters/consistency"
       - $ref: "#/components/parameters/revision"
+      - name: record
+        in: query
+        description: >-
+          With `false`, the download does not count as the last backup in status and
+          metrics.
+        required: false
+        schema:
+          type: boolean
       responses:
         "200":
           description: The backup.

@@ -1,7 +1,7 @@
 //! The cluster's identity in the replicated state: its ID and its CA key.
 
-use torii_resource::ResourceKey;
 use torii_resource::kinds::Config;
+use torii_resource::{Resource, ResourceKey};
 use torii_store::View;
 
 /// Name of the Config that holds the cluster ID. Zones wait for this resource.
@@ -12,7 +12,16 @@ pub(crate) const CA_KEY: &str = "cluster-ca-key";
 
 /// Returns the cluster ID, or `None` if the cluster has not been bootstrapped.
 pub(crate) fn cluster_id(view: &View) -> Option<String> {
-    let resource = view.get(&ResourceKey::of::<Config>("", CLUSTER_ID))?;
+    decode_id(view.get(&ResourceKey::of::<Config>("", CLUSTER_ID))?)
+}
+
+/// Like [`cluster_id`], for the resources of a backup.
+pub(crate) fn cluster_id_among(resources: &[Resource]) -> Option<String> {
+    let key = ResourceKey::of::<Config>("", CLUSTER_ID);
+    decode_id(resources.iter().find(|resource| resource.key == key)?)
+}
+
+fn decode_id(resource: &Resource) -> Option<String> {
     let config = resource.decode::<Config>().ok()?.config;
     (!config.is_empty()).then_some(config)
 }

@@ -3,6 +3,8 @@
 //! The client uploads the backup in parts, each of which is a valid backup itself, and then commits
 //! them to replace the whole state.
 
+mod plan;
+
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
@@ -30,6 +32,7 @@ use torii_store::backup::Backup;
 use torii_store::{Committed, Error as StoreError, Proposal, Restore, Store, View};
 use utoipa_axum::routes;
 
+pub use self::plan::{PlannedChange, RestorePlan};
 use crate::reconcilers::vips;
 use crate::{ca_rotation, zones};
 
@@ -58,6 +61,7 @@ pub(crate) fn routes() -> Routes {
     Routes::new()
         .route(Action::ManageStore, || routes!(stage))
         .route(Action::ManageStore, || routes!(commit))
+        .route(Action::ManageStore, || routes!(plan::impact))
 }
 
 /// Returns the keys of the resources that a restore preserves: the cluster CA, the zone types, the
@@ -106,10 +110,22 @@ async fn stage(
 /// connected and would otherwise lose the private keys of its meshes. A Zone in the backup is
 /// staged later and takes precedence.
 pub(crate) fn prepare_part(first: bool, resources: Vec<Resource>, view: &View) -> Vec<Resource> {
-    let zones = view.list(Zone::DESCRIPTOR.name).filter(|_| first);
-    let zones = zones.map(|zone| Resource::clone(zone));
+    let current = view.list(Zone::DESCRIPTOR.name).chain(revocations(view));
+    let current: Vec<&Resource> = current.map(Arc::as_ref).collect();
+    merge_current(first, resources, &current)
+}
+
+/// Adds the Zones and revocations among the `current` resources to a part of a backup.
+fn merge_current(first: bool, resources: Vec<Resource>, current: &[&Resource]) -> Vec<Resource> {
+    let is_zone = |resource: &&Resource| resource.key.kind.as_str() == Zone::DESCRIPTOR.name;
+    let zones = current.iter().copied().filter(is_zone).filter(|_| first);
+    let lists = current
+        .iter()
+        .copied()
+        .filter(|resource| is_revocation_list(resource));
     zones
-        .chain(merge_revocations(first, resources, view))
+        .cloned()
+        .chain(merge_revocations(first, resources, lists))
         .collect()
 }
 
@@ -118,8 +134,12 @@ pub(crate) fn prepare_part(first: bool, resources: Vec<Resource>, view: &View) -
 ///
 /// The `first` part gets every current revocation list, because the backup may lack some. A list in
 /// a later part replaces it.
-fn merge_revocations(first: bool, mut resources: Vec<Resource>, view: &View) -> Vec<Resource> {
-    for current in revocations(view) {
+fn merge_revocations<'a>(
+    first: bool,
+    mut resources: Vec<Resource>,
+    lists: impl Iterator<Item = &'a Resource>,
+) -> Vec<Resource> {
+    for current in lists {
         match resources
             .iter_mut()
             .find(|resource| resource.key == current.key)
@@ -137,10 +157,12 @@ fn revocations(view: &View) -> impl Iterator<Item = &Arc<Resource>> {
     let secrets =
         [GlobalSecret::DESCRIPTOR.name, Secret::DESCRIPTOR.name].map(|kind| view.list(kind));
     let secrets = secrets.into_iter().flatten();
-    secrets.filter(|secret| {
-        let role = TokenFamily::from_resource_key(&secret.key);
-        matches!(role, Some((_, KeySecretRole::Revocations)))
-    })
+    secrets.filter(|secret| is_revocation_list(secret))
+}
+
+fn is_revocation_list(resource: &Resource) -> bool {
+    let role = TokenFamily::from_resource_key(&resource.key);
+    matches!(role, Some((_, KeySecretRole::Revocations)))
 }
 
 /// Returns the spec of `list`, extended with the token IDs that only `other` contains.
@@ -358,7 +380,7 @@ mod tests {
 
         let view = store.view();
         let revoked = |first, part| {
-            let keys = KeyRing::from_resources(&merge_revocations(first, part, &view));
+            let keys = KeyRing::from_resources(&prepare_part(first, part, &view));
             let user = ["then", "since", "other"].map(|id| keys.is_revoked(&TokenFamily::User, id));
             let mesh = TokenFamily::Dataplane {
                 mesh: "default".to_owned(),

@@ -4,13 +4,14 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::time::Duration;
 
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use torii_api_types::status::{ProblemCode, Status};
 use torii_local::{LocalDeployment, route_with_header, wait_until};
 use torii_resource::Revision;
 use torii_store::StoreKeys;
 
+use crate::wait_status::expect_exit_code;
 use crate::{DEADLINE, wait_for_change_header, with_envoy, without_envoy};
 
 /// Returns whether any file under `dir` contains `text`.
@@ -124,6 +125,81 @@ async fn restore_reaches_gateways_and_secrets_are_encrypted_at_rest() {
         snapshot("restore", &[]).await.is_err(),
         "restore must require --yes"
     );
+    let restore = async |file: &str, extra: &[&str]| {
+        let command = [
+            "global",
+            "snapshot",
+            "restore",
+            file,
+            "--key-file",
+            keys,
+            "-o",
+            "json",
+        ];
+        let output = torii(&[&command, extra].concat()).await;
+        output.map(|json| serde_json::from_str::<Value>(&json).unwrap())
+    };
+    let unwritable = restore(file, &["--yes", "--save-to", plain]).await;
+    assert!(
+        expect_exit_code(1, unwritable.map(|_| String::new())).contains("nothing was restored")
+    );
+    let last_backup = deployment.status().await.unwrap().last_backup;
+    let plan = restore(file, &["--dry-run", "--yes"]).await.unwrap();
+    let route =
+        json!({"kind": "MeshGatewayRoute", "mesh": "default", "name": "edge-gateway-route"});
+    assert_eq!(
+        plan["changes"],
+        json!([{"resource": route, "outcome": "updated"}])
+    );
+    assert_eq!(
+        (&plan["otherCluster"], &plan["rejected"]),
+        (&json!(false), &json!([]))
+    );
+    let restored = restore(file, &["--yes"]).await.unwrap();
+    assert_eq!(restored["changes"], plan["changes"]);
+    wait_for_change_header(&deployment, "the restored route is served", "before").await;
+    restore(restored["savedTo"].as_str().unwrap(), &["--yes"])
+        .await
+        .unwrap();
+    wait_for_change_header(&deployment, "the saved state is served", "after").await;
+    assert_eq!(deployment.status().await.unwrap().last_backup, last_backup);
+
+    let new_cluster = LocalDeployment::start(without_envoy().nodes(1).zones(&[])).await;
+    let new_cluster = new_cluster.unwrap();
+    let foreign = dir.path().join("foreign.backup");
+    let foreign = foreign.to_str().unwrap();
+    let save = ["global", "snapshot", "save", foreign, "--key-file", keys];
+    new_cluster.torii(&save, "").await.unwrap();
+    // The gateway has a token from its zone, which no restore affects. Replace it with a global one.
+    let gateway = deployment.gateway("east").unwrap();
+    let gateway_file = |extension: &str| {
+        deployment
+            .layout()
+            .file(&format!("{}.{extension}", gateway.name()))
+    };
+    let document = std::fs::read_to_string(gateway_file("yaml")).unwrap();
+    let generate = ["generate", "dataplane-token", "--dataplane-file", "-"];
+    let token = deployment.torii(&generate, &document).await.unwrap();
+    std::fs::write(gateway_file("token"), token).unwrap();
+    gateway.kill9().await;
+    gateway.start().await.unwrap();
+    wait_until(
+        "the plan names the zone and its gateway",
+        DEADLINE,
+        || async {
+            let plan = restore(foreign, &["--dry-run"]).await.unwrap();
+            let rejected = plan["rejected"].to_string();
+            let is_complete =
+                rejected.contains("\"zone east\"") && rejected.contains(" in zone east");
+            is_complete.then_some(()).ok_or_else(|| plan.to_string())
+        },
+    )
+    .await
+    .unwrap();
+    let refused = restore(foreign, &["--yes"]).await.map(|_| String::new());
+    let refused = expect_exit_code(2, refused);
+    assert!(refused.contains("from another cluster"), "{refused}");
+
     snapshot("restore", &["--yes"]).await.unwrap();
     wait_for_change_header(&deployment, "the restored route is served", "before").await;
     let stored = torii(&["get", "secret", "hidden", "-o", "json"])
@@ -195,8 +271,6 @@ async fn restore_reaches_gateways_and_secrets_are_encrypted_at_rest() {
 
     // Disaster recovery: restore into a new cluster that has different keys. The context used for
     // the restore keeps working.
-    let new_cluster = LocalDeployment::start(without_envoy().nodes(1).zones(&[])).await;
-    let new_cluster = new_cluster.unwrap();
     let restore = ["global", "snapshot", "restore", file, "--yes", "--key-file"];
     new_cluster
         .torii(&[&restore[..], &[keys]].concat(), "")

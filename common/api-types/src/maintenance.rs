@@ -1,7 +1,7 @@
 //! Requests and responses for store maintenance, restores and zone recovery.
 
 use serde::{Deserialize, Serialize};
-use torii_resource::Revision;
+use torii_resource::{ResourceKey, Revision};
 use utoipa::ToSchema;
 
 use crate::tokens::TokenRecord;
@@ -29,6 +29,27 @@ pub struct RestoreCommitRequest {
     /// it allows that token to be revoked by user name, like any other.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub token: Option<TokenRecord>,
+}
+
+/// Request for the zones and proxies that a restore would affect.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct RestoreImpactRequest {
+    /// The secrets with the zone and dataplane token signing keys that the backup lacks.
+    pub removed_keys: Vec<ResourceKey>,
+}
+
+/// The zones and proxies that a restore would affect.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct RestoreImpact {
+    /// Names of the zones that are connected, or may be connected to an unreachable node.
+    pub connected_zones: Vec<String>,
+    /// The connected zones and proxies whose tokens would be rejected, such as `zone east` and
+    /// `default/edge-1 in zone east`.
+    pub rejected: Vec<String>,
+    /// Zones that could not be asked about their tokens, such as `zone west`.
+    pub unknown_zones: Vec<String>,
 }
 
 /// The state after a restore.

@@ -4,7 +4,9 @@ use bytes::Bytes;
 use http::Method;
 use torii_api_types::audit::AuditPage;
 use torii_api_types::maintenance::StoreKeyList;
-use torii_api_types::maintenance::{RestoreCommitRequest, RestoreResponse};
+use torii_api_types::maintenance::{
+    RestoreCommitRequest, RestoreImpact, RestoreImpactRequest, RestoreResponse,
+};
 use torii_resource::Revision;
 
 use super::{ClientError, HttpRequest, RestClient};
@@ -27,6 +29,27 @@ impl RestClient {
         let path = self.with_read_options("/torii/snapshot".to_owned());
         let request = HttpRequest::get(path).without_size_limit();
         Ok(self.request(&request).await?.http.body)
+    }
+
+    /// Downloads the latest state as a backup, which does not count as the last backup.
+    ///
+    /// # Errors
+    /// Fails if the request fails.
+    pub async fn unrecorded_backup(&self) -> Result<Bytes, ClientError> {
+        let request = HttpRequest::get("/torii/snapshot?record=false").without_size_limit();
+        Ok(self.request(&request).await?.http.body)
+    }
+
+    /// Returns the zones and proxies that a restore would affect.
+    ///
+    /// # Errors
+    /// Fails if the request fails.
+    pub async fn restore_impact(
+        &self,
+        query: &RestoreImpactRequest,
+    ) -> Result<RestoreImpact, ClientError> {
+        let request = HttpRequest::idempotent_post("/torii/restore-impact");
+        self.call(request.json(query)?).await
     }
 
     /// Uploads one part of a backup for a later restore. `part` is itself a valid backup.

@@ -1,4 +1,3 @@
-
 use clap::{Args as _, Command};
 
 use super::GlobalFlags;

@@ -1,31 +1,20 @@
 //! `torii global snapshot`: backs up and restores the global control plane's state.
 
+mod restore;
+
 use std::fs::File;
 use std::io::{self, BufReader};
 use std::path::{Path, PathBuf};
-use std::time::{Duration, Instant};
 
 use clap::{Args, Subcommand};
-use jiff::Timestamp;
-use torii_api::tokens::token_records::TokenRecord;
-use torii_global::restore::{RestoreCommitRequest, RestoreResponse, admin_token_after_restore};
-use torii_resource::Revision;
 use torii_store::backup::{Backup, Header};
 use torii_store::{StoreKeyError, StoreKeys};
 
+use self::restore::Restore;
 use crate::commands::connect;
 use crate::error::{Exit, Failure};
-use crate::output::progress::Progress;
 use crate::output::{Terminal, error, print};
-use torii_client::context::{ConnectionFlags, ContextFile, RedactedString};
-use torii_client::{ClientError, RestClient};
-
-/// Approximate size of each uploaded part of a restore, in bytes.
-const PART_BYTES: usize = 1 << 20;
-/// Maximum time to wait for the nodes to load the backup's signing keys.
-const KEY_RELOAD_TIMEOUT: Duration = Duration::from_secs(15);
-/// Interval between polls during that wait.
-const POLL_INTERVAL: Duration = Duration::from_millis(100);
+use torii_client::context::ConnectionFlags;
 
 const EXAMPLES: &str = "\
 A backup contains every resource at one revision, including private keys and tokens. Protect it like the nodes
@@ -34,13 +23,14 @@ see `torii global run --backup-dir`.
 
 A restore atomically replaces all data on every node of a running global control plane. It starts a new epoch, so zones
 accept the restored state, and existing connections stay open. Afterwards, only tokens signed by the backup's keys are
-valid. If yours is not, your context gets a new one.
+valid. If yours is not, your context gets a new one. The current state is saved first, so that you can go back to it.
 
 Examples:
   torii global snapshot save monday.backup
   torii global snapshot save monday.backup --key-file backup.keys      creates the key file if needed
   torii global snapshot save monday.backup --stale                     after losing quorum
   torii global snapshot verify monday.backup
+  torii global snapshot restore monday.backup --dry-run                lists what would change
   torii global snapshot restore monday.backup --yes
 
 To recover from a total loss, start a new cluster (`torii global init`, `torii global run`), restore the backup into it,
@@ -65,7 +55,9 @@ enum SnapshotSubcommand {
     #[command(after_help = "Example:\n  torii global snapshot verify monday.backup")]
     Verify(Verify),
     /// Replace all data in the global control plane with a backup
-    #[command(after_help = "Example:\n  torii global snapshot restore monday.backup --yes")]
+    #[command(
+        after_help = "Examples:\n  torii global snapshot restore monday.backup --dry-run\n  torii global snapshot restore monday.backup --yes"
+    )]
     Restore(Restore),
 }
 
@@ -96,24 +88,6 @@ struct Verify {
     /// Key file that the backup was encrypted with; any other backup is rejected
     #[arg(long, value_name = "FILE")]
     key_file: Option<PathBuf>,
-}
-
-#[derive(Args, Debug)]
-struct Restore {
-    /// Backup file
-    #[arg(value_name = "FILE")]
-    file: PathBuf,
-
-    /// Key file that the backup was encrypted with; any other backup is rejected
-    #[arg(long, value_name = "FILE")]
-    key_file: Option<PathBuf>,
-
-    /// Confirm the restore, which discards all changes made since the backup
-    #[arg(long)]
-    yes: bool,
-
-    #[command(flatten)]
-    connection: ConnectionFlags,
 }
 
 impl Snapshot {
@@ -158,148 +132,6 @@ impl Save {
         }
         Ok(Exit::Success)
     }
-}
-
-impl Restore {
-    async fn run(self, terminal: Terminal) -> Result<Exit, Failure> {
-        let backup = read_backup(&self.file, self.key_file.as_deref())?;
-        let client = connect(&self.connection, terminal)?;
-        if !self.yes {
-            return Err(Failure::Usage(format!(
-                "this replaces all data in the global control plane with the {}; pass --yes to confirm",
-                describe(&backup.header).trim_end()
-            )));
-        }
-        let current_token = client.token().map(RedactedString::expose);
-        let token = admin_token_after_restore(&backup, current_token, Timestamp::now()).map_err(|error| {
-            let file = self.file.display();
-            Failure::Other(format!(
-                "{file}: restoring this backup would lock out all users: {error}; restore a different backup"
-            ))
-        })?;
-        let token = token.as_deref().map(RedactedString::new);
-        let Header {
-            revision, epoch, ..
-        } = backup.header;
-        let restore_id = u64::try_from(Timestamp::now().as_microsecond()).unwrap_or_default();
-        let mut progress = Progress::new(terminal);
-        progress.step("uploading the backup");
-        let parts = upload(&client, restore_id, backup).await?;
-        progress.step("restoring the backup");
-        let commit_request = RestoreCommitRequest {
-            parts,
-            revision,
-            epoch,
-            token: token
-                .as_ref()
-                .and_then(|token| TokenRecord::for_admin_token(token.expose(), "")),
-        };
-        let restored = commit(&client, restore_id, &commit_request, token.as_ref()).await?;
-        progress.done();
-        print(&format!(
-            "restored: revision {}, epoch {}",
-            restored.revision, restored.epoch
-        ))?;
-        token.map_or(Ok(()), |token| self.save_token(&token, terminal))?;
-        Ok(Exit::Success)
-    }
-
-    /// Saves the new admin token in the context, or else prints it. Without it, the operator would
-    /// be locked out.
-    fn save_token(&self, token: &RedactedString, terminal: Terminal) -> Result<(), Failure> {
-        let ConnectionFlags { context, .. } = &self.connection;
-        let reason = if self.connection.has_token() {
-            "the token that you passed is no longer valid".to_owned()
-        } else {
-            match ContextFile::set_token(&self.connection.path(), context.as_deref(), token) {
-                Ok(name) => {
-                    let note = format!(
-                        "restored the backup's signing keys and saved a new admin token in context {name}"
-                    );
-                    error::note(&note, terminal);
-                    return Ok(());
-                }
-                Err(error) => error.to_string(),
-            }
-        };
-        print(token.expose())?;
-        let warning = format!("{reason}; save the new admin token printed above");
-        error::warn(&warning, terminal);
-        Ok(())
-    }
-}
-
-/// Uploads a backup in parts and returns the number of parts.
-async fn upload(client: &RestClient, restore_id: u64, backup: Backup) -> Result<u32, Failure> {
-    let mut parts = 0;
-    for part in split(backup) {
-        let mut bytes = Vec::new();
-        part.write(&mut bytes, None)
-            .map_err(|error| Failure::Other(error.to_string()))?;
-        client.upload_backup_part(restore_id, parts, bytes).await?;
-        parts += 1;
-    }
-    Ok(parts)
-}
-
-/// Commits the uploaded backup.
-///
-/// If `token` is valid only after the restore, waits until the control plane accepts it. The next
-/// command needs that token, and its acceptance confirms the restore even if the response was lost.
-async fn commit(
-    client: &RestClient,
-    restore_id: u64,
-    commit_request: &RestoreCommitRequest,
-    token: Option<&RedactedString>,
-) -> Result<RestoreResponse, ClientError> {
-    let response = client.commit_restore(restore_id, commit_request).await;
-    let Some(token) = token else { return response };
-    if response
-        .as_ref()
-        .is_err_and(|error| !error.may_have_applied())
-    {
-        return response;
-    }
-    let client = client.with_token(token);
-    let deadline = Instant::now() + KEY_RELOAD_TIMEOUT;
-    loop {
-        match client.status().await {
-            Ok(status) => {
-                return Ok(response.unwrap_or(RestoreResponse {
-                    revision: Revision(status.revision),
-                    epoch: status.epoch,
-                }));
-            }
-            Err(_) if Instant::now() < deadline => tokio::time::sleep(POLL_INTERVAL).await,
-            Err(_) => return response,
-        }
-    }
-}
-
-/// Splits a backup into one or more smaller backups.
-fn split(backup: Backup) -> Vec<Backup> {
-    let header = backup.header;
-    let part = |resources: Vec<_>| Backup {
-        header: Header {
-            resources: resources.len() as u64,
-            encrypted: false,
-            ..header.clone()
-        },
-        resources,
-    };
-    let mut parts = Vec::new();
-    let mut pending = Vec::new();
-    let mut size = 0;
-    for resource in backup.resources {
-        if size > PART_BYTES {
-            parts.push(part(std::mem::take(&mut pending)));
-            size = 0;
-        }
-        size += resource.spec.len() + 256;
-        pending.push(resource);
-    }
-    parts.push(part(pending));
-    parts
 }
 
 fn read_backup(path: &Path, key_file: Option<&Path>) -> Result<Backup, Failure> {

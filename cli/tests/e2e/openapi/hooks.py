@@ -126,6 +126,8 @@ def make_valid(case):
         case "uploadBackupPart":
             case.path_parameters = {"number": 1, "part": 0}
             case.body, case.media_type = call("GET", "/torii/snapshot").content, "application/octet-stream"
+        case "getRestoreImpact":
+            body = {"removedKeys": [{"kind": "GlobalSecret", "mesh": "", "name": "zone-token-signing-key-1"}]}
         case "restoreBackup":
             call("PUT", "/torii/snapshot/2/0", data=call("GET", "/torii/snapshot").content)
             status = call("GET", "/torii/status").json()

@@ -31,7 +31,13 @@ const CHUNK_BYTES: usize = 256 << 10;
 /// Streams a backup of the store.
 #[utoipa::path(
     get, path = "/torii/snapshot", operation_id = "saveBackup", tag = "Maintenance",
-    params(ConsistencyParameter, RevisionParameter),
+    params(
+        ConsistencyParameter, RevisionParameter,
+        (
+            "record" = Option<bool>, Query,
+            description = "With `false`, the download does not count as the last backup in status and metrics."
+        ),
+    ),
     responses(
         (status = 200, description = "The backup.", content_type = "application/octet-stream"),
         (status = 410),
@@ -42,7 +48,9 @@ pub(crate) async fn snapshot(request: AuthenticatedRequest) -> Result<Response, 
     let view = requested_view(&request).await?;
     let revision = view.revision();
     // A backup of a past revision lacks the latest changes.
-    let is_recorded = *request.api.mode == Mode::Global && request.parameter("revision").is_none();
+    let is_recorded = *request.api.mode == Mode::Global
+        && request.parameter("revision").is_none()
+        && request.parameter("record") != Some("false");
     let store = is_recorded.then(|| request.api.store.clone());
     let write = move |output: &mut dyn io::Write| {
         let time = jiff::Timestamp::now();

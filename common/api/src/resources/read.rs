@@ -65,7 +65,7 @@ pub(crate) fn revision_unavailable(error: &RevisionUnavailable) -> Problem {
     let remedy = if error.requested > error.newest {
         ""
     } else {
-        "; it is available only in a backup from that time (`torii global snapshot`). To retain more history, run the global control plane with a larger --history-revisions"
+        "; it is available only in a backup from that time (`torii global snapshot`). A restore discards all history. To retain more of it otherwise, run the global control plane with a larger --history-revisions"
     };
     let detail = format!("{error}{remedy}");
     Problem::new(StatusCode::GONE, title::RETRIEVE, detail)

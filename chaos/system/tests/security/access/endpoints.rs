@@ -541,6 +541,12 @@ pub(crate) const ROUTES: &[(ServedBy, Method, &str, Action)] = &[
     ),
     (
         ServedBy::Global,
+        Method::POST,
+        "/torii/restore-impact",
+        Action::ManageStore,
+    ),
+    (
+        ServedBy::Global,
         Method::GET,
         "/torii/secrets",
         Action::ReadResource(Access::Admin),
