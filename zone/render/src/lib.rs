@@ -30,6 +30,7 @@ pub mod stats;
 pub mod tls;
 pub mod traffic_log;
 pub mod unsent;
+mod warming;
 pub mod wire;
 
 pub use torii_ir::{AdminAddress, AgentTelemetry, CertificateFiles};
@@ -42,3 +43,4 @@ pub use resource::{Rendered, TypeUrl, XdsMessage, XdsResource, XdsResourceVersio
 pub use route_tree::RouteTrees;
 pub use scoped_routes::{ScopedListeners, ScopedRouteTables, without_unused_scopes};
 pub use tls::identity::ProxyIdentity;
+pub use warming::backend_wait;

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use torii_render::{TypeUrl, XdsResource};
 
-use super::{Session, warming};
+use super::Session;
 use crate::message::{STALL_CHECK_INTERVAL, SessionAction, Timer};
 
 /// The limit until the first sync, before which Envoy may have no active listener.
@@ -102,7 +102,7 @@ impl Session {
 /// Lists what can keep these clusters from warming. xDS does not reveal which one does.
 fn describe_warming<'a>(clusters: impl Iterator<Item = &'a XdsResource>) -> String {
     let causes = clusters.filter_map(|resource| {
-        let cause = warming::backend_wait(resource)?;
+        let cause = torii_render::backend_wait(&resource.body)?;
         Some(format!("the {cause} of {}", resource.name))
     });
     let causes: Vec<_> = causes.take(MAX_NAMED_CLUSTERS).collect();

@@ -13,8 +13,8 @@ use std::sync::Arc;
 
 use torii_render::{TypeUrl, XdsSnapshot};
 
+use super::Session;
 use super::plan::Blockers;
-use super::{Session, warming};
 
 /// How far a new Envoy is from getting its first listeners.
 #[derive(Debug, Default)]
@@ -43,7 +43,8 @@ impl Session {
         let slow = pending.flat_map(|pending| &pending.upserts).filter(|name| {
             let cluster = snapshot.get(TypeUrl::Cluster, name);
             deferred.contains(*name)
-                || cluster.is_some_and(|cluster| warming::backend_wait(cluster).is_some())
+                || cluster
+                    .is_some_and(|cluster| torii_render::backend_wait(&cluster.body).is_some())
         });
         *deferred = slow.cloned().collect();
         deferred.clone()

@@ -17,9 +17,6 @@ use torii_render::{TypeUrl, XdsResource, XdsSnapshot};
 
 use super::type_state::TypeState;
 
-/// The extension that a patch can use in place of the two DNS discovery types.
-const DNS_CLUSTER_TYPE: &str = "envoy.cluster.dns";
-
 /// Name and version of a cluster that is being waited for.
 type Blocker = (Arc<str>, Arc<str>);
 
@@ -142,19 +139,4 @@ pub(super) fn is_plain_eds(resource: &XdsResource) -> bool {
             == Some(ClusterDiscoveryType::Type(DiscoveryType::Eds.into()))
             && cluster.health_checks.is_empty()
     })
-}
-
-/// Describes what a cluster needs from outside the proxy before it is warm, if anything.
-pub(super) fn backend_wait(resource: &XdsResource) -> Option<&'static str> {
-    let cluster = Cluster::decode(resource.body.clone()).ok()?;
-    let uses_dns = match &cluster.cluster_discovery_type {
-        Some(ClusterDiscoveryType::Type(kind)) => matches!(
-            DiscoveryType::try_from(*kind),
-            Ok(DiscoveryType::StrictDns | DiscoveryType::LogicalDns)
-        ),
-        Some(ClusterDiscoveryType::ClusterType(custom)) => custom.name == DNS_CLUSTER_TYPE,
-        None => false,
-    };
-    let health_check = (!cluster.health_checks.is_empty()).then_some("first health check");
-    uses_dns.then_some("DNS lookup").or(health_check)
 }

@@ -1,0 +1,24 @@
+//! Tells which clusters can keep a starting Envoy from requesting its listeners.
+
+use prost::Message as _;
+
+use torii_proto::envoy::config::cluster::v3::Cluster;
+use torii_proto::envoy::config::cluster::v3::cluster::{ClusterDiscoveryType, DiscoveryType};
+
+/// The extension that a patch can use in place of the two DNS discovery types.
+const DNS_CLUSTER_TYPE: &str = "envoy.cluster.dns";
+
+/// Describes what an encoded cluster needs from outside the proxy before it is warm, if anything.
+pub fn backend_wait(cluster: &[u8]) -> Option<&'static str> {
+    let cluster = Cluster::decode(cluster).ok()?;
+    let uses_dns = match &cluster.cluster_discovery_type {
+        Some(ClusterDiscoveryType::Type(kind)) => matches!(
+            DiscoveryType::try_from(*kind),
+            Ok(DiscoveryType::StrictDns | DiscoveryType::LogicalDns)
+        ),
+        Some(ClusterDiscoveryType::ClusterType(custom)) => custom.name == DNS_CLUSTER_TYPE,
+        None => false,
+    };
+    let health_check = (!cluster.health_checks.is_empty()).then_some("first health check");
+    uses_dns.then_some("DNS lookup").or(health_check)
+}
