@@ -103,6 +103,19 @@ impl XdsCache {
         self.lock().respond(request)
     }
 
+    /// Returns the clusters that Envoy must get before the response to `request`, if any.
+    pub(crate) fn deferred_clusters(
+        &self,
+        request: &DeltaDiscoveryRequest,
+    ) -> Option<DeltaDiscoveryResponse> {
+        self.lock().deferred_clusters(request)
+    }
+
+    /// Returns whether Envoy has clusters that are not warm yet.
+    pub(crate) fn has_warming_clusters(&self) -> bool {
+        self.lock().has_warming_clusters()
+    }
+
     /// Returns whether Envoy waits for something that the saved configuration has.
     pub(crate) fn can_serve(&self) -> bool {
         self.header.saved_at().is_some() && self.lock().lacks_saved_resources()

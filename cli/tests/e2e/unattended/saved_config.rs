@@ -1,8 +1,12 @@
 //! Starts from the configuration that Envoy last accepted.
 
 use std::fs;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use torii_local::{LocalDeployment, route_with_header, wait_until};
+use torii_testing::serve_http;
 
 use super::{start, wait_for_log, wait_for_output};
 use crate::{DEADLINE, wait_for_change_header};
@@ -25,6 +29,24 @@ conf:
             defaultSourceCode: {inlineString: 'not a script'}
 ";
 
+/// Returns a route to a backend whose first health check takes ten minutes.
+fn slow_backend(address: SocketAddr) -> String {
+    format!(
+        "\
+{{type: ExternalService, mesh: default, name: slow, networking: {{address: '{address}'}},
+ tags: {{kuma.io/service: slow, kuma.io/protocol: http}}}}
+---
+{{type: HealthCheck, mesh: default, name: slow, sources: [{{match: {{kuma.io/service: '*'}}}}],
+ destinations: [{{match: {{kuma.io/service: slow}}}}],
+ conf: {{interval: 600s, timeout: 600s, healthyThreshold: 1, unhealthyThreshold: 1, http: {{path: /}}}}}}
+---
+{{type: MeshGatewayRoute, mesh: default, name: slow, selectors: [{{match: {{kuma.io/service: edge-gateway}}}}],
+ conf: {{http: {{rules: [{{matches: [{{path: {{match: EXACT, value: /slow}}}}],
+   backends: [{{destination: {{kuma.io/service: slow}}}}]}}]}}}}}}
+"
+    )
+}
+
 async fn change(deployment: &LocalDeployment, value: &str) {
     deployment
         .apply(&route_with_header("x-change", value))
@@ -45,7 +67,24 @@ async fn gateway_starts_without_zone_until_its_token_is_revoked() {
         .layout()
         .data_dir("gateway-east")
         .join("gateway-east-default.config");
+    // The backend responds until the gateway has its cluster, and then hangs.
+    let is_hung = Arc::new(AtomicBool::new(false));
+    let hangs = Arc::clone(&is_hung);
+    let backend = serve_http((deployment.layout().zone_address(0), 0), move |_| {
+        let hangs = hangs.load(Ordering::Relaxed);
+        async move {
+            if hangs {
+                std::future::pending::<()>().await;
+            }
+            http::Response::new(String::new())
+        }
+    });
+    deployment
+        .apply_and_wait(&slow_backend(backend.await))
+        .await
+        .unwrap();
     change(&deployment, "saved").await;
+    is_hung.store(true, Ordering::Relaxed);
     zone.kill9().await;
     gateway.restart().await.unwrap();
     wait_for_change_header(&deployment, "the gateway starts from disk", "saved").await;
@@ -56,6 +95,7 @@ async fn gateway_starts_without_zone_until_its_token_is_revoked() {
     );
 
     gateway.kill9().await;
+    is_hung.store(false, Ordering::Relaxed);
     fs::write(&file, &saved[..saved.len() - 1]).unwrap();
     gateway.start().await.unwrap();
     wait_for_log(&deployment, "gateway-east", "truncated or altered", 0).await;

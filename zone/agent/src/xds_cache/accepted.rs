@@ -11,10 +11,11 @@ use torii_proto::envoy::service::discovery::v3::{
 use super::protection::is_as_protected;
 
 const LISTENER: &str = "type.googleapis.com/envoy.config.listener.v3.Listener";
+const CLUSTER: &str = "type.googleapis.com/envoy.config.cluster.v3.Cluster";
 /// The types of which Envoy requests all resources. It requests the others by name.
 const WILDCARD_TYPES: [&str; 3] = [
     LISTENER,
-    "type.googleapis.com/envoy.config.cluster.v3.Cluster",
+    CLUSTER,
     "type.googleapis.com/envoy.config.route.v3.ScopedRouteConfiguration",
 ];
 /// A zone repeats a rejected version at least every five minutes. If it has not for this long, the
@@ -56,6 +57,8 @@ pub(super) struct AcceptedConfig {
     rejected: BTreeMap<String, Rejection>,
     /// The listeners whose saved version has been tried after a rejection.
     fallbacks: BTreeSet<String>,
+    /// Whether saved clusters were left out, so that Envoy would request its listeners.
+    has_deferred_clusters: bool,
     last_nonce: u64,
 }
 
@@ -291,6 +294,18 @@ impl AcceptedConfig {
                 return None;
             }
             response.resources = usable.collect();
+            // A starting Envoy requests no listeners until these clusters are warm.
+            if type_url == CLUSTER
+                && !self
+                    .types
+                    .get(LISTENER)
+                    .is_some_and(|listeners| listeners.is_requested)
+            {
+                response
+                    .resources
+                    .retain(|cluster| !waits_for_backend(cluster));
+                self.has_deferred_clusters = response.resources.len() < state.saved.len();
+            }
         } else {
             let names = request.resource_names_subscribe.iter();
             for name in names.filter(|name| !state.held.contains_key(*name)) {
@@ -306,11 +321,51 @@ impl AcceptedConfig {
         if response.resources.is_empty() && response.removed_resources.is_empty() && !is_awaited {
             return None;
         }
+        Some(self.offer(type_url, response))
+    }
+
+    /// Returns the clusters that were left out, if `request` is the one for listeners. As in a zone,
+    /// the listeners then wait for them for a limited time.
+    pub(super) fn deferred_clusters(
+        &mut self,
+        request: &DeltaDiscoveryRequest,
+    ) -> Option<DeltaDiscoveryResponse> {
+        if request.type_url != LISTENER || !std::mem::take(&mut self.has_deferred_clusters) {
+            return None;
+        }
+        let saved = self
+            .types
+            .get(CLUSTER)?
+            .saved
+            .values()
+            .map(|saved| &*saved.resource);
+        let response = DeltaDiscoveryResponse {
+            resources: saved
+                .filter(|cluster| waits_for_backend(cluster))
+                .cloned()
+                .collect(),
+            ..DeltaDiscoveryResponse::default()
+        };
+        Some(self.offer(CLUSTER, response))
+    }
+
+    /// Returns whether Envoy has yet to acknowledge clusters, which it does when they are warm.
+    pub(super) fn has_warming_clusters(&self) -> bool {
+        self.types
+            .get(CLUSTER)
+            .is_some_and(|clusters| !clusters.offered.is_empty())
+    }
+
+    fn offer(
+        &mut self,
+        type_url: &str,
+        mut response: DeltaDiscoveryResponse,
+    ) -> DeltaDiscoveryResponse {
         self.last_nonce += 1;
         response.nonce = format!("saved-{}", self.last_nonce);
         type_url.clone_into(&mut response.type_url);
         self.record_response(&response);
-        Some(response)
+        response
     }
 
     /// Returns whether Envoy has yet to get its listeners, or saved resources that they need.
@@ -344,8 +399,11 @@ impl AcceptedConfig {
     pub(super) fn resources(&self) -> Vec<SavedResource> {
         let mut resources = Vec::new();
         for (type_url, state) in &self.types {
+            let offered = state.offered.iter().flat_map(|(_, resources)| resources);
+            let offered: BTreeSet<_> = offered.map(|resource| &resource.name).collect();
             let is_needed = |name: &String| {
                 state.subscribed.contains(name)
+                    || offered.contains(name)
                     || type_url == LISTENER && self.rejected.contains_key(name)
             };
             let needed = state.saved.iter().filter(|(name, _)| is_needed(name));
@@ -359,6 +417,11 @@ impl AcceptedConfig {
         }
         resources
     }
+}
+
+fn waits_for_backend(cluster: &Resource) -> bool {
+    let body = cluster.resource.as_ref().map(|any| &any.value[..]);
+    torii_render::backend_wait(body.unwrap_or_default()).is_some()
 }
 
 #[cfg(test)]

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use futures::stream::BoxStream;
 use prost::Message;
+use tokio::time::Instant;
 use tonic::{Request, Response, Status, Streaming};
 
 use torii_proto::envoy::service::discovery::v3::aggregated_discovery_service_server::{
@@ -27,6 +28,8 @@ pub(super) const PATH: &str =
 /// Time without a request after which a stream from disk ends, so that Envoy tries the zone. If that
 /// fails and Envoy needs more, it gets another one.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(2);
+/// Time for which the listeners wait for a DNS lookup or a first health check.
+const WARMING_TIMEOUT: Duration = Duration::from_millis(1500);
 
 /// Reads one direction of an ADS stream to the zone.
 pub(super) struct Observer {
@@ -99,15 +102,49 @@ impl AggregatedDiscoveryService for SavedAds {
         request: Request<Streaming<DeltaDiscoveryRequest>>,
     ) -> Result<Response<Self::DeltaAggregatedResourcesStream>, Status> {
         self.0.start_stream(Source::Disk);
-        let state = (Arc::clone(&self.0), request.into_inner());
-        let responses = futures::stream::unfold(state, |(cache, mut requests)| async move {
-            loop {
-                let request = tokio::time::timeout(IDLE_TIMEOUT, requests.message()).await;
-                if let Some(response) = cache.respond(&request.ok()?.ok()??) {
-                    return Some((Ok(response), (cache, requests)));
-                }
-            }
+        let stream = SavedStream {
+            cache: Arc::clone(&self.0),
+            requests: request.into_inner(),
+            held: None,
+        };
+        let responses = futures::stream::unfold(stream, |mut stream| async move {
+            Some((Ok(stream.next_response().await?), stream))
         });
         Ok(Response::new(Box::pin(responses)))
+    }
+}
+
+struct SavedStream {
+    cache: Arc<XdsCache>,
+    requests: Streaming<DeltaDiscoveryRequest>,
+    /// The request for listeners while clusters warm, and when it is answered in any case.
+    held: Option<(DeltaDiscoveryRequest, Instant)>,
+}
+
+impl SavedStream {
+    /// Returns `None` at the end of the stream.
+    async fn next_response(&mut self) -> Option<DeltaDiscoveryResponse> {
+        loop {
+            let request = self.next_request().await?;
+            if let Some(clusters) = self.cache.deferred_clusters(&request) {
+                self.held = Some((request, Instant::now() + WARMING_TIMEOUT));
+                return Some(clusters);
+            }
+            if let Some(response) = self.cache.respond(&request) {
+                return Some(response);
+            }
+        }
+    }
+
+    async fn next_request(&mut self) -> Option<DeltaDiscoveryRequest> {
+        let deadline = match &self.held {
+            Some((_, deadline)) if self.cache.has_warming_clusters() => *deadline,
+            Some(_) => Instant::now(),
+            None => Instant::now() + IDLE_TIMEOUT,
+        };
+        match tokio::time::timeout_at(deadline, self.requests.message()).await {
+            Ok(request) => request.ok()?,
+            Err(_) => self.held.take().map(|(request, _)| request),
+        }
     }
 }
