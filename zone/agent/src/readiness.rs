@@ -152,7 +152,8 @@ impl ReadinessCheck {
         }
     }
 
-    async fn is_ready(&self) -> bool {
+    /// Returns whether the proxy is ready now.
+    pub(crate) async fn is_ready(&self) -> bool {
         // The semaphore is never closed.
         let _permit = self.permits.acquire().await;
         self.admin.get("/ready").await.is_ok()

@@ -27,7 +27,7 @@ use crate::{
     XdsCache, XdsProxy, ZoneCredentials, find_envoy, read_input_async, read_version, supervise,
     wait_for_port,
 };
-use ready::{report_status, wait_for_listeners};
+use ready::{report_status, wait_for_successor};
 use start::Start;
 
 impl AgentFlags {
@@ -84,7 +84,7 @@ impl AgentFlags {
         Ok(code)
     }
 
-    /// Waits until the proxy is ready. A successor must also have all of its listeners, and then
+    /// Waits until the proxy is ready. A successor must also have what its predecessor had, and then
     /// shares the readiness port.
     async fn wait_until_ready(
         &self,
@@ -92,15 +92,13 @@ impl AgentFlags {
         is_successor: bool,
         port: &Cell<Option<ReadinessPort>>,
     ) -> Result<(), String> {
-        prepared.readiness.wait().await;
         if is_successor {
-            wait_for_listeners(
-                prepared.shutdown.xds_proxy.cache(),
-                &prepared.shutdown.admin,
-            )
-            .await?;
+            let cache = prepared.shutdown.xds_proxy.cache();
+            wait_for_successor(&prepared.readiness, cache, &prepared.shutdown.admin).await?;
             let opened = self.open_readiness_port(None, true, &prepared.readiness);
             port.set(opened.map_err(|error| error.to_string())?);
+        } else {
+            prepared.readiness.wait().await;
         }
         if let Some(traffic) = prepared
             .traffic

@@ -16,6 +16,7 @@ use torii_proto::envoy::service::discovery::v3::{DeltaDiscoveryRequest, DeltaDis
 use crate::StateDir;
 use crate::state_dir::StateFile;
 use accepted::AcceptedConfig;
+use accepted::Rejection;
 pub(crate) use accepted::Source;
 pub(crate) use saved::SavedConfig;
 
@@ -121,9 +122,9 @@ impl XdsCache {
         self.header.saved_at().is_some() && self.lock().lacks_saved_resources()
     }
 
-    /// Returns a listener that Envoy rejected and has no other version of, with Envoy's error.
-    pub(crate) fn missing_listener(&self) -> Option<(String, String)> {
-        self.lock().missing_listener()
+    /// Returns a resource that the earlier Envoy had, and that this one lacks because it rejected it.
+    pub(crate) fn lost_resource(&self) -> Option<Rejection> {
+        self.lock().lost_resource().cloned()
     }
 
     /// Returns when the configuration was saved, for as long as Envoy serves it without the zone.

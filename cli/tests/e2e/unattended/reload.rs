@@ -3,6 +3,7 @@
 use std::fs;
 use std::io::ErrorKind;
 use std::net::SocketAddr;
+use std::os::unix::fs::PermissionsExt as _;
 use std::process::Command;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -135,5 +136,37 @@ async fn reload_refuses_no_connection_and_failed_one_changes_nothing() {
     // The last worker deregisters the gateway, as the first one would.
     gateway.stop().await;
     wait_for_output(&deployment, &["status"], "no gateway serves").await;
+    deployment.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Envoy"]
+async fn envoy_that_rejects_clusters_does_not_take_over() {
+    let deployment = start().await;
+    let (gateway, layout) = (deployment.gateway("east").unwrap(), deployment.layout());
+    let wrapper = layout.file("envoy");
+    let install = |arguments: &str| {
+        let envoy = torii_testing::envoy();
+        let staged = wrapper.with_extension("new");
+        fs::write(
+            &staged,
+            format!("#!/bin/sh\nexec {envoy:?} \"$@\" {arguments}\n"),
+        )
+        .unwrap();
+        fs::set_permissions(&staged, fs::Permissions::from_mode(0o755)).unwrap();
+        fs::rename(staged, &wrapper).unwrap();
+    };
+    install("");
+    gateway.set_flag("--envoy", wrapper.to_str().unwrap());
+    gateway.restart().await.unwrap();
+    let route = route_with_header("x-change", "one");
+    deployment.apply_and_wait(&route).await.unwrap();
+    let pid = gateway.id().await.unwrap().to_string();
+
+    install("--disable-extensions envoy.clusters/envoy.cluster.eds");
+    let reload = deployment.torii(&["dp", "reload", "--pid", &pid], "").await;
+    let error = expect_exit_code(1, reload);
+    assert!(error.contains("the new Envoy rejected"), "{error}");
+    wait_for_change_header(&deployment, "the old Envoy serves", "one").await;
     deployment.stop().await;
 }

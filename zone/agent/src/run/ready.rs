@@ -7,34 +7,42 @@ use tokio::time::Instant;
 use torii_runtime::rejection_log::untrusted_message;
 
 use crate::worker::{Event, Events};
-use crate::{EnvoyAdmin, XdsCache};
+use crate::{EnvoyAdmin, ReadinessCheck, XdsCache};
 
-/// Time in which a rejected listener may still be accepted: the zone sends it again alone and without
-/// its logs, and the agent tries the saved version.
+/// Time in which a rejected resource may still be accepted.
 const REJECTION_TIMEOUT: Duration = Duration::from_secs(10);
+/// Envoy has no notification for its readiness or for warming listeners.
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// Waits until Envoy has a version of every listener. Envoy is ready even if it rejected them all.
+/// Waits until Envoy is ready and has a version of everything that its predecessor had. Envoy alone
+/// is ready even if it rejected all resources.
 ///
 /// # Errors
-/// Returns the rejection of a listener that stays missing.
-pub(super) async fn wait_for_listeners(cache: &XdsCache, admin: &EnvoyAdmin) -> Result<(), String> {
-    let deadline = Instant::now() + REJECTION_TIMEOUT;
-    let mut was_rejected = false;
-    while let Some((name, error)) = cache.missing_listener() {
-        if Instant::now() >= deadline {
-            let error = untrusted_message(&error);
-            return Err(format!(
-                "the new Envoy rejected the listener {name}: {error}"
-            ));
+/// Returns the rejection of a resource that stays missing. Envoy shares the traffic until then.
+pub(super) async fn wait_for_successor(
+    readiness: &ReadinessCheck,
+    cache: &XdsCache,
+    admin: &EnvoyAdmin,
+) -> Result<(), String> {
+    let mut deadline = None;
+    loop {
+        let was_complete = cache.lost_resource().is_none();
+        // A listener that is accepted after Envoy's start is not part of its readiness.
+        let is_ready = readiness.is_ready().await
+            && (deadline.is_none() || !admin.has_warming_listeners().await.unwrap_or(true));
+        match cache.lost_resource() {
+            Some(lost) => {
+                let deadline = deadline.get_or_insert_with(|| Instant::now() + REJECTION_TIMEOUT);
+                if lost.is_final || Instant::now() >= *deadline {
+                    let error = untrusted_message(&lost.error);
+                    return Err(format!("the new Envoy rejected {}: {error}", lost.name));
+                }
+            }
+            None if is_ready && was_complete => return Ok(()),
+            None => {}
         }
-        was_rejected = true;
-        tokio::time::sleep(Duration::from_millis(100)).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
-    // A listener that is accepted after Envoy's start is not part of its readiness.
-    while was_rejected && admin.has_warming_listeners().await.unwrap_or(true) {
-        tokio::time::sleep(Duration::from_millis(100)).await;
-    }
-    Ok(())
 }
 
 /// Reports that the worker is ready, and then where its configuration comes from.

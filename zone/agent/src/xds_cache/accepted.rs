@@ -53,8 +53,11 @@ pub(super) struct AcceptedConfig {
     has_listeners: bool,
     /// Counts the changes that the zone caused.
     version: u64,
-    /// The listeners whose latest version Envoy rejected.
-    rejected: BTreeMap<String, Rejection>,
+    /// Whether it is known what an earlier Envoy had.
+    has_saved: bool,
+    /// The listeners whose latest version Envoy rejected, each with the minutes of the current stream
+    /// without a repetition.
+    rejected: BTreeMap<String, u32>,
     /// The listeners whose saved version has been tried after a rejection.
     fallbacks: BTreeSet<String>,
     /// Whether saved clusters were left out, so that Envoy would request its listeners.
@@ -62,10 +65,16 @@ pub(super) struct AcceptedConfig {
     last_nonce: u64,
 }
 
-struct Rejection {
-    error: String,
-    /// Minutes of the current stream without a repetition.
-    minutes: u32,
+/// Envoy's rejection of a response that had a resource.
+#[derive(Clone)]
+pub(crate) struct Rejection {
+    /// The resource's name.
+    pub(crate) name: String,
+    /// Envoy's message.
+    pub(crate) error: String,
+    /// Whether nothing is left to try. A zone sends the resources of a rejected response again one by
+    /// one, and a listener also without its logs.
+    pub(crate) is_final: bool,
 }
 
 #[derive(Default)]
@@ -75,6 +84,8 @@ struct TypeState {
     /// What only an earlier Envoy had.
     saved: BTreeMap<String, SavedResource>,
     subscribed: BTreeSet<String>,
+    /// The resources whose latest response Envoy rejected.
+    errors: BTreeMap<String, Rejection>,
     /// The responses that Envoy has not answered, with their nonces.
     offered: Vec<(String, Vec<Arc<Resource>>)>,
     is_requested: bool,
@@ -89,7 +100,10 @@ impl std::fmt::Debug for AcceptedConfig {
 
 impl AcceptedConfig {
     pub(super) fn new(resources: Vec<SavedResource>) -> Self {
-        let mut config = Self::default();
+        let mut config = Self {
+            has_saved: !resources.is_empty(),
+            ..Self::default()
+        };
         for saved in resources {
             let Some(any) = &saved.resource.resource else {
                 continue;
@@ -106,8 +120,8 @@ impl AcceptedConfig {
         for state in self.types.values_mut() {
             state.is_requested_on_stream = false;
         }
-        for rejection in self.rejected.values_mut() {
-            rejection.minutes = 0;
+        for minutes in self.rejected.values_mut() {
+            *minutes = 0;
         }
     }
 
@@ -137,6 +151,7 @@ impl AcceptedConfig {
         for name in &response.removed_resources {
             state.held.remove(name);
             state.saved.remove(name);
+            state.errors.remove(name);
             for (_, resources) in &mut state.offered {
                 resources.retain(|resource| resource.name != *name);
             }
@@ -194,6 +209,7 @@ impl AcceptedConfig {
                 self.rejected.remove(&name);
             }
             state.saved.remove(&name);
+            state.errors.remove(&name);
             let is_superseded = false;
             state.held.insert(
                 name,
@@ -208,22 +224,32 @@ impl AcceptedConfig {
             .extend(request.resource_names_subscribe.iter().cloned());
         for name in &request.resource_names_unsubscribe {
             state.subscribed.remove(name);
+            state.errors.remove(name);
             state.held.remove(name);
         }
-        match &request.error_detail {
-            Some(status) if is_listener => {
-                self.record_rejected_listeners(&rejected, &status.message)
-            }
-            _ => false,
+        let Some(status) = &request.error_detail else {
+            return false;
+        };
+        let is_final = self.source == Source::Disk || (rejected.len() == 1 && !is_listener);
+        for resource in &rejected {
+            let (name, error) = (resource.name.clone(), status.message.clone());
+            state.errors.insert(
+                name.clone(),
+                Rejection {
+                    name,
+                    error,
+                    is_final,
+                },
+            );
         }
+        is_listener && self.record_rejected_listeners(&rejected)
     }
 
-    fn record_rejected_listeners(&mut self, listeners: &[Arc<Resource>], error: &str) -> bool {
+    fn record_rejected_listeners(&mut self, listeners: &[Arc<Resource>]) -> bool {
         let state = self.types.entry(LISTENER.to_owned()).or_default();
         for listener in listeners {
-            let (name, error) = (&listener.name, error.to_owned());
-            self.rejected
-                .insert(name.clone(), Rejection { error, minutes: 0 });
+            let name = &listener.name;
+            self.rejected.insert(name.clone(), 0);
             if let Some(older) = state
                 .held
                 .get_mut(name)
@@ -249,9 +275,9 @@ impl AcceptedConfig {
         let Some(listeners) = self.types.get_mut(LISTENER).filter(|_| self.is_connected) else {
             return;
         };
-        self.rejected.retain(|name, rejection| {
-            rejection.minutes += 1;
-            if rejection.minutes <= REJECTION_MINUTES {
+        self.rejected.retain(|name, minutes| {
+            *minutes += 1;
+            if *minutes <= REJECTION_MINUTES {
                 return true;
             }
             if let Some(held) = listeners.held.get_mut(name) {
@@ -380,13 +406,16 @@ impl AcceptedConfig {
             && (!self.has_listeners || self.types.iter().any(lacks))
     }
 
-    pub(super) fn missing_listener(&self) -> Option<(String, String)> {
-        let held = &self.types.get(LISTENER)?.held;
-        let (name, rejection) = self
-            .rejected
-            .iter()
-            .find(|(name, _)| !held.contains_key(*name))?;
-        Some((name.clone(), rejection.error.clone()))
+    /// Returns a resource that Envoy lacks because of a rejection, and that the earlier Envoy had or
+    /// may have had. Prefers a final rejection.
+    pub(super) fn lost_resource(&self) -> Option<&Rejection> {
+        let lost = self.types.values().flat_map(|state| {
+            state.errors.values().filter(|rejection| {
+                !state.held.contains_key(&rejection.name)
+                    && (!self.has_saved || state.saved.contains_key(&rejection.name))
+            })
+        });
+        lost.max_by_key(|rejection| rejection.is_final)
     }
 
     /// Returns a number that changes with [`Self::resources`], or `None` if they are no better than

@@ -146,7 +146,7 @@ fn rejected_listener_falls_back_only_if_as_protected() {
         for saved in [before_change, running.resources()] {
             let mut restarted = connected(saved);
             assert_eq!(reject(&mut restarted, listener("2", newer)), falls_back);
-            assert!(restarted.missing_listener().is_some());
+            assert!(restarted.lost_resource().is_some_and(|lost| !lost.is_final));
             assert_eq!(served(&mut restarted, &request(LISTENER, &[])), expected);
         }
     }
@@ -161,5 +161,28 @@ fn superseded_listener_is_saved_again_once_zone_stops_sending_newer_one() {
         config.set_connected(is_connected);
         (0..=REJECTION_MINUTES).for_each(|_| config.record_minute());
         assert_eq!(served_after_restart(&config, LISTENER, &[]).len(), expected);
+    }
+}
+
+#[test]
+fn rejection_is_loss_only_if_earlier_envoy_may_have_had_resource() {
+    let cluster = |name| resource(CLUSTER, name, "1", Vec::new());
+    let mut running = connected(Vec::new());
+    running.record_request(&request(CLUSTER, &[]));
+    accept(&mut running, cluster("a"));
+    for (saved, name, is_lost) in [
+        (running.resources(), "a", true),
+        (running.resources(), "b", false),
+        (Vec::new(), "b", true),
+    ] {
+        let mut successor = connected(saved);
+        successor.record_request(&request(CLUSTER, &[]));
+        reject(&mut successor, cluster(name));
+        assert_eq!(
+            successor.lost_resource().is_some_and(|lost| lost.is_final),
+            is_lost
+        );
+        accept(&mut successor, cluster(name));
+        assert!(successor.lost_resource().is_none());
     }
 }
