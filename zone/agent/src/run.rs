@@ -97,6 +97,7 @@ impl AgentFlags {
             wait_for_successor(&prepared.readiness, cache, &prepared.shutdown.admin).await?;
             let opened = self.open_readiness_port(None, true, &prepared.readiness);
             port.set(opened.map_err(|error| error.to_string())?);
+            cache.resume_saving().await;
         } else {
             prepared.readiness.wait().await;
         }
@@ -232,7 +233,10 @@ impl AgentFlags {
         };
         let (config, source) = start.config(&mut credentials).await?;
         let bootstrap = sockets.write("bootstrap.yaml", config.bootstrap.as_bytes())?;
-        let cache = XdsCache::new(start.state_dir.clone(), config);
+        let mut cache = XdsCache::new(start.state_dir.clone(), config);
+        if is_successor {
+            cache.suspend_saving();
+        }
         let xds_proxy = XdsProxy::open(
             &xds_socket,
             &zone,

@@ -44,6 +44,8 @@ struct Written {
     /// The version of the accepted configuration that is in the file, and the file's cipher.
     content: Option<(u64, TokenCipher)>,
     is_deleted: bool,
+    /// Whether the file still belongs to the running predecessor.
+    is_suspended: bool,
     last_error: String,
 }
 
@@ -57,6 +59,17 @@ impl XdsCache {
             state_dir,
             ..Self::default()
         }
+    }
+
+    /// Leaves the file unchanged until [`Self::resume_saving`], for an Envoy that may not take over.
+    pub(crate) fn suspend_saving(&mut self) {
+        self.written.get_mut().is_suspended = true;
+    }
+
+    /// Keeps the file up to date from now on.
+    pub(crate) async fn resume_saving(&self) {
+        self.written.lock().await.is_suspended = false;
+        self.changed.notify_one();
     }
 
     /// Returns the directory of the file.
@@ -168,7 +181,7 @@ impl XdsCache {
         let (content, resources) = {
             let accepted = self.lock();
             let content = accepted.version().map(|version| (version, cipher.clone()));
-            if content.is_none() || content == written.content {
+            if written.is_suspended || content.is_none() || content == written.content {
                 return;
             }
             (content, accepted.resources())

@@ -168,5 +168,12 @@ async fn envoy_that_rejects_clusters_does_not_take_over() {
     let error = expect_exit_code(1, reload);
     assert!(error.contains("the new Envoy rejected"), "{error}");
     wait_for_change_header(&deployment, "the old Envoy serves", "one").await;
+
+    // The failed Envoy has not replaced the saved configuration.
+    deployment.zone("east").unwrap().control_plane.kill9().await;
+    gateway.kill9().await;
+    install("");
+    gateway.start().await.unwrap();
+    wait_for_change_header(&deployment, "the gateway starts from disk", "one").await;
     deployment.stop().await;
 }
