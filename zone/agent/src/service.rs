@@ -214,6 +214,10 @@ impl Service {
             "draining Envoy; a second signal stops it immediately"
         );
         notify(NotifyState::Stopping);
+        if self.reload.is_some() {
+            // The successor may have the proxy's name already, and must then deregister it.
+            self.send(self.last_generation, Command::Drain);
+        }
         self.fail_reload("the proxy is stopping");
         self.send(self.current, Command::Drain);
     }
