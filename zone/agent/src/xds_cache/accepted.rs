@@ -4,6 +4,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use prost::Message as _;
+
+use torii_proto::envoy::config::route::v3::RouteConfiguration;
+use torii_proto::envoy::google::protobuf::Any;
 use torii_proto::envoy::service::discovery::v3::{
     DeltaDiscoveryRequest, DeltaDiscoveryResponse, Resource,
 };
@@ -12,6 +16,7 @@ use super::protection::is_as_protected;
 
 const LISTENER: &str = "type.googleapis.com/envoy.config.listener.v3.Listener";
 const CLUSTER: &str = "type.googleapis.com/envoy.config.cluster.v3.Cluster";
+const ROUTE: &str = "type.googleapis.com/envoy.config.route.v3.RouteConfiguration";
 /// The types of which Envoy requests all resources. It requests the others by name.
 const WILDCARD_TYPES: [&str; 3] = [
     LISTENER,
@@ -338,6 +343,7 @@ impl AcceptedConfig {
                 match state.saved.get(name) {
                     Some(saved) => response.resources.push(Resource::clone(&saved.resource)),
                     // Envoy would wait for it, and start no listener.
+                    None if type_url == ROUTE => response.resources.push(empty_route_table(name)),
                     None => response.removed_resources.push(name.clone()),
                 }
             }
@@ -445,6 +451,22 @@ impl AcceptedConfig {
             );
         }
         resources
+    }
+}
+
+fn empty_route_table(name: &str) -> Resource {
+    let table = RouteConfiguration {
+        name: name.to_owned(),
+        ..RouteConfiguration::default()
+    };
+    Resource {
+        name: name.to_owned(),
+        version: "empty".to_owned(),
+        resource: Some(Any {
+            type_url: ROUTE.to_owned(),
+            value: table.encode_to_vec(),
+        }),
+        ..Resource::default()
     }
 }
 

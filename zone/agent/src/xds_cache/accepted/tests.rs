@@ -1,12 +1,8 @@
-use prost::Message as _;
 use torii_proto::envoy::config::core::v3::TransportSocket;
 use torii_proto::envoy::config::listener::v3::{FilterChain, Listener};
-use torii_proto::envoy::google::protobuf::Any;
 use torii_proto::envoy::google::rpc::Status;
 
 use super::*;
-
-const ROUTE: &str = "type.googleapis.com/envoy.config.route.v3.RouteConfiguration";
 
 fn resource(type_url: &str, name: &str, version: &str, value: Vec<u8>) -> Resource {
     let type_url = type_url.to_owned();
@@ -116,7 +112,7 @@ fn restart_serves_last_accepted_version_of_what_envoy_uses() {
     });
     assert_eq!(
         served_after_restart(&config, ROUTE, &["a", "b", "c"]),
-        ["a1", "c1"]
+        ["a1", "empty", "c1"]
     );
     assert_eq!(served_after_restart(&config, LISTENER, &[]), ["1"]);
 
