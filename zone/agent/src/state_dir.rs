@@ -60,6 +60,12 @@ impl StateDir {
         None
     }
 
+    /// Returns whether files can be replaced and deleted.
+    pub(crate) fn is_writable(&self) -> bool {
+        let check = |dir| rustix::fs::access(dir, rustix::fs::Access::WRITE_OK).is_ok();
+        self.dir.as_deref().is_some_and(check)
+    }
+
     /// Replaces a file atomically and durably.
     ///
     /// # Errors

@@ -63,6 +63,11 @@ impl Start<'_> {
 
     fn read_saved(&self, cipher: &TokenCipher) -> Option<SavedConfig> {
         let bytes = self.state_dir.read(StateFile::Config, cipher)?;
+        if !self.state_dir.is_writable() {
+            let reason = "--state-dir is read-only, so the file may be out of date";
+            tracing::warn!(reason, "ignoring the saved configuration");
+            return None;
+        }
         let loaded = SavedConfig::load(bytes, self.request);
         loaded
             .inspect_err(|reason| tracing::warn!(reason, "ignoring the saved configuration"))
