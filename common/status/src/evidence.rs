@@ -9,7 +9,9 @@ use torii_api_types::status::{
     ControlPlaneRole, ProblemCategory, ProblemCode, ProxyState, ReportedProblem, ReportedProxy,
     ReportedProxyType, ReportedZone, Status,
 };
-use torii_resource::gateway_api::status::ObjectStatus;
+use torii_resource::gateway_api::status::{
+    ACCEPTED, ApiCondition, ObjectStatus, ParentStatus, find,
+};
 use torii_resource::kinds::{Dataplane, Mesh, MeshGateway, Secret};
 use torii_resource::{Kind as _, ResourceKey, ZoneSelection};
 
@@ -162,6 +164,22 @@ impl Evidence {
     /// Completes the scope of a Gateway API route, or of a policy for one, with the Gateways in the
     /// route's status.
     pub(crate) fn resolve<'a>(&self, scope: &'a ResourceScope) -> Cow<'a, ResourceScope> {
+        self.on_parents(scope, |_| true)
+    }
+
+    /// Like [`Self::resolve`], but leaves out the Gateways that do not accept the route. Anyone can
+    /// name a Gateway as a parent.
+    pub(crate) fn resolve_accepted<'a>(&self, scope: &'a ResourceScope) -> Cow<'a, ResourceScope> {
+        self.on_parents(scope, |parent| {
+            find(&parent.conditions, ACCEPTED).is_none_or(ApiCondition::holds)
+        })
+    }
+
+    fn on_parents<'a>(
+        &self,
+        scope: &'a ResourceScope,
+        is_included: fn(&&ParentStatus) -> bool,
+    ) -> Cow<'a, ResourceScope> {
         let routes = scope.api_routes();
         let mut statuses = routes
             .iter()
@@ -170,7 +188,9 @@ impl Evidence {
         if statuses.peek().is_none() {
             return Cow::Borrowed(scope);
         }
-        let parents = statuses.flat_map(|status| &status.parents);
+        let parents = statuses
+            .flat_map(|status| &status.parents)
+            .filter(is_included);
         Cow::Owned(scope.on_gateways(parents.map(|parent| parent.gateway.clone()).collect()))
     }
 

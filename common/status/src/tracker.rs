@@ -250,7 +250,7 @@ impl StatusTracker {
             }
             let scopes = self.named(route).filter_map(|key| self.scopes.get(key));
             for scope in scopes.filter(|scope| scope.is_route() && scope.owns(problem)) {
-                for (zone, proxies) in evidence.selected(&evidence.resolve(scope)) {
+                for (zone, proxies) in evidence.selected(&evidence.resolve_accepted(scope)) {
                     if zone.name == problem.zone {
                         failing.extend(
                             proxies

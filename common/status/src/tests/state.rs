@@ -10,7 +10,7 @@ use torii_api_types::status::ServedReason::{
 use torii_api_types::status::ServedState::{NotServed, Unknown};
 use torii_proto::torii::status::v1 as wire;
 use torii_resource::gateway_api::copy_name;
-use torii_resource::gateway_api::status::{PROGRAMMED, SERVED, find};
+use torii_resource::gateway_api::status::{ACCEPTED, PROGRAMMED, SERVED, find};
 use torii_resource::meta::label;
 
 use super::*;
@@ -110,6 +110,29 @@ fn failing_backend_fails_state_conditions_gateway_and_wait() {
                 assert!(!status.message().contains("shop"), "{status:?}");
             }
         }
+    }
+}
+
+#[test]
+fn backend_of_route_that_gateway_does_not_accept_does_not_fail_gateway() {
+    let (gateways, [.., route]) = (gateways(), &routes());
+    let mut reports = Reports::new([east_with_problem(error(
+        ProblemCode::NoEndpoints,
+        &route.key,
+    ))]);
+    let refused = ParentStatus {
+        conditions: vec![ApiCondition::new(
+            ACCEPTED,
+            false,
+            "NotAllowedByListeners",
+            "",
+        )],
+        ..parent("edge")
+    };
+    reports.set_parents(route, vec![refused]);
+    let mut tracker = reports.track(gateways.iter().chain([route]));
+    for edge in &gateways {
+        assert_eq!(summary(&status_of(&mut tracker, edge)), HEALTHY);
     }
 }
 
