@@ -11,6 +11,7 @@ use torii_proto::envoy::google::protobuf::Any;
 use torii_proto::envoy::service::discovery::v3::{
     DeltaDiscoveryRequest, DeltaDiscoveryResponse, Resource,
 };
+use torii_render::{TypeUrl, XdsResource};
 
 use super::protection::is_as_protected;
 
@@ -268,6 +269,7 @@ impl AcceptedConfig {
             return false;
         };
         self.source == Source::Zone
+            && !is_resent_without_logs(listener)
             && state
                 .saved
                 .get(&listener.name)
@@ -452,6 +454,13 @@ impl AcceptedConfig {
         }
         resources
     }
+}
+
+/// Returns whether a zone has another version to try, which is more recent than the saved one.
+fn is_resent_without_logs(listener: &Resource) -> bool {
+    let body = listener.resource.as_ref().map(|any| any.value.clone());
+    let listener = XdsResource::from_body(&listener.name, body.unwrap_or_default().into());
+    torii_render::without_logs(TypeUrl::Listener, &listener).is_some()
 }
 
 fn empty_route_table(name: &str) -> Resource {
