@@ -184,28 +184,12 @@ impl ControlPlaneClient {
         Ok(self.rest.next_event(kinds, after, has_changes).await?)
     }
 
-    /// Waits until the control plane's revision exceeds `after`. This includes changes to internal
-    /// state that the API does not expose, such as the trusted global CAs and VIP allocations.
-    pub(crate) async fn wait_for_revision_after(
+    /// See [`RestClient::replicate_standby`].
+    pub(crate) async fn replicate_standby<F: Future<Output = Result<(), String>>>(
         &self,
-        after: u64,
-    ) -> Result<(), ControlPlaneError> {
-        let is_newer = |event: &WatchEvent| event.revision.0 > after;
-        self.rest.next_event(&[], after, is_newer).await?;
-        Ok(())
-    }
-
-    /// Fetches a snapshot from which a standby can take over this zone, and its revision.
-    pub(crate) async fn standby_snapshot(&self) -> Result<(Bytes, u64), ControlPlaneError> {
-        Ok(self.rest.standby_snapshot().await?)
-    }
-
-    /// Reports that a standby has stored the snapshot of `revision`.
-    pub(crate) async fn ack_standby_snapshot(
-        &self,
-        revision: u64,
-    ) -> Result<(), ControlPlaneError> {
-        Ok(self.rest.ack_standby_snapshot(revision).await?)
+        save: impl FnMut(Bytes) -> F,
+    ) -> Result<std::convert::Infallible, String> {
+        self.rest.replicate_standby(save).await
     }
 
     /// Asks the control plane to exit because `successor` has taken over its zone. Returns its

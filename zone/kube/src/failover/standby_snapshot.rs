@@ -19,11 +19,8 @@ use crate::config::FailoverFlags;
 
 /// File name that the control plane reads the snapshot from. The file contains private keys.
 pub(super) const SNAPSHOT_FILE: &str = "standby.backup";
-/// Interval between snapshots, as a multiple of the time that the last one took, and its bounds.
-/// This limits the load on the leader.
-const INTERVAL_FACTOR: u32 = 20;
-const MIN_INTERVAL: Duration = Duration::from_secs(1);
-const MAX_INTERVAL: Duration = Duration::from_secs(60);
+/// Time after which a failure to replicate is logged as a warning.
+const WARNING_DELAY: Duration = Duration::from_secs(60);
 /// Maximum time that the leader may have run since the last snapshot. It exceeds the two minutes
 /// after which a leader without any state yields to other pods, because their snapshots are needed
 /// then.
@@ -99,7 +96,7 @@ impl StandbySnapshot {
                 (failing_since, warned) = (Instant::now(), false);
             }
             // A failed leader would have been replaced by now.
-            if !warned && failing_since.elapsed() > MAX_INTERVAL {
+            if !warned && failing_since.elapsed() > WARNING_DELAY {
                 tracing::warn!(
                     reason,
                     "standby snapshot is not being replicated; this pod cannot take over while the global control plane is unreachable"
@@ -120,33 +117,24 @@ impl StandbySnapshot {
         let client = secret
             .ok_or("no leader has been elected yet")?
             .client(leader_address)?;
-        loop {
-            let started = Instant::now();
-            let snapshot = client.standby_snapshot().await;
-            let (snapshot, revision) = snapshot.map_err(|error| error.to_string())?;
-            let interval = (started.elapsed() * INTERVAL_FACTOR).clamp(MIN_INTERVAL, MAX_INTERVAL);
-            let (dir, renewed) = (self.dir.clone(), self.contact().renewed);
-            let written = tokio::task::spawn_blocking(move || {
-                // The directory does not exist on a pod that has never been the leader.
-                fs::create_dir_all(&dir)?;
-                let file = dir.join(SNAPSHOT_FILE);
-                write_private(&file, &snapshot)?;
-                renewed.map_or(Ok(()), |renewed| File::open(&file)?.set_modified(renewed))
-            });
-            let written = written.await.map_err(io::Error::other).flatten();
-            written.map_err(|error| format!("failed to write {SNAPSHOT_FILE}: {error}"))?;
-            self.contact().is_replicating = true;
-            // Writes on the leader may be waiting for this acknowledgment. An older leader rejects
-            // it as an unknown request.
-            if let Err(error) = client.ack_standby_snapshot(revision).await
-                && error.rejection().is_none()
-            {
-                return Err(error.to_string());
-            }
-            let newer = client.wait_for_revision_after(revision).await;
-            newer.map_err(|error| error.to_string())?;
-            tokio::time::sleep_until(started + interval).await;
-        }
+        client
+            .replicate_standby(|snapshot| self.save(snapshot))
+            .await
+    }
+
+    async fn save(&self, snapshot: bytes::Bytes) -> Result<(), String> {
+        let (dir, renewed) = (self.dir.clone(), self.contact().renewed);
+        let written = tokio::task::spawn_blocking(move || {
+            // The directory does not exist on a pod that has never been the leader.
+            fs::create_dir_all(&dir)?;
+            let file = dir.join(SNAPSHOT_FILE);
+            write_private(&file, &snapshot)?;
+            renewed.map_or(Ok(()), |renewed| File::open(&file)?.set_modified(renewed))
+        });
+        let written = written.await.map_err(io::Error::other).flatten();
+        written.map_err(|error| format!("failed to write {SNAPSHOT_FILE}: {error}"))?;
+        self.contact().is_replicating = true;
+        Ok(())
     }
 
     /// Records another pod's last Lease renewal, by that pod's clock. While replication works, this
