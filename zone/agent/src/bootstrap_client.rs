@@ -3,13 +3,15 @@
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use futures::StreamExt as _;
+use futures::stream::FuturesUnordered;
 use http::{Method, Uri};
 
 use torii_api_types::tokens::REVOKED_HEADER;
 use torii_client::{ConnectVia, HttpRequest, HttpResponse, HttpTransport};
 
 use super::bootstrap::{BootstrapOutcome, ProxyRequest, classify};
-use super::{DataplaneError, ZoneCredentials};
+use super::{DataplaneError, ZoneAddresses, ZoneCredentials};
 
 const INITIAL_BACKOFF: Duration = Duration::from_millis(200);
 const MAX_BACKOFF: Duration = Duration::from_secs(3);
@@ -19,8 +21,7 @@ const MAX_RESPONSE_BYTES: usize = 16 << 20;
 /// Where to fetch the bootstrap and how long to retry.
 #[derive(Debug)]
 pub(crate) struct BootstrapClient<'a> {
-    /// URL of the zone's xDS port.
-    pub(crate) zone: &'a Uri,
+    pub(crate) zone: &'a ZoneAddresses,
     /// Total time to keep retrying.
     pub(crate) retry_timeout: Duration,
 }
@@ -36,7 +37,6 @@ pub(crate) async fn fetch_bootstrap(
     credentials: &mut ZoneCredentials,
     mut on_retry: impl FnMut(&str),
 ) -> Result<Vec<u8>, DataplaneError> {
-    let address = client.zone.to_string().trim_end_matches('/').to_owned();
     let started = Instant::now();
     let mut backoff = INITIAL_BACKOFF;
     let mut last_reason = String::new();
@@ -46,19 +46,8 @@ pub(crate) async fn fetch_bootstrap(
         if let Some(token) = credentials.token() {
             token.expose().clone_into(&mut request.dataplane_token);
         }
-        let reason = match try_fetch(client.zone, &request).await? {
-            Ok(response) => match classify(response.status.as_u16(), &response.body) {
-                BootstrapOutcome::Start(bootstrap) => return Ok(bootstrap),
-                BootstrapOutcome::GiveUp(reason) => {
-                    return Err(DataplaneError::Rejected {
-                        address,
-                        status: response.status.as_u16(),
-                        reason,
-                        is_revoked: response.headers.contains_key(REVOKED_HEADER),
-                    });
-                }
-                BootstrapOutcome::Retry(reason) => reason,
-            },
+        let reason = match try_all(client.zone, &request).await? {
+            Ok(bootstrap) => return Ok(bootstrap),
             Err(reason) => reason,
         };
         if reason != last_reason {
@@ -67,7 +56,7 @@ pub(crate) async fn fetch_bootstrap(
         last_reason = reason;
         if started.elapsed() + backoff > client.retry_timeout {
             return Err(DataplaneError::BootstrapTimeout {
-                address,
+                address: client.zone.to_string(),
                 waited: started.elapsed(),
                 reason: last_reason,
             });
@@ -75,6 +64,53 @@ pub(crate) async fn fetch_bootstrap(
         tokio::time::sleep(backoff).await;
         backoff = (backoff * 3 / 2).min(MAX_BACKOFF);
     }
+}
+
+/// Asks all control planes at once, so that a lost one costs no time, and selects the one that
+/// provides the bootstrap. Otherwise returns why to retry.
+async fn try_all(
+    zone: &ZoneAddresses,
+    request: &ProxyRequest,
+) -> Result<Result<Vec<u8>, String>, DataplaneError> {
+    let attempt = |(index, url)| async move { (index, url, try_fetch(url, request).await) };
+    let mut attempts: FuturesUnordered<_> = zone.all().map(attempt).collect();
+    let has_several = attempts.len() > 1;
+    let (mut reasons, mut rejection) = (Vec::new(), None);
+    while let Some((index, url, response)) = attempts.next().await {
+        let address = url.to_string().trim_end_matches('/').to_owned();
+        let reason = match response? {
+            Ok(response) => match classify(response.status.as_u16(), &response.body) {
+                BootstrapOutcome::Start(bootstrap) => {
+                    zone.select(index);
+                    return Ok(Ok(bootstrap));
+                }
+                BootstrapOutcome::GiveUp(reason) => {
+                    let is_revoked = response.headers.contains_key(REVOKED_HEADER);
+                    let error = DataplaneError::Rejected {
+                        address,
+                        status: response.status.as_u16(),
+                        reason,
+                        is_revoked,
+                    };
+                    if is_revoked {
+                        return Err(error);
+                    }
+                    // One wrong address must not keep the proxy from the right one.
+                    rejection = Some(error);
+                    continue;
+                }
+                BootstrapOutcome::Retry(reason) => reason,
+            },
+            Err(reason) => reason,
+        };
+        reasons.push(if has_several {
+            format!("{address}: {reason}")
+        } else {
+            reason
+        });
+    }
+    reasons.sort();
+    rejection.map_or_else(|| Ok(Err(reasons.join("; "))), Err)
 }
 
 /// Sends the request once. Returns the response, or why there is none.
@@ -125,7 +161,11 @@ mod tests {
         write(&old.ca_pem, "aa.bb.cc");
         let mut credentials = ZoneCredentials::read(&ca, Some(&token)).await.unwrap();
         let client = BootstrapClient {
-            zone: &zone.url().parse().unwrap(),
+            // The first address has no control plane.
+            zone: &ZoneAddresses::new(
+                &["https://127.0.0.1:1", &zone.url()].map(|url| url.parse().unwrap()),
+            )
+            .unwrap(),
             retry_timeout: Duration::from_secs(60),
         };
         let envoy = EnvoyVersion {
@@ -139,5 +179,6 @@ mod tests {
         let body: serde_json::Value = serde_json::from_str(&zone.requests()[0].body).unwrap();
         assert_eq!(body["dataplaneToken"], "dd.ee.ff");
         assert_eq!(body["caCert"], zone.ca_pem);
+        assert_eq!(*client.zone.current(), *zone.url());
     }
 }

@@ -13,14 +13,15 @@ use crate::{ApplicationProbe, ProxyType, parse_readiness_address, parse_variable
 /// Configuration of the data plane agent.
 #[derive(Args, Debug)]
 pub struct AgentFlags {
-    /// xDS address of the zone control plane
+    /// xDS address of the zone control plane. For a zone with a standby, give both (comma-separated)
     #[arg(
         long,
         value_name = "URL",
         env = "TORII_DP_CP_ADDRESS",
+        value_delimiter = ',',
         default_value = "https://127.0.0.1:5678"
     )]
-    pub(crate) cp_address: Uri,
+    pub(crate) cp_address: Vec<Uri>,
 
     /// CA certificate that signed the zone's certificate (PEM)
     #[arg(long, value_name = "FILE", env = "TORII_DP_CA_CERT_FILE")]

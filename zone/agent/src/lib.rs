@@ -36,6 +36,7 @@ mod work_dir;
 mod worker;
 mod xds_cache;
 mod xds_proxy;
+mod zone_addresses;
 
 #[cfg(test)]
 mod tests;
@@ -68,3 +69,4 @@ pub use work_dir::SocketDir;
 pub(crate) use work_dir::WorkDir;
 pub(crate) use xds_cache::XdsCache;
 pub(crate) use xds_proxy::XdsProxy;
+pub(crate) use zone_addresses::ZoneAddresses;

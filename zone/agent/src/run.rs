@@ -9,7 +9,6 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
 
-use http::Uri;
 use jiff::Timestamp;
 use tokio::net::TcpListener;
 use torii_dns::DnsServer;
@@ -24,8 +23,8 @@ use crate::{
     AccessLogs, AgentFlags, BootstrapClient, DataplaneError, EnvoyAdmin, EnvoyOptions,
     LocalServices, LocalServicesConfig, ProxyRequest, ProxyType, ReadinessCheck, ReadinessPort,
     ShutdownPlan, SocketDir, SocketPaths, StartingProxy, StateDir, TrafficCounter, WorkDir,
-    XdsCache, XdsProxy, ZoneCredentials, find_envoy, read_input_async, read_version, supervise,
-    wait_for_port,
+    XdsCache, XdsProxy, ZoneAddresses, ZoneCredentials, find_envoy, read_input_async, read_version,
+    supervise, wait_for_port,
 };
 use ready::{report_status, wait_for_successor};
 use start::Start;
@@ -149,7 +148,7 @@ impl AgentFlags {
         }
         let token_file = self.dataplane_token_file.as_deref();
         let mut credentials = ZoneCredentials::read(&self.ca_cert_file, token_file).await?;
-        let zone = self.zone_url()?;
+        let zone = ZoneAddresses::new(&self.cp_address)?;
         let envoy = find_envoy(self.envoy.as_deref())?;
         let envoy_version = read_version(&envoy).await?;
         if let Some(address) = proxy.listen_address {
@@ -386,19 +385,6 @@ impl AgentFlags {
         Err(DataplaneError::Flag {
             flag,
             reason: reason.to_owned(),
-        })
-    }
-
-    fn zone_url(&self) -> Result<Uri, DataplaneError> {
-        if self.cp_address.scheme_str() == Some("https") && self.cp_address.host().is_some() {
-            return Ok(self.cp_address.clone());
-        }
-        Err(DataplaneError::Flag {
-            flag: "--cp-address",
-            reason: format!(
-                "{} is not an HTTPS URL such as https://127.0.0.1:5678",
-                self.cp_address
-            ),
         })
     }
 

@@ -200,7 +200,7 @@ mod tests {
     async fn returns_child_exit_code() {
         let (_sender, mut commands) = mpsc::channel(1);
         let dir = tempfile::tempdir().unwrap();
-        let zone = "https://127.0.0.1:1".parse().unwrap();
+        let zone = crate::ZoneAddresses::new(&["https://127.0.0.1:1".parse().unwrap()]).unwrap();
         let (admin, socket) = (dir.path().join("admin.sock"), dir.path().join("zone.sock"));
         let admin = EnvoyAdmin::new(&admin);
         let shutdown = ShutdownPlan {

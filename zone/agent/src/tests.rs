@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use http::Uri;
 use serde_json::Value;
 
 use torii_testing::stub_server::{StubReply, StubServer, unreachable_url};
@@ -24,7 +23,7 @@ async fn fetch_from(
     ca: &str,
     retry_timeout: Duration,
 ) -> (Result<Vec<u8>, DataplaneError>, Vec<String>) {
-    let zone: Uri = url.parse().unwrap();
+    let zone = ZoneAddresses::new(&[url.parse().unwrap()]).unwrap();
     let mut credentials = ZoneCredentials::with_ca(ca);
     let mut reasons = Vec::new();
     let client = BootstrapClient {

@@ -40,7 +40,7 @@ use torii_api_types::tokens::REVOKED_HEADER;
 use torii_client::context::RedactedString;
 use torii_client::{ClientError, root_cause, tls_config};
 
-use super::{EndpointFailures, EnvoyAdmin, ProxyRequest, XdsCache, ZoneCredentials};
+use super::{EndpointFailures, EnvoyAdmin, ProxyRequest, XdsCache, ZoneAddresses, ZoneCredentials};
 use crate::xds_cache::Source;
 
 use body::{RequestStream, ResponseStream};
@@ -73,7 +73,7 @@ type ZoneClient = legacy::Client<HttpsConnector<HttpConnector>, UpstreamBody>;
 /// Forwards streams to the zone.
 #[derive(Debug)]
 struct StreamForwarder {
-    zone: Uri,
+    zone: ZoneAddresses,
     /// The current credentials, and a client that trusts their CA.
     upstream: Mutex<(ZoneCredentials, ZoneClient)>,
     shutdown: CancellationToken,
@@ -102,7 +102,7 @@ impl XdsProxy {
     /// Fails if the CA is invalid or the socket cannot be bound.
     pub(crate) fn open(
         socket: &Path,
-        zone: &Uri,
+        zone: &ZoneAddresses,
         credentials: ZoneCredentials,
         admin: EnvoyAdmin,
         cache: XdsCache,
@@ -266,7 +266,7 @@ impl StreamForwarder {
                 let is_accepted = !log_grpc_error(&self.last_error, response.headers());
                 if is_accepted && !self.last_error().is_empty() {
                     self.last_error().clear();
-                    tracing::info!("connected to the zone");
+                    tracing::info!(address = %self.zone.current(), "connected to the zone");
                 }
                 let stream = |body| ResponseStream::new(body, self.last_error.clone(), observer());
                 (response.map(stream).map(Either::Left), is_accepted)
@@ -280,8 +280,12 @@ impl StreamForwarder {
             self.cache.set_connected(is_accepted);
             if is_accepted {
                 self.connected.cancel();
-            } else if self.cache.can_serve() {
-                self.use_saved.store(true, Ordering::Relaxed);
+            } else {
+                // Envoy retries, and then reaches the zone's other control plane.
+                self.zone.advance();
+                if self.cache.can_serve() {
+                    self.use_saved.store(true, Ordering::Relaxed);
+                }
             }
         }
         response
@@ -334,7 +338,7 @@ impl StreamForwarder {
             return Err(PAUSED.to_owned());
         }
         let (mut head, body) = request.into_parts();
-        let mut uri = self.zone.clone().into_parts();
+        let mut uri = self.zone.current().clone().into_parts();
         uri.path_and_query = head.uri.into_parts().path_and_query;
         head.uri = Uri::from_parts(uri).map_err(|error| error.to_string())?;
         head.version = Version::HTTP_2;

@@ -204,7 +204,7 @@ fn with_overrides(mut run: AgentFlags, extra: &[&str]) -> AgentFlags {
             ["-v", value] => run.variables.push(parse_variable(value).unwrap()),
             ["--envoy", path] => run.envoy = Some(path.into()),
             ["--ca-cert-file", path] => run.ca_cert_file = path.into(),
-            ["--cp-address", url] => run.cp_address = url.parse().unwrap(),
+            ["--cp-address", url] => run.cp_address = vec![url.parse().unwrap()],
             other => panic!("{other:?}"),
         }
     }

@@ -17,7 +17,7 @@ async fn open_proxy(dir: &Path, zone: &str, ca_pem: &str) -> XdsProxy {
     let admin = EnvoyAdmin::new(&dir.join("admin"));
     XdsProxy::open(
         &dir.join("s"),
-        &zone.parse().unwrap(),
+        &ZoneAddresses::new(&[zone.parse().unwrap()]).unwrap(),
         credentials,
         admin,
         XdsCache::default(),
