@@ -10,6 +10,9 @@ address: 127.0.0.1
 # global-ca-file: /etc/torii/global-ca.crt
 # token-file: /etc/torii/zone.token
 
+# REST address of this zone's other host. One leads, and the other is its standby. Copy the zone's keys to it first.
+# peer: https://10.1.0.11:5682
+
 # Your own certificate for the REST API and the console. It is served for its DNS names, and reloaded when it changes.
 # api-cert-file: /etc/torii/api.crt
 # api-key-file: /etc/torii/api.key

@@ -14608,6 +14608,53 @@ paths:
           $ref: "#/components/responses/Unavailable"
         "504":
           $ref: "#/components/responses/OutcomeUnknown"
+  /torii/standby/leader:
+    get:
+      tags:
+      - Failover
+      summary: Describes the process that runs this zone. The zone's peer asks every second.
+      operationId: getZoneLeader
+      parameters:
+      - name: following
+        in: query
+        description: Whether the caller is a standby that has saved a snapshot.
+        required: false
+        schema:
+          type: boolean
+      responses:
+        "200":
+          description: The leader.
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/ZoneLeader"
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+  /torii/standby/local-state:
+    get:
+      tags:
+      - Failover
+      summary: Streams the zone's own Secrets and the other state that the snapshot leaves out.
+      operationId: getLocalState
+      responses:
+        "200":
+          description: The file `own.backup`.
+          content:
+            application/octet-stream: {}
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "503":
+          $ref: "#/components/responses/Unavailable"
   /torii/status:
     get:
       tags:
@@ -16890,6 +16937,45 @@ components:
           type: string
           description: Why the cluster does not run it, and the fix. Empty otherwise.
       additionalProperties: false
+    ZoneLeader:
+      type: object
+      description: "Response to `GET /torii/standby/leader`: what decides between two control planes of one zone."
+      properties:
+        zone:
+          type: string
+          description: Name of the zone.
+          default: ""
+        instance:
+          type: string
+          description: Identifies the process.
+          default: ""
+        hasPeer:
+          type: boolean
+          description: Whether it runs with `--peer`.
+          default: false
+        serving:
+          type: boolean
+          description: Whether it has configuration to serve.
+          default: false
+        connected:
+          type: boolean
+          description: Whether the global control plane has admitted it.
+          default: false
+        proxies:
+          type: integer
+          format: int64
+          description: Number of connected proxies.
+          default: 0
+          minimum: 0
+        resumedFrom:
+          type:
+          - integer
+          - "null"
+          format: int64
+          description: |-
+            Unix time in seconds of the last write before it started. Set only if it started from its own
+            store, until a standby follows it, or 15 seconds after it has reached the global control plane.
+          default: null
   responses:
     BadRequest:
       description: The request is invalid.

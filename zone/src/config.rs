@@ -10,6 +10,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
+use http::Uri;
 use serde::Deserialize;
 
 use torii_audit::AuditConfig;
@@ -65,6 +66,10 @@ pub struct ZoneFlags {
     /// ~/.local/share/torii/zone-ZONE]
     #[arg(long, env = "TORII_ZONE_DATA_DIR", value_name = "DIR")]
     pub data_dir: Option<PathBuf>,
+    /// REST address of this zone's other control plane, such as https://10.1.0.11:5682. One of the
+    /// two leads, and the other is its standby
+    #[arg(long, env = "TORII_ZONE_PEER", value_name = "URL")]
+    pub peer: Option<String>,
     /// File that receives audit events as JSON lines, or `-` for standard output [default:
     /// `audit.log` in the data directory]
     #[arg(long, env = "TORII_ZONE_AUDIT_LOG", value_name = "FILE")]
@@ -179,6 +184,8 @@ pub struct ZoneConfig {
     pub token_file: Option<PathBuf>,
     /// Data directory.
     pub data_dir: PathBuf,
+    /// REST address of the zone's other control plane.
+    pub peer: Option<Uri>,
     /// Destination of audit events.
     pub audit: AuditConfig,
     /// IP address of the data plane and REST listeners.
@@ -265,6 +272,11 @@ pub enum ZoneConfigError {
     /// The zone token would be sent over the network unencrypted.
     #[error("invalid global address {0:?}: the zone token would be sent unencrypted. Use grpcs://")]
     PlaintextGlobalAddress(String),
+    /// The peer's address is malformed.
+    #[error(
+        "invalid --peer {0:?}: must be https://HOST:PORT, the REST address of the zone's other host"
+    )]
+    InvalidPeer(String),
     /// A VIP CIDR is invalid.
     #[error("invalid --vip-cidr: {0}")]
     InvalidVipCidr(#[from] VipCidrError),
@@ -326,6 +338,7 @@ impl ZoneFlags {
                 .or_else(local_global_ca),
             global_san: self.global_san.or(file.global_san),
             token_file: self.token_file.or(file.token_file),
+            peer: self.peer.or(file.peer).map(parse_peer).transpose()?,
             audit: AuditConfig::new(
                 &data_dir,
                 self.audit_log.or(file.audit_log),
@@ -385,6 +398,12 @@ pub fn is_zone_name(name: &str) -> bool {
         && !name.ends_with('-')
 }
 
+fn parse_peer(url: String) -> Result<Uri, ZoneConfigError> {
+    let parsed = url.parse::<Uri>().ok();
+    let parsed = parsed.filter(|uri| uri.scheme_str() == Some("https") && uri.port().is_some());
+    parsed.ok_or(ZoneConfigError::InvalidPeer(url))
+}
+
 fn parse_global_address(url: &str) -> Result<GlobalAddress, ZoneConfigError> {
     let invalid = || ZoneConfigError::InvalidGlobalAddress(url.to_owned());
     let (scheme, rest) = url.split_once("://").ok_or_else(invalid)?;
@@ -412,69 +431,4 @@ fn parse_global_address(url: &str) -> Result<GlobalAddress, ZoneConfigError> {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::{GlobalAddress, ZoneConfigError, ZoneFlags};
-
-    fn flags_with_name(name: &str) -> ZoneFlags {
-        ZoneFlags {
-            name: Some(name.to_owned()),
-            data_dir: Some("data".into()),
-            ..ZoneFlags::default()
-        }
-    }
-
-    #[test]
-    fn zone_name_is_required() {
-        assert!(matches!(
-            ZoneFlags::default().resolve(),
-            Err(ZoneConfigError::MissingName)
-        ));
-    }
-
-    #[test]
-    fn global_address_must_be_grpc_url_with_port() {
-        let mut flags = flags_with_name("east");
-        flags.global_address = vec!["grpcs://[::1]:5685".to_owned()];
-        let expected = GlobalAddress {
-            host: "::1".to_owned(),
-            port: 5685,
-            tls: true,
-        };
-        assert_eq!(expected.to_string(), flags.global_address[0]);
-        assert_eq!(flags.clone().resolve().unwrap().globals, [expected]);
-        for local in [
-            "grpc://127.0.0.11:5685",
-            "grpc://localhost:5685",
-            "grpc://[::1]:5685",
-        ] {
-            flags.global_address = vec![local.to_owned()];
-            assert!(flags.clone().resolve().is_ok(), "{local}");
-        }
-        for remote in ["grpc://10.0.0.1:5685", "grpc://global:5685"] {
-            flags.global_address = vec![remote.to_owned()];
-            let result = flags.clone().resolve();
-            assert!(
-                matches!(result, Err(ZoneConfigError::PlaintextGlobalAddress(_))),
-                "{remote}"
-            );
-        }
-        flags.global_address = vec!["https://global".to_owned()];
-        assert!(matches!(
-            flags.resolve(),
-            Err(ZoneConfigError::InvalidGlobalAddress(_))
-        ));
-    }
-
-    #[test]
-    fn zone_name_must_be_dns_label() {
-        for name in ["", "East", "-east", "a.b", &"x".repeat(64)] {
-            assert!(
-                matches!(
-                    flags_with_name(name).resolve(),
-                    Err(ZoneConfigError::InvalidName(_))
-                ),
-                "{name}"
-            );
-        }
-    }
-}
+mod tests;

@@ -86,6 +86,8 @@ pub(crate) struct KdsClientStatus {
     pub(crate) upload_error: String,
     /// Time of the last sync, if the zone is running from the standby snapshot.
     pub(crate) standby_since: Option<Timestamp>,
+    /// Address of the zone's peer, if that is not a working standby.
+    pub(crate) missing_standby: Option<String>,
 }
 
 /// Why a connection to the global ended or could not be established.
@@ -133,6 +135,13 @@ impl KdsClientStatus {
             );
             problem(ProblemCode::StandbyState, &zone, Severity::Warning, "", reason)
         });
+        let missing_standby = self.missing_standby.as_ref().map(|peer| {
+            let reason = format!(
+                "the peer at {} is not a standby that has the zone's state, so it cannot take over safely: start it, or see its log",
+                peer.trim_end_matches('/')
+            );
+            problem(ProblemCode::StandbyMissing, &zone, Severity::Warning, "", reason)
+        });
         let upload_ok = self.upload_error.is_empty() || self.connected_to.is_empty();
         let upload_error = (!upload_ok).then(|| {
             let reason = format!(
@@ -165,7 +174,10 @@ impl KdsClientStatus {
                 reason,
             )
         });
-        let zone = standby_since.into_iter().chain(upload_error);
+        let zone = standby_since
+            .into_iter()
+            .chain(missing_standby)
+            .chain(upload_error);
         zone.chain(conflicts).chain(rejected)
     }
 }
@@ -242,7 +254,7 @@ impl KdsClient {
             if self.set_disconnected(Some(error)) {
                 backoff.reset();
             }
-            failures.record(disconnect.name_conflict);
+            failures.record(disconnect.name_conflict && self.config.peer.is_none());
             tokio::select! {
                 () = stop.cancelled() => return,
                 () = backoff.wait() => {}

@@ -1,5 +1,7 @@
 //! Starts the components of a zone control plane and runs them until shutdown.
 
+mod takeover;
+
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -46,8 +48,8 @@ use crate::engine::Engine;
 use crate::engine::last_known_good::LastKnownGood;
 use crate::engine::resolver;
 use crate::engine::snapshot_cache::SnapshotCache;
+use crate::failover::data_dir::STORE_DIR;
 use crate::failover::replication::ReplicationTracker;
-use crate::failover::standby;
 use crate::gateway_api::GatewayApiStatus;
 use crate::health::endpoint_health::{DnsChecker, EndpointHealthTracker, LrsService};
 use crate::health::hds::HdsService;
@@ -72,6 +74,8 @@ use crate::reconcilers::zone_ingress::ZoneIngressReconciler;
 use crate::storage::local_state::{self, LocalStateError};
 use crate::storage::replica;
 use crate::traffic::{ProxyTrafficService, TrafficCounters};
+pub use takeover::ZoneExit;
+use takeover::{Leader, refuse_until_ready};
 
 /// Time allowed for all tasks to finish on shutdown.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(8);
@@ -100,6 +104,19 @@ pub enum ZoneStartError {
     /// Zone-only state could not be restored.
     #[error(transparent)]
     LocalState(#[from] LocalStateError),
+    /// A zone with a peer lacks a file that both must share.
+    #[error(
+        "{0} not found: both hosts of a zone need the same keys. Copy ca.crt, ca.key, tunnel.pem and own.backup from the other host's data directory. To create a new zone, start it once without --peer"
+    )]
+    MissingIdentity(std::path::PathBuf),
+    /// A standby has the token of another zone.
+    #[error(
+        "the token in {0} is for the zone {1}: correct --name, or copy the token from the other host"
+    )]
+    ForeignToken(std::path::PathBuf, String),
+    /// The data directory could not be prepared for a takeover.
+    #[error("failed to discard the previous state in the data directory: {0}")]
+    Takeover(std::io::Error),
     /// The VIP CIDRs could not be applied.
     #[error(transparent)]
     VipCidr(#[from] ZoneVipCidrError),
@@ -109,7 +126,7 @@ pub enum ZoneStartError {
 }
 
 /// Runs a zone control plane until `shutdown`. Calls `on_credentials` with the initial admin
-/// credentials if they are still current.
+/// credentials if they are still current. A zone with a peer first waits until it is the leader.
 ///
 /// # Errors
 /// Fails if the zone cannot start. A component that fails later stops the process through
@@ -118,7 +135,7 @@ pub async fn run(
     config: ZoneConfig,
     shutdown: Shutdown,
     on_credentials: impl FnOnce(&ZoneAdminCredentials),
-) -> Result<(), ZoneStartError> {
+) -> Result<ZoneExit, ZoneStartError> {
     fd_limit::raise_limit();
     core_dumps::disable();
     let oidc_providers = OidcProviders::load(config.oidc_config.as_deref())?;
@@ -133,10 +150,13 @@ pub async fn run(
     // The engine sets this gauge only when the problems change.
     metrics::set_unhealthy_endpoints(0);
 
+    let Some(leader) = Leader::elect(&config, &telemetry, &shutdown).await? else {
+        return Ok(ZoneExit::Stopped);
+    };
     // Bind first, so that a port conflict is reported before anything else happens.
     let ports = ZonePorts::bind(&config).await?;
     let identity = identity::load_identity(&config, clock::now())?;
-    let store_dir = config.data_dir.join("store");
+    let store_dir = config.data_dir.join(STORE_DIR);
     // On first start there is no cached configuration to serve, so fail fast on a bad token file.
     if let Some(path) = config.token_file.as_ref().filter(|_| !store_dir.exists()) {
         token::from_file(path)?;
@@ -158,9 +178,7 @@ pub async fn run(
         return Err(error.into());
     }
     let restored = local_state::restore(&store, &config.data_dir).await?;
-    if let Err(error) = standby::restore_cluster_objects(&store, &config.data_dir).await {
-        tracing::warn!(%error, "failed to restore the cluster's objects from the standby snapshot");
-    }
+    let replication = leader.restore(&store).await;
     let networks = HostInfo::detect_networks();
     if let Err(error) = vip_cidr::apply(&config, &store, &networks, restored, clock::now()).await {
         store.shutdown().await;
@@ -179,7 +197,14 @@ pub async fn run(
         rest_certificate::spawn_reload(&tasks, files);
     }
     let readiness = Readiness::new();
-    let components = Components::new(&config, &identity, store.clone(), &tasks, &readiness);
+    let components = Components::new(
+        &config,
+        &identity,
+        store.clone(),
+        replication,
+        &tasks,
+        &readiness,
+    );
     tasks.spawn_loop(
         "metrics maintenance",
         telemetry.clone().drain_histograms(shutdown.token()),
@@ -217,7 +242,7 @@ pub async fn run(
         .watching(route_state.queries.engine.status())
         .watching(route_state.kds_status.subscribe());
     let routers = ZoneRouters {
-        dataplane: components.dataplane_router(identity, &shutdown),
+        dataplane: components.dataplane_router(identity, readiness.clone(), &shutdown),
         http: console.serve_with(router_with(plain, zone_routes())),
         api: console.serve_with(router_with(api, zone_routes())),
         diagnostics: diagnostics::router(readiness, {
@@ -232,14 +257,14 @@ pub async fn run(
 
     tasks.spawn("store", TaskRule::LOOP, wait_for_store(store.clone()));
     tracing::info!(zone = %config.name, address = %config.address, "zone control plane started");
-    shutdown.stopping().await;
+    let exit = leader.run(&components.kds_client, route_state).await;
     // Stop streams and requests before the store that they use.
     tasks.join(SHUTDOWN_TIMEOUT).await;
     components.audit_log.close().await;
     // Save what the last requests wrote.
     local_state::save(&store.view(), &config.data_dir);
     store.shutdown().await;
-    Ok(())
+    Ok(exit)
 }
 
 /// The shared components from which the zone's routes and services are built.
@@ -261,6 +286,7 @@ impl Components {
         config: &Arc<ZoneConfig>,
         identity: &ZoneIdentity,
         store: Store,
+        replication: ReplicationTracker,
         tasks: &Tasks,
         readiness: &Readiness,
     ) -> Self {
@@ -376,7 +402,7 @@ impl Components {
             channel: watch::Sender::default(),
             reconnect: Arc::new(Notify::new()),
             persist_tasks: TaskTracker::new(),
-            replication: ReplicationTracker::default(),
+            replication,
             pending_fence: Arc::default(),
         };
         let keys = TokenKeys::new(&store);
@@ -435,6 +461,7 @@ impl Components {
             certificates,
             api_certificate,
             replication: kds_client.replication,
+            instance: kds_client.server_info.instance_id.clone(),
             shutdown: shutdown.clone(),
         })
     }
@@ -458,7 +485,12 @@ impl Components {
     }
 
     /// Returns the router of the data plane port: bootstrap, ADS, LRS, HDS and the agents' streams.
-    fn dataplane_router(&self, identity: ZoneIdentity, shutdown: &Shutdown) -> Router {
+    fn dataplane_router(
+        &self,
+        identity: ZoneIdentity,
+        readiness: Readiness,
+        shutdown: &Shutdown,
+    ) -> Router {
         let kds_client = self.kds_client.clone();
         let never_synced = !replica::has_synced(&kds_client.store.view());
         let config = kds_client.config;
@@ -521,8 +553,11 @@ impl Components {
         let admin_streams = kds_client.queries.admin_streams;
         let admin = AdminStreamService::server(admission.clone(), admin_streams);
         let streams = streams.add_service(admin).prepare().into_axum_router();
-        let router = bootstrap::router(Arc::new(bootstrap), rejections.clone())
-            .fallback_service(require_authentication(streams, admission, rejections));
+        let mut streams = require_authentication(streams, admission, rejections.clone());
+        if never_synced {
+            streams = refuse_until_ready(streams, readiness);
+        }
+        let router = bootstrap::router(Arc::new(bootstrap), rejections).fallback_service(streams);
         self.audit_log.layer(router, Via::Dataplane)
     }
 }

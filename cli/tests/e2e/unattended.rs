@@ -4,6 +4,7 @@
 mod overload;
 mod reload;
 mod saved_config;
+mod standby;
 mod token_renewal;
 
 use torii_local::{LocalDeployment, wait_until};

@@ -6,6 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use http::Method;
 use tokio::time::Instant;
+use torii_api_types::maintenance::ZoneLeader;
 use torii_api_types::watch::WatchEvent;
 use torii_resource::http_path::encode_segment;
 
@@ -50,6 +51,27 @@ impl RestClient {
                 .map_err(summary)?;
             tokio::time::sleep_until(started + interval).await;
         }
+    }
+
+    /// Fetches the zone's own Secrets and the other state that the snapshot leaves out.
+    ///
+    /// # Errors
+    /// Fails if the request fails.
+    pub async fn standby_local_state(&self) -> Result<Bytes, ClientError> {
+        let request = HttpRequest::get("/torii/standby/local-state").without_size_limit();
+        Ok(self.request(&request).await?.http.body)
+    }
+
+    /// Describes the process that runs the zone. `is_following` tells it that the caller is a working
+    /// standby.
+    ///
+    /// # Errors
+    /// Fails if the request fails. A standby does not listen.
+    pub async fn zone_leader(&self, is_following: bool) -> Result<ZoneLeader, ClientError> {
+        self.call(HttpRequest::get(format!(
+            "/torii/standby/leader?following={is_following}"
+        )))
+        .await
     }
 
     /// Asks the zone control plane to exit because `successor` has taken over. Returns its final

@@ -61,6 +61,19 @@ impl Server {
         }
     }
 
+    /// Returns a stopped process with the same command line, and its own name and log.
+    #[must_use]
+    pub fn copy(&self, name: &str) -> Self {
+        Self {
+            name: name.to_owned(),
+            launcher: self.launcher.clone(),
+            invocation: std::sync::Mutex::new(self.lock_invocation().clone()),
+            log: self.log.with_file_name(format!("{name}.log")),
+            context: self.context.clone(),
+            child: Mutex::new(None),
+        }
+    }
+
     /// Returns the process name, such as `global-1`, `east`, `gateway-east` or `app-east`.
     pub fn name(&self) -> &str {
         &self.name

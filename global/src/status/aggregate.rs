@@ -126,6 +126,14 @@ impl StatusAggregate {
         local.state.connected = true;
         local.state.authenticated = connection.authenticated;
         local.state.connected_at_unix_ms = connection.at_unix_ms;
+        // A standby is rejected until its leader's connection times out.
+        if connection
+            .process
+            .as_ref()
+            .is_some_and(|process| process.address.to_string() == local.state.conflicting_zone)
+        {
+            local.state.conflicting_zone.clear();
+        }
         local.state.process = connection
             .process
             .map(|process| process.to_string())
@@ -436,7 +444,7 @@ fn add_name_conflict(state: &mut ZoneState, address: &str) {
         code: ProblemCode::DuplicateZoneName.into(),
         resource: Some(wire_name(&ResourceKey::new("Zone", "", &state.zone))),
         reason: format!(
-            "duplicate zone name: the zone {location} is connected, and the zone at {address} is rejected. Give each zone its own name and token"
+            "duplicate zone name: the zone {location} is connected, and the zone at {address} is rejected. Give each zone its own name and token. If one is the other's standby, check that it can reach its --peer"
         ),
         // The rejected zone serves stale configuration, or none.
         severity: Severity::Error.into(),

@@ -1,7 +1,8 @@
 //! REST routes that only a zone has: status, accepting a global control plane, and standby
 //! failover.
 
-use std::io;
+mod standby;
+
 use std::sync::Arc;
 
 use axum::Extension;
@@ -17,9 +18,7 @@ use torii_api::admin::problems;
 use torii_api::inspect::{self, InsightSnapshot};
 use torii_api::rest_certificate;
 use torii_api::status::{Observation, StatusEvaluator, StatusSource, changes_of};
-use torii_api::{
-    AuthenticatedRequest, Problem, Routes, admin::maintenance, inspect::proxy_query, title,
-};
+use torii_api::{AuthenticatedRequest, Problem, Routes, inspect::proxy_query};
 use torii_api_types::gateway_api::GatewayDeployment;
 use torii_api_types::maintenance::AcceptGlobalResponse;
 use torii_api_types::status as document;
@@ -31,13 +30,12 @@ use torii_index::ProxyId;
 use torii_reconcile::ReconcileStatus;
 use torii_resource::kinds::Zone;
 use torii_resource::{Mode, ResourceKey, Revision};
-use torii_runtime::{Shutdown, ShutdownReason, clock};
+use torii_runtime::{Shutdown, clock};
 use torii_store::{Outcome, Store};
 use utoipa_axum::routes;
 
 use crate::api::proxy_query::ProxyQueryHandler;
 use crate::failover::replication::ReplicationTracker;
-use crate::failover::standby;
 use crate::gateway_api::{GatewayApiStatus, local_status};
 use crate::kds_client::{KdsClientStatus, accept_global};
 use crate::problem::disk_problem;
@@ -65,6 +63,8 @@ pub(crate) struct ZoneRouteState {
     pub(crate) api_certificate: Option<Arc<CertificateFiles>>,
     /// Replication progress of the zone's writes.
     pub(crate) replication: ReplicationTracker,
+    /// Identifies this process.
+    pub(crate) instance: String,
     /// Shutdown handle of this process.
     pub(crate) shutdown: Shutdown,
 }
@@ -79,12 +79,10 @@ pub(crate) fn zone_routes() -> Routes {
     Routes::new()
         .route(Action::ReadScopedStatus, || routes!(get_status))
         .route(Action::AcceptGlobal, || routes!(post_accept_global))
-        .route(Action::ManageStore, || routes!(get_standby_snapshot))
-        .route(Action::ManageStore, || routes!(record_standby_revision))
-        .route(Action::ManageStore, || routes!(hand_over))
         .route(Action::ReportDeployments, || {
             routes!(put_gateway_deployments)
         })
+        .merge(standby::routes())
         .merge(torii_api::status::routes())
         .merge(proxy_query::routes())
         .merge(inspect::routes())
@@ -149,87 +147,6 @@ async fn post_accept_global(
     let audit_warning = request.audit("Global", "next", Outcome::Updated).await;
     let warnings: Vec<_> = audit_warning.into_iter().collect();
     Ok(axum::Json(AcceptGlobalResponse { warnings }).into_response())
-}
-
-/// Streams a snapshot from which a standby can take over this zone.
-#[utoipa::path(
-    get, path = "/torii/standby", operation_id = "getStandbySnapshot", tag = "Failover",
-    responses(
-        (status = 200, description = "The snapshot.", content_type = "application/octet-stream"),
-    ),
-)]
-async fn get_standby_snapshot(
-    Extension(state): Extension<Arc<ZoneRouteState>>,
-    request: AuthenticatedRequest,
-) -> Result<Response, Problem> {
-    request.require(Action::ManageStore)?;
-    Ok(snapshot_response(&state, &request))
-}
-
-fn snapshot_response(state: &ZoneRouteState, request: &AuthenticatedRequest) -> Response {
-    let view = state.store.view();
-    let revision = view.revision();
-    let write = move |output: &mut dyn io::Write| standby::write(output, &view, clock::now());
-    maintenance::stream_backup(request, revision, write)
-}
-
-/// Records that a standby has persisted a snapshot.
-#[utoipa::path(
-    put, path = "/torii/standby", operation_id = "recordStandbyRevision", tag = "Failover",
-    params(("revision" = u64, Query, description = "Revision of the snapshot.")),
-    responses((status = 204, description = "The revision is recorded.")),
-)]
-async fn record_standby_revision(
-    Extension(state): Extension<Arc<ZoneRouteState>>,
-    request: AuthenticatedRequest,
-) -> Result<Response, Problem> {
-    request.require(Action::ManageStore)?;
-    let revision = request.parameter("revision");
-    let revision = revision.and_then(|text| text.parse().ok());
-    let revision = revision
-        .map(Revision)
-        .filter(|revision| *revision <= state.store.view().revision());
-    let revision = revision.ok_or_else(|| {
-        Problem::invalid_field(
-            title::REQUEST,
-            "revision",
-            "must be a revision that exists in this zone",
-        )
-    })?;
-    state.replication.record_standby(revision);
-    Ok(StatusCode::NO_CONTENT.into_response())
-}
-
-/// Shuts down this process so that a standby can take over, and streams a final snapshot.
-#[utoipa::path(
-    post, path = "/torii/standby", operation_id = "handOver", tag = "Failover",
-    params(("successor" = String, Query, description = "Name of the standby.")),
-    responses(
-        (status = 200, description = "The snapshot.", content_type = "application/octet-stream"),
-    ),
-)]
-async fn hand_over(
-    Extension(state): Extension<Arc<ZoneRouteState>>,
-    request: AuthenticatedRequest,
-) -> Result<Response, Problem> {
-    request.require(Action::ManageStore)?;
-    let successor = request
-        .parameter("successor")
-        .filter(|name| !name.is_empty());
-    let successor = successor.ok_or_else(|| {
-        Problem::invalid_field(
-            title::REQUEST,
-            "successor",
-            "must name the process that takes over this zone",
-        )
-    })?;
-    // The response cannot carry a warning, so a failure to write the audit record is only logged.
-    request
-        .audit("Successor", successor, Outcome::Created)
-        .await;
-    let reason = format!("{successor}, which is taking over this zone");
-    state.shutdown.stop(ShutdownReason::Requested(reason));
-    Ok(snapshot_response(&state, &request))
 }
 
 impl ZoneRouteState {

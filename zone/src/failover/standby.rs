@@ -2,8 +2,8 @@
 //! unreachable. It contains the store's resources and sync state. Zone Secrets and VIP leases are
 //! excluded, because `local_state` provides newer copies.
 //!
-//! `GET /torii/standby` serves the snapshot. The standby (`torii-kube failover`) saves it in the
-//! data directory and removes it once it is the leader.
+//! `GET /torii/standby` serves the snapshot. The standby (`torii-kube failover`, or a zone with
+//! `--peer`) saves it in the data directory and removes it once it is the leader.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -24,7 +24,7 @@ use torii_store::{Change, Proposal, Store, View};
 use crate::{engine::last_known_good, storage::local_state, storage::replica};
 
 /// Name of the file, which contains private keys.
-const FILE_NAME: &str = "standby.backup";
+pub(super) const FILE_NAME: &str = "standby.backup";
 /// Pseudo-kind under which store metadata is saved in the backup format.
 const METADATA_KIND: &str = "Mark";
 
@@ -164,6 +164,28 @@ pub(crate) async fn restore_cluster_objects(store: &Store, dir: &Path) -> io::Re
     snapshot.resources.retain(|resource| {
         gateway_api::is_kind(resource.key.kind.as_str()) && !replica::is_from_global(resource)
     });
+    snapshot.restore(store).await
+}
+
+/// Restores all that was written in the zone, into a store that has never synced. On VMs nothing
+/// writes it again, and the global control plane may not have received it.
+///
+/// # Errors
+/// Fails if the file cannot be read or the store rejects the write.
+pub(crate) async fn restore_own_resources(store: &Store, dir: &Path) -> io::Result<()> {
+    let Some(mut snapshot) = StandbyState::load(dir).await? else {
+        return Ok(());
+    };
+    snapshot
+        .resources
+        .retain(|resource| !replica::is_from_global(resource));
+    for key in [replica::FENCE_STATE_KEY, replica::INHERITED_KEY] {
+        snapshot.metadata.remove(key);
+    }
+    snapshot.metadata.insert(
+        replica::OWN_RESTORED_KEY.to_owned(),
+        Some(Bytes::from_static(b"1")),
+    );
     snapshot.restore(store).await
 }
 

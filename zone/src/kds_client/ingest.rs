@@ -134,7 +134,8 @@ fn resources_to_recover<'a>(
     view: &'a View,
     change: &'a TypeChange,
 ) -> impl Iterator<Item = &'a Resource> {
-    let initial = change.upserts.values().filter(move |_| change.full);
+    let may_be_lost = change.full && view.metadata_value(replica::OWN_RESTORED_KEY).is_none();
+    let initial = change.upserts.values().filter(move |_| may_be_lost);
     initial.filter(move |resource| {
         view.get(&resource.key).is_none() && !replica::is_from_global(resource)
     })

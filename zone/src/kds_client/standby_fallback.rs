@@ -6,10 +6,12 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::KdsClient;
+use crate::failover::data_dir::DataDir;
 use crate::{failover::standby, storage::replica};
 
 /// How long to wait for a global before falling back. A name conflict resets the wait, because the
-/// global is reachable and accepts the zone once the other process is gone.
+/// global is reachable and accepts the zone once the other process is gone. On VMs it does not,
+/// because the proxies may be cut off from that process too.
 const FALLBACK_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Consecutive connection attempts that got no response.
@@ -54,6 +56,13 @@ impl KdsClient {
     /// stream is running, because that stream assumes an empty store.
     pub(super) async fn restore_standby_snapshot(&self) {
         if replica::has_synced(&self.store.view()) {
+            return;
+        }
+        let dir = DataDir::new(&self.config.data_dir);
+        if dir.is_standby() && dir.has_stale_snapshot() {
+            tracing::warn!(
+                "the standby snapshot is over an hour old; waiting for the global control plane or the peer"
+            );
             return;
         }
         self.persist_tasks.wait().await;

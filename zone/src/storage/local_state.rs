@@ -28,7 +28,7 @@ use torii_vip::{ActiveVipCidrs, VipAllocator, VipLeases};
 use crate::storage::replica;
 
 /// Name of the file, which contains private keys.
-const FILE_NAME: &str = "own.backup";
+pub(crate) const FILE_NAME: &str = "own.backup";
 /// Metadata key that is set while a restore from the file is incomplete.
 const PARTIAL_RESTORE_KEY: &str = "own/part";
 
@@ -104,11 +104,22 @@ fn resources_to_save(view: &View) -> Vec<Resource> {
         .collect()
 }
 
-fn read(path: &Path) -> io::Result<Vec<Resource>> {
+pub(crate) fn read(path: &Path) -> io::Result<Vec<Resource>> {
     Ok(Backup::read(File::open(path)?, None)?.resources)
 }
 
 fn write(path: &Path, view: &View, resources: Vec<Resource>) -> io::Result<()> {
+    let mut bytes = Vec::new();
+    encode(&mut bytes, view, resources)?;
+    write_private(path, &bytes)
+}
+
+/// Writes what the file would contain for `view`.
+pub(crate) fn write_to(output: impl io::Write, view: &View) -> io::Result<()> {
+    encode(output, view, resources_to_save(view))
+}
+
+fn encode(output: impl io::Write, view: &View, resources: Vec<Resource>) -> io::Result<()> {
     let header = Header {
         revision: view.revision(),
         epoch: view.epoch(),
@@ -116,9 +127,7 @@ fn write(path: &Path, view: &View, resources: Vec<Resource>) -> io::Result<()> {
         resources: resources.len() as u64,
         encrypted: false,
     };
-    let mut bytes = Vec::new();
-    Backup { header, resources }.write(&mut bytes, None)?;
-    write_private(path, &bytes)
+    Backup { header, resources }.write(output, None)
 }
 
 /// Restores the file into a store that has no zone-only state or an incomplete restore. Returns

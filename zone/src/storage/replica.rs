@@ -21,6 +21,10 @@ pub(crate) const FENCE_STATE_KEY: &str = "upstream";
 /// since which the replica has not been synced. The next update from the global removes it.
 pub(crate) const INHERITED_KEY: &str = "inherited";
 
+/// Metadata key that is set when the zone's own resources come from the standby snapshot. One that
+/// only the global has was then deleted, and not lost.
+pub(crate) const OWN_RESTORED_KEY: &str = "own-restored";
+
 /// Metadata key prefix for self-registered Dataplanes. Only these are modified or deleted when
 /// their proxy disconnects.
 const REGISTERED_PREFIX: &str = "registered/";

@@ -158,6 +158,8 @@ problem_codes! {
         UpgradeNotFinalized,
         /// A zone rejects or holds the updates of the global control plane.
         ZoneFenced,
+        /// A zone with a peer has no standby that has its state.
+        StandbyMissing,
         /// A zone fails to store the updates of the global control plane.
         ZoneNotSyncing,
         /// A zone does not report the state of its proxies.

@@ -73,6 +73,7 @@ impl Fixture {
             certificates: watch::Sender::default().subscribe(),
             api_certificate: None,
             replication: ReplicationTracker::default(),
+            instance: String::new(),
             shutdown: Shutdown::new(),
         };
         Self {

@@ -607,6 +607,18 @@ pub(crate) const ROUTES: &[(ServedBy, Method, &str, Action)] = &[
     ),
     (
         ServedBy::Zone,
+        Method::GET,
+        "/torii/standby/leader",
+        Action::ManageStore,
+    ),
+    (
+        ServedBy::Zone,
+        Method::GET,
+        "/torii/standby/local-state",
+        Action::ManageStore,
+    ),
+    (
+        ServedBy::Zone,
         Method::PUT,
         "/torii/standby",
         Action::ManageStore,
