@@ -163,7 +163,8 @@ impl Change {
                 .resources
                 .iter()
                 .all(|(_, write)| *write == WriteKind::Deleted);
-        if reporting().next().is_none() && !only_deletes && !verdict.findings.iter().any(blocks) {
+        let needs_proxy = !only_deletes && !self.replaces_ca();
+        if reporting().next().is_none() && needs_proxy && !verdict.findings.iter().any(blocks) {
             let reason = format!("no proxy serves revision {}", self.revision);
             verdict.add(ReportedProblem::error(ProblemCode::NoProxies, reason));
         }
@@ -217,6 +218,11 @@ impl Change {
         self.resources
             .iter()
             .filter(|(_, write)| *write != WriteKind::Unchanged)
+    }
+
+    /// Returns whether it changes a mesh's CA. A zone that misses that cannot reach the others.
+    fn replaces_ca(&self) -> bool {
+        self.changed().any(|(scope, _)| scope.is_mesh_ca())
     }
 
     fn is_known(&self, problem: &ReportedProblem) -> bool {
@@ -459,7 +465,9 @@ impl Change {
             ));
         } else if !is_connected && was_connected {
             verdict.add(unavailable("disconnected during the wait"));
-        } else if self.require_all_zones {
+        } else if self.require_all_zones
+            || self.replaces_ca() && verdict.zones.contains(zone.name.as_str())
+        {
             verdict.add(unavailable(cause));
         } else {
             verdict.warn(error(

@@ -69,6 +69,8 @@ enum SelectionRule {
     RoutePolicy(ApiObjectId),
     /// All proxies of the mesh.
     Mesh,
+    /// A Secret with the mesh's CA, which its proxies and the zone egresses have.
+    MeshCa,
     /// The resource does not say which proxies use it.
     Unknown,
 }
@@ -149,6 +151,19 @@ impl ResourceScope {
                 .map_or_else(kuma_rule, |id| api_rule(resource, id)),
             object,
         }
+    }
+
+    /// Marks a Secret as an updated part of its mesh's enabled CA.
+    #[must_use]
+    pub fn into_mesh_ca(self) -> Self {
+        Self {
+            rule: SelectionRule::MeshCa,
+            ..self
+        }
+    }
+
+    pub(crate) fn is_mesh_ca(&self) -> bool {
+        matches!(self.rule, SelectionRule::MeshCa)
     }
 
     /// Creates the scope of a Gateway that only `zone` stores.
@@ -290,7 +305,9 @@ impl ResourceScope {
     /// Returns whether the resource configures a proxy of `zone`. The answer errs toward `true` for
     /// a proxy that has no problem, because a zone reports less about it.
     pub(crate) fn selects(&self, zone: &str, proxy: &ReportedProxy) -> bool {
-        let is_in_mesh = proxy.mesh() == self.mesh() || self.object.is_some();
+        let is_in_mesh = proxy.mesh() == self.mesh()
+            || self.object.is_some()
+            || self.is_mesh_ca() && proxy.r#type == ReportedProxyType::Egress;
         if !is_in_mesh || !self.applies_to(zone) {
             return false;
         }
@@ -353,7 +370,7 @@ impl ResourceScope {
                 proxy.state != ProxyState::Disconnected
                     && proxy.tags.iter().any(|tags| tags.contains_key(GATEWAY_TAG))
             }
-            SelectionRule::Mesh => true,
+            SelectionRule::Mesh | SelectionRule::MeshCa => true,
             SelectionRule::Security(_) | SelectionRule::Unknown => {
                 proxy.state != ProxyState::Disconnected || !self.is_uncertain(proxy)
             }
@@ -483,6 +500,7 @@ impl ResourceScope {
                 | SelectionRule::GatewayPolicy(_)
                 | SelectionRule::RoutePolicy(_)
                 | SelectionRule::Mesh
+                | SelectionRule::MeshCa
                 | SelectionRule::Unknown => false,
             })
     }

@@ -11,7 +11,8 @@ use torii_api_types::status::{
     ControlPlaneRole, ProblemCode, PropagationStatus, ReportedProblem, ServedState, WaitRequest,
 };
 use torii_auth::{Action, Identity};
-use torii_resource::{Resource, ResourceKey, Revision, registry};
+use torii_resource::kinds::{Mesh, Secret};
+use torii_resource::{Kind as _, Resource, ResourceKey, Revision, mesh_ca, registry};
 use torii_status::{Change, ResourceScope, WriteKind};
 use torii_store::View;
 
@@ -245,7 +246,11 @@ impl Wait {
         let scopes: Vec<_> = resources
             .into_values()
             .filter(|(resource, _)| permissions.can_read(resource))
-            .map(|(resource, write)| (ResourceScope::new(&resource, role), write))
+            .map(|(resource, write)| {
+                let scope = ResourceScope::new(&resource, role);
+                let is_ca = is_updated_ca(view, &resource);
+                (if is_ca { scope.into_mesh_ca() } else { scope }, write)
+            })
             .collect();
         let WaitRequest {
             known_problems,
@@ -268,4 +273,18 @@ impl Wait {
             *require_all_zones,
         ))
     }
+}
+
+/// Returns whether a resource is a Secret of its mesh's enabled CA, and no longer the first version.
+fn is_updated_ca(view: &View, resource: &Resource) -> bool {
+    let key = &resource.key;
+    if key.kind.as_str() != Secret::DESCRIPTOR.name
+        || resource.modified.revision == resource.created.revision
+    {
+        return false;
+    }
+    let mesh = view.get(&ResourceKey::of::<Mesh>("", &key.mesh));
+    let mesh = mesh.and_then(|mesh| mesh.decode::<Mesh>().ok());
+    let backend = mesh.as_ref().and_then(mesh_ca::enabled_backend);
+    backend.is_some_and(|backend| mesh_ca::referenced_secrets(&key.mesh, backend).contains(key))
 }
