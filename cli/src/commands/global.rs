@@ -15,6 +15,7 @@ mod init;
 mod join;
 mod keys;
 mod members;
+mod mesh_ca;
 mod run;
 mod snapshot;
 
@@ -35,6 +36,7 @@ enum GlobalSubcommand {
     Snapshot(snapshot::Snapshot),
     Keys(keys::Keys),
     Ca(ca::CaCommand),
+    MeshCa(mesh_ca::MeshCaCommand),
     Compact(compact::Compact),
     FinalizeUpgrade(finalize_upgrade::FinalizeUpgrade),
     AcceptKumaZone(accept_kuma_zone::AcceptKumaZone),
@@ -51,6 +53,7 @@ impl Global {
             GlobalSubcommand::Snapshot(snapshot) => snapshot.run(terminal).await,
             GlobalSubcommand::Keys(keys) => keys.run(terminal).await,
             GlobalSubcommand::Ca(command) => command.run(terminal).await,
+            GlobalSubcommand::MeshCa(command) => command.run(terminal).await,
             GlobalSubcommand::Compact(compact) => compact.run(terminal).await,
             GlobalSubcommand::FinalizeUpgrade(finalize) => finalize.run(terminal).await,
             GlobalSubcommand::AcceptKumaZone(accept) => accept.run(terminal).await,

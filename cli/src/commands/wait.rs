@@ -77,6 +77,15 @@ pub(super) struct WaitResult {
 }
 
 impl Wait {
+    /// Returns a wait for the current version of its resources, whenever that was written.
+    pub(super) fn for_current_version(timeout: DurationArg) -> Self {
+        let change = WaitRequest {
+            after: Some(0),
+            ..WaitRequest::default()
+        };
+        Self { timeout, change }
+    }
+
     /// Like [`Self::run`], for all documents of a batch.
     pub(super) async fn for_batch(
         self,

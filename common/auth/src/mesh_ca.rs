@@ -12,7 +12,7 @@ mod sign;
 use std::fmt;
 
 use rustls::pki_types::CertificateDer;
-use x509_parser::extensions::ParsedExtension;
+use x509_parser::extensions::{GeneralName, ParsedExtension};
 use x509_parser::prelude::{FromDer as _, X509Certificate};
 
 pub use builtin::{CaKeyPair, generate};
@@ -103,6 +103,43 @@ pub fn problems(chain_pem: &[u8], key_pem: &[u8]) -> Vec<MeshCaError> {
         Ok((chain, key)) => validate_chain(&chain, &key),
         Err(error) => vec![error],
     }
+}
+
+/// Checks that proxies would accept at `now` what this chain signs. Kuma does not check this, so it
+/// is not among the [`problems`].
+///
+/// # Errors
+/// Fails if a certificate is not valid at `now`, or constrains URIs. A proxy's certificate has one for
+/// each of its tags.
+pub fn check_usable(chain_pem: &[u8], now: jiff::Timestamp) -> Result<(), MeshCaError> {
+    let chain = certificates_from_pem(chain_pem).map_err(|_| MeshCaError::NoCertificate)?;
+    for (index, certificate) in chain.iter().enumerate() {
+        let certificate = parse_certificate(index, certificate)?;
+        let (from, until) = (
+            certificate.validity().not_before,
+            certificate.validity().not_after,
+        );
+        let constraints = certificate.name_constraints().ok().flatten();
+        let mut subtrees = constraints
+            .iter()
+            .flat_map(|constraints| {
+                [
+                    &constraints.value.permitted_subtrees,
+                    &constraints.value.excluded_subtrees,
+                ]
+            })
+            .flatten()
+            .flatten();
+        let reason = if !(from.timestamp()..until.timestamp()).contains(&now.as_second()) {
+            format!("it is valid only from {from} to {until}")
+        } else if subtrees.any(|subtree| matches!(subtree.base, GeneralName::URI(_))) {
+            "name constraints on URIs are not supported".to_owned()
+        } else {
+            continue;
+        };
+        return Err(MeshCaError::Chain { index, reason });
+    }
+    Ok(())
 }
 
 fn parse_pem(

@@ -49,6 +49,7 @@ guides! {
     mtls: "security/mtls.md", one_zone;
     roles: "security/roles.md", one_zone;
     rotate_ca: "security/rotate-ca.md", full_demo;
+    rotate_mesh_ca: "security/rotate-mesh-ca.md", one_zone;
     rotate_signing_keys: "security/rotate-signing-keys.md", one_zone;
     scope_mesh_to_zones: "security/scope-mesh-to-zones.md", two_zones;
     tokens: "security/tokens.md", one_zone;

@@ -401,8 +401,7 @@ impl Certificates {
                 validity: usage.validity?,
                 remedy: match (kind, &usage.intermediate) {
                     (CredentialKind::MeshCa, _) => {
-                        "switch the mesh to a new CA so that its proxies get new certificates"
-                            .to_owned()
+                        "replace it with `torii global mesh-ca MESH --rotate`".to_owned()
                     }
                     (_, Some(subject)) => format!(
                         "this is the intermediate CA {subject:?}, not the leaf. Replace it in the chain"

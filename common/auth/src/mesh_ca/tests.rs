@@ -226,3 +226,32 @@ fn workload_certificate_is_valid_if_issued_with_fast_clock() {
     let (_, leaf) = X509Certificate::from_der(&leaf).unwrap();
     assert!(leaf.validity().not_before.timestamp() <= now().as_second());
 }
+
+#[test]
+fn chain_with_expired_or_constrained_certificate_is_not_usable() {
+    let check = |edit: fn(&mut CertificateParams)| {
+        let mut params = CertificateParams::default();
+        edit(&mut params);
+        let second = params
+            .self_signed(&KeyPair::generate().unwrap())
+            .unwrap()
+            .pem();
+        check_usable((root().0 + &second).as_bytes(), now()).map_err(|error| error.to_string())
+    };
+    assert_eq!(check(|_| {}), Ok(()));
+    let expired = check(|params| params.not_after = rcgen::date_time_ymd(2020, 1, 1));
+    assert!(
+        expired
+            .unwrap_err()
+            .contains("index 1 of the chain: it is valid only")
+    );
+    let constrained = check(|params| {
+        // NameConstraints with the permitted URI "a", which rcgen cannot express.
+        let content = vec![0x30, 7, 0xa0, 5, 0x30, 3, 0x86, 1, b'a'];
+        params.custom_extensions = vec![rcgen::CustomExtension::from_oid_content(
+            &[2, 5, 29, 30],
+            content,
+        )];
+    });
+    assert!(constrained.unwrap_err().contains("name constraints"));
+}
