@@ -312,6 +312,15 @@ impl Engine {
             EngineRequest::SyncDisconnected(id) => {
                 self.sync_disconnected(std::iter::once(id)).await
             }
+            EngineRequest::SyncLastKnownGood(keys) => {
+                let view = self.store.view();
+                let versions = keys
+                    .iter()
+                    .map(|key| (key.clone(), last_known_good::version(&view, key)));
+                let resources = keys.iter().map(|key| (key.clone(), view.get(key).cloned()));
+                let affected = self.index.apply_with(versions, resources);
+                self.process_affected(affected, progress).await;
+            }
             EngineRequest::Checkpoint(idle_checkpoint) => {
                 self.idle_checkpoint = Some(idle_checkpoint);
                 self.process_affected(AffectedProxies::default(), progress)

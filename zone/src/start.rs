@@ -45,7 +45,7 @@ use crate::config::ZoneConfig;
 use crate::cross_zone::ingress::AdvertisedServices;
 use crate::cross_zone::vip_cidr::{self, ZoneVipCidrError};
 use crate::engine::Engine;
-use crate::engine::last_known_good::LastKnownGood;
+use crate::engine::last_known_good::{self, LastKnownGood};
 use crate::engine::resolver;
 use crate::engine::snapshot_cache::SnapshotCache;
 use crate::failover::data_dir::STORE_DIR;
@@ -426,6 +426,9 @@ impl Components {
         tasks.spawn_loop("global", kds_client.clone().run(stop));
         let dns = resolver::run(kds_client.store.clone(), kds_client.engine.clone());
         tasks.spawn_loop("DNS resolver", dns);
+        let release =
+            last_known_good::release_postponed(kds_client.store.clone(), kds_client.engine.clone());
+        tasks.spawn_loop("postponed certificates", release);
         Self {
             kds_client,
             snapshots,

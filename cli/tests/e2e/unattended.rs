@@ -1,6 +1,7 @@
 //! A gateway keeps serving through what happens to a site that nobody attends to: restarts without
 //! a control plane, expiring tokens, upgrades and overload.
 
+mod certificates;
 mod mesh_ca;
 mod overload;
 mod reload;

@@ -23,7 +23,7 @@ pub use model::{
     ResolvedMirror, ResolvedRedirect, ResolvedRetry, ResolvedRoute, ResolvedRule, ResolvedService,
     RouteKind, ServicePortUse,
 };
-pub use objects::needs_previous_version;
+pub use objects::{needs_previous_version, server_certificate};
 pub use resolver::{GatewayChange, GatewayResolver};
 pub use torii_resource::gateway_api::MeshBackend;
 

@@ -232,8 +232,14 @@ impl ApiObjects {
                         current: parse(&spec),
                         previous: previous.as_ref().and_then(|spec| parse(spec).ok()),
                     };
+                    let mut server = parse(server_certificate);
+                    if let (Ok(current), Some(previous)) = (&server.current, &server.previous)
+                        && let Err(reason) = current.check_started(previous)
+                    {
+                        server.current = Err(reason);
+                    }
                     ParsedSecret {
-                        server: parse(server_certificate),
+                        server,
                         client: parse(client_certificate),
                     }
                 })
@@ -345,7 +351,11 @@ impl ApiObjects {
     }
 }
 
-fn server_certificate(secret: &api::TLSSecret) -> Result<ServerCertificate, String> {
+/// Parses a Secret for a listener.
+///
+/// # Errors
+/// See [`ServerCertificate::parse_pair`].
+pub fn server_certificate(secret: &api::TLSSecret) -> Result<ServerCertificate, String> {
     ServerCertificate::parse_pair(secret.certificate.as_bytes(), secret.key.as_bytes())
 }
 

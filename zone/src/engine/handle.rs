@@ -6,6 +6,7 @@ use std::sync::Arc;
 use tokio::sync::{mpsc, oneshot, watch};
 
 use torii_index::{GatewayGroupView, HostAddresses, Index, ProxyId};
+use torii_resource::ResourceKey;
 
 use super::{EngineProgress, EngineStatus, IdleCheckpoint};
 use crate::gateway_api::ResolvedStatuses;
@@ -29,6 +30,8 @@ pub(super) enum EngineRequest {
     Render(ProxyId),
     /// A proxy's disconnected state may have changed in the store metadata.
     SyncDisconnected(ProxyId),
+    /// The last known good versions of these resources changed without a batch.
+    SyncLastKnownGood(Vec<ResourceKey>),
     /// A KDS checkpoint arrived without resource changes.
     Checkpoint(IdleCheckpoint),
     /// Resolved hostname addresses changed.
@@ -70,6 +73,11 @@ impl EngineHandle {
     /// [`render`](Self::render) also checks this.
     pub(crate) fn sync_disconnected(&self, id: ProxyId) {
         let _ = self.requests.send(EngineRequest::SyncDisconnected(id));
+    }
+
+    /// Notifies the engine of last known good versions that changed without their resources.
+    pub(super) fn sync_last_known_good(&self, keys: Vec<ResourceKey>) {
+        let _ = self.requests.send(EngineRequest::SyncLastKnownGood(keys));
     }
 
     /// Reports a KDS checkpoint that came without resource changes.

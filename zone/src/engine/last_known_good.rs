@@ -5,10 +5,12 @@
 //! failover to the standby (decision 013).
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use bytes::Bytes;
 use prost::Message as _;
 
+use torii_api::resources::system_change;
 use torii_api::{AdmissionHooks, PlannedWrite, Problem, ProjectedState};
 use torii_proto::kuma::system::v1alpha1::Secret as SecretSpec;
 use torii_resource::gateway_api::TLSSecret;
@@ -18,14 +20,20 @@ use torii_resource::kinds::{
     Secret,
 };
 use torii_resource::{Kind, Resource, ResourceKey, Stamp};
-use torii_store::{Batch, Change, Op, View};
-use torii_translate::last_known_good::{SecretUse, is_external, is_needed};
+use torii_runtime::clock;
+use torii_store::{Batch, Change, Op, Store, StoreEvent, View};
+use torii_translate::last_known_good::{SecretUse, is_external, is_needed, postponed_until};
+
+use super::EngineHandle;
 
 /// Prefix of the metadata keys.
 const PREFIX: &str = "last-good/";
 
 /// Maximum bytes saved per write. They must fit in one store command together with the resources.
 const MAX_SAVED_BYTES: usize = 2 << 20;
+
+/// Upper bound on a sleep, because the wall clock can jump.
+const MAX_SLEEP: Duration = Duration::from_secs(60);
 
 /// Metadata updates by key. `None` deletes the key.
 type MetadataChanges = BTreeMap<String, Option<Bytes>>;
@@ -61,6 +69,11 @@ pub(crate) fn all_versions(view: &View) -> impl Iterator<Item = (ResourceKey, By
     entries.map_while(|(name, spec)| Some((parse_metadata_key(name)?, spec.clone())))
 }
 
+/// Returns the spec of a resource's last known good version.
+pub(super) fn version(view: &View, key: &ResourceKey) -> Option<Bytes> {
+    view.metadata_value(&metadata_key(key)).cloned()
+}
+
 /// Returns the last known good versions that a batch changes. `None` means that one was removed.
 pub(crate) fn changed_versions(
     batch: &Batch,
@@ -73,6 +86,84 @@ pub(crate) fn changed_versions(
 
 /// Returns the metadata updates to commit together with `changes`.
 pub(crate) fn metadata_updates(view: &View, changes: &[Change]) -> MetadataChanges {
+    metadata_updates_at(view, changes, clock::now().as_second())
+}
+
+/// Drops the version of each Secret that is kept until its new certificate is valid, at that time.
+/// Returns when the store stops.
+pub(crate) async fn release_postponed(store: Store, engine: EngineHandle) {
+    loop {
+        let mut events = store.watch(store.view().revision());
+        let released = store.update("certificate validity", |view| {
+            let (updates, next) = plan_release(view, clock::now().as_second());
+            let keys = Vec::from_iter(updates.keys().filter_map(|name| parse_metadata_key(name)));
+            (
+                system_change::split_into_proposals(Vec::new(), updates),
+                (keys, next),
+            )
+        });
+        let next = match released.await {
+            Ok((revision, (keys, next))) => {
+                if !keys.is_empty() {
+                    // A batch that the engine has yet to process may carry the dropped version.
+                    let mut progress = engine.progress();
+                    if progress
+                        .wait_for(|progress| progress.local_revision >= revision)
+                        .await
+                        .is_err()
+                    {
+                        return;
+                    }
+                    engine.sync_last_known_good(keys);
+                }
+                next
+            }
+            Err(_) => Some(MAX_SLEEP),
+        };
+        let changed = async {
+            loop {
+                match events.next().await? {
+                    StoreEvent::Batch(batch)
+                        if !batch
+                            .changes
+                            .iter()
+                            .any(|change| has_certificate(&change.key)) => {}
+                    _ => return Some(()),
+                }
+            }
+        };
+        tokio::select! {
+            changed = changed => if changed.is_none() {
+                return;
+            },
+            () = tokio::time::sleep(next.unwrap_or_default().min(MAX_SLEEP)), if next.is_some() => {}
+        }
+    }
+}
+
+/// Returns the updates for the Secrets with a kept version, and the time until the next is due.
+fn plan_release(view: &View, now: i64) -> (MetadataChanges, Option<Duration>) {
+    let kept = all_versions(view).filter(|(key, _)| has_certificate(key));
+    let kept = Vec::from_iter(kept.filter_map(|(key, previous)| Some((view.get(&key)?, previous))));
+    let starts = kept.iter().filter_map(|(current, previous)| {
+        postponed_until(current.key.kind.as_str(), previous, &current.spec, now)
+    });
+    let next = starts
+        .min()
+        .map(|start| Duration::from_secs(start.abs_diff(now)));
+    let unchanged = Vec::from_iter(
+        kept.iter()
+            .map(|(current, _)| system_change::assert_unchanged(current)),
+    );
+    (metadata_updates_at(view, &unchanged, now), next)
+}
+
+fn has_certificate(key: &ResourceKey) -> bool {
+    [Secret::DESCRIPTOR.name, TLSSecret::DESCRIPTOR.name].contains(&key.kind.as_str())
+}
+
+/// Like [`metadata_updates`], at the Unix time `now`.
+fn metadata_updates_at(view: &View, changes: &[Change], now: i64) -> MetadataChanges {
     let after = ProjectedState::new(
         view,
         changes
@@ -90,15 +181,15 @@ pub(crate) fn metadata_updates(view: &View, changes: &[Change]) -> MetadataChang
             meshes.insert(&key.mesh);
         } else if is_kind::<MeshGateway>(kind) || is_external(kind) {
             meshes.insert(&key.mesh);
-            versions.insert(key.clone(), version_to_keep(view, change));
+            versions.insert(key.clone(), version_to_keep(view, change, now));
         } else if is_kind::<MeshGatewayRoute>(kind)
             || [MeshHTTPRoute::DESCRIPTOR.name, TLSSecret::DESCRIPTOR.name].contains(&kind)
         {
-            versions.insert(key.clone(), version_to_keep(view, change));
+            versions.insert(key.clone(), version_to_keep(view, change, now));
         }
     }
     for mesh in meshes {
-        versions.extend(secret_versions(view, &after, changes, mesh));
+        versions.extend(secret_versions(view, &after, changes, mesh, now));
     }
     let mut budget = MAX_SAVED_BYTES;
     let mut updates = MetadataChanges::new();
@@ -126,7 +217,7 @@ fn spec_after(change: &Change) -> Option<&[u8]> {
 }
 
 /// Returns the last known good spec to keep after a change, or `None` if none is needed.
-fn version_to_keep(view: &View, change: &Change) -> Option<Bytes> {
+fn version_to_keep(view: &View, change: &Change, now: i64) -> Option<Bytes> {
     let stored = view.get(&change.key)?;
     let Op::Put { spec, .. } = &change.op else {
         return None;
@@ -138,7 +229,8 @@ fn version_to_keep(view: &View, change: &Change) -> Option<Bytes> {
         spec: spec.clone(),
         ..Resource::clone(stored)
     };
-    is_needed(&version(previous), &version(spec)).then(|| previous.clone())
+    let is_postponed = || postponed_until(change.key.kind.as_str(), previous, spec, now).is_some();
+    (is_needed(&version(previous), &version(spec)) || is_postponed()).then(|| previous.clone())
 }
 
 /// Returns the versions to keep for a mesh's Secrets. A version is kept while some use works with
@@ -148,6 +240,7 @@ fn secret_versions(
     after: &ProjectedState<'_>,
     changes: &[Change],
     mesh: &str,
+    now: i64,
 ) -> BTreeMap<ResourceKey, Option<Bytes>> {
     let prefix = metadata_key(&ResourceKey::of::<Secret>(mesh, ""));
     let saved = view.metadata_from(&prefix);
@@ -171,11 +264,20 @@ fn secret_versions(
         let current_spec = after.get(&key(name))?;
         decode_secret_data(previous.get(name).map_or(current_spec, |spec| &spec[..]))
     };
+    let postponed = |name: &str| {
+        postponed_until(
+            Secret::DESCRIPTOR.name,
+            previous.get(name)?,
+            after.get(&key(name))?,
+            now,
+        )
+    };
     let mut needed = BTreeSet::new();
     for secret_use in secret_uses(after, mesh) {
         let secrets = secret_use.secrets();
         if secrets.iter().any(|name| previous.contains_key(name))
-            && !secret_use.is_satisfied(current)
+            && (!secret_use.is_satisfied(current)
+                || secret_use.listener_secret().and_then(postponed).is_some())
             && secret_use.is_satisfied(served)
         {
             needed.extend(secrets.into_iter().map(ToOwned::to_owned));

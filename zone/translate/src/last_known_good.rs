@@ -8,11 +8,13 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use bytes::Bytes;
+use prost::Message as _;
 
 use torii_index::{CatalogPort, IndexedExternalService, IndexedRoute, Protocol};
 use torii_proto::kuma::mesh::v1alpha1::external_service::networking::Tls;
-use torii_proto::kuma::system::v1alpha1::DataSource;
 use torii_proto::kuma::system::v1alpha1::data_source::Type;
+use torii_proto::kuma::system::v1alpha1::{DataSource, Secret as SecretSpec};
+use torii_resource::gateway_api::TLSSecret;
 use torii_resource::json_kind::JsonKind as _;
 use torii_resource::mesh_ca::{self, CaDataSource};
 use torii_resource::targetref::TargetKind;
@@ -40,6 +42,17 @@ pub fn is_needed(previous: &Resource, current: &Resource) -> bool {
         kind if is_external(kind) => needs_previous_tls(previous, current),
         _ => false,
     }
+}
+
+/// Returns the Unix time in seconds until which listeners serve the `previous` spec of a Secret or
+/// TLSSecret, because the certificate in `current` is not valid yet at `now`.
+pub fn postponed_until(kind: &str, previous: &[u8], current: &[u8], now: i64) -> Option<i64> {
+    let parse = |spec: &[u8]| match kind {
+        "Secret" => ServerCertificate::parse(&SecretSpec::decode(spec).ok()?.data?).ok(),
+        "TLSSecret" => torii_gateway_api::server_certificate(&TLSSecret::decode(spec).ok()?).ok(),
+        _ => None,
+    };
+    parse(current)?.postponed_until(&parse(previous)?, now)
 }
 
 /// Returns whether an invalid route falls back to its previous version as a whole.
@@ -159,6 +172,14 @@ impl SecretUse {
                     .filter_map(secret_name)
                     .collect()
             }
+        }
+    }
+
+    /// Returns the name of the Secret if a listener serves it.
+    pub fn listener_secret(&self) -> Option<&str> {
+        match &self.0 {
+            Purpose::Listener(name) => Some(name),
+            Purpose::Ca(_) | Purpose::External(..) => None,
         }
     }
 

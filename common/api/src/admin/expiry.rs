@@ -198,7 +198,7 @@ impl ExpiringCredential {
         let kind_name = kind.as_str();
         let problem = if self.is_premature(now) {
             let reason = format!(
-                "the {kind_name} is not valid before {:.0}, so clients reject it: use one that is valid now",
+                "the {kind_name} is not valid before {:.0}, so clients would reject it: use one that is valid now",
                 validity.from
             );
             ReportedProblem::error(ProblemCode::CredentialInvalid, reason)

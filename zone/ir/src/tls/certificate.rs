@@ -4,7 +4,7 @@
 //! the listener that waits for it stays warming forever. This module therefore checks every
 //! condition under which Envoy 1.40 rejects a certificate (DEVIATE).
 
-use x509_parser::certificate::X509Certificate;
+use x509_parser::certificate::{Validity, X509Certificate};
 use x509_parser::extensions::{GeneralName, ParsedExtension};
 use x509_parser::oid_registry::Oid;
 use x509_parser::prelude::FromDer as _;
@@ -141,6 +141,40 @@ impl ServerCertificate {
             key: SecretString::new(pem::encode(key.parsed.label, key.der)),
             hosts,
         })
+    }
+
+    /// Returns the Unix time in seconds until which `previous` must be served in place of this one: if
+    /// at `now` this one is not valid yet, and `previous` is valid.
+    pub fn postponed_until(&self, previous: &Self, now: i64) -> Option<i64> {
+        let (own, previous) = (self.validity()?, previous.validity()?);
+        let is_valid =
+            (previous.not_before.timestamp()..=previous.not_after.timestamp()).contains(&now);
+        Some(own.not_before.timestamp()).filter(|start| is_valid && now < *start)
+    }
+
+    /// Checks this certificate against the last known good version that the zone has kept.
+    ///
+    /// # Errors
+    /// Fails if it starts later, because the zone keeps that version only
+    /// [while it must be served](Self::postponed_until).
+    pub fn check_started(&self, last_known_good: &Self) -> Result<(), String> {
+        match (self.validity(), last_known_good.validity()) {
+            (Some(own), Some(previous)) if own.not_before > previous.not_before => Err(format!(
+                "the certificate is not valid before {}",
+                own.not_before
+            )),
+            _ => Ok(()),
+        }
+    }
+
+    /// Returns the validity period of the leaf.
+    fn validity(&self) -> Option<Validity> {
+        let leaf = pem::blocks(self.chain.as_bytes())
+            .ok()?
+            .into_iter()
+            .next()?;
+        let (_, leaf) = X509Certificate::from_der(&leaf.der).ok()?;
+        Some(leaf.validity().clone())
     }
 
     /// Returns a placeholder for a certificate that is not available in offline translation.

@@ -320,3 +320,41 @@ async fn oversized_version_is_not_saved() {
     assert!(fixture.saved_versions().is_empty());
     assert!(reasons(&fixture.render()).contains("the listener is not served"));
 }
+
+#[tokio::test]
+async fn certificate_takes_effect_when_it_becomes_valid() {
+    let starting_in = |seconds: i64| {
+        let start = clock::now().as_second() + seconds;
+        let mut params = rcgen::CertificateParams::new(["a.com".to_owned()]).unwrap();
+        params.not_before =
+            rcgen::date_time_ymd(1970, 1, 1) + Duration::from_secs(start.unsigned_abs());
+        let key = rcgen::KeyPair::generate().unwrap();
+        let (chain, key) = (params.self_signed(&key).unwrap().pem(), key.serialize_pem());
+        let spec = serde_json::json!({ "certificate": chain, "key": key });
+        format!(
+            "{}\n---\n{{type: TLSSecret, name: site.shop, spec: {spec}}}",
+            secret("of-a", &(chain + &key))
+        )
+    };
+    let mut fixture = Fixture::new(GATEWAY).await;
+    fixture.put(&starting_in(-60)).await;
+    let valid = fixture.render();
+    fixture.put(&starting_in(86_400)).await;
+    let postponed = fixture.render();
+    assert_eq!(postponed.resources, valid.resources);
+    assert!(
+        reasons(&postponed).contains("is not valid before"),
+        "{postponed:?}"
+    );
+    assert_eq!(fixture.saved_versions(), ["of-a", "site.shop"]);
+
+    let (view, now) = (fixture.store.view(), clock::now().as_second());
+    let (updates, next) = plan_release(&view, now);
+    assert!(updates.is_empty());
+    let (updates, next) =
+        plan_release(&view, now + i64::try_from(next.unwrap().as_secs()).unwrap());
+    assert_eq!(
+        (Vec::from_iter(updates.into_values()), next),
+        (vec![None, None], None)
+    );
+}

@@ -136,7 +136,18 @@ impl CertificateCache {
     }
 
     fn read_secret(&mut self, name: &str, data: &SecretData) -> CheckedCertificate {
+        // Checked only while there is a last known good version, so it needs no cache.
+        let postponed = data.last_known_good().and_then(|previous| {
+            let previous = ServerCertificate::parse(previous).ok()?;
+            ServerCertificate::parse(data.bytes())
+                .ok()?
+                .check_started(&previous)
+                .err()
+        });
         versions::parse_secret(data, |text| {
+            if let Some(reason) = postponed.clone().filter(|_| text == data.bytes()) {
+                return Err(reason);
+            }
             let key = CacheKey::Secret(name.to_owned(), text != data.bytes());
             self.parse_cached(key, text, CertificateSource::Secret(name))
         })
