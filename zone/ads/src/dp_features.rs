@@ -27,6 +27,10 @@ const EXCLUDED_PORTS_KEY: &str = "torii.excludedInboundPorts";
 const MAX_EXCLUDED_RANGES: usize = 1024;
 /// Metadata key with the additional listen addresses of a host.
 const ADDRESSES_KEY: &str = "torii.addresses";
+/// Metadata key with the addresses of a sidecar's host.
+const HOST_ADDRESSES_KEY: &str = "torii.hostAddresses";
+/// Maximum number of those. A longer list is ignored.
+const MAX_HOST_ADDRESSES: usize = 256;
 /// Maximum number of additional listen addresses. Each one adds a socket to every listener.
 const MAX_ADDRESSES: usize = 8;
 /// Name, without the `.sock` extension, of the Unix socket in the agent's working directory on
@@ -60,6 +64,7 @@ pub(crate) fn from_metadata(node_id: &str, metadata: Option<&Struct>) -> Datapla
         log_pipe: access_log_pipe::from_metadata(node_id, metadata).map(Arc::from),
         dns: metadata.and_then(dns_mode),
         extra_listen_addresses: metadata.map(parse_extra_addresses).unwrap_or_default(),
+        host_addresses: host_addresses(metadata),
         ipv6: metadata.and_then(|metadata| field(metadata, &["ipv6Enabled"]))
             == Some(&Kind::BoolValue(true)),
         expects_redirection: metadata
@@ -72,6 +77,21 @@ pub(crate) fn from_metadata(node_id: &str, metadata: Option<&Struct>) -> Datapla
             .map(Arc::from),
         telemetry: metadata.map(parse_telemetry).unwrap_or_default(),
     }
+}
+
+/// Returns the addresses of the proxy's host from its node metadata, or none if they are unknown.
+pub fn host_addresses(metadata: Option<&Struct>) -> Arc<[IpAddr]> {
+    let list = metadata.map_or("", |metadata| {
+        text_field(metadata, &["dynamicMetadata", HOST_ADDRESSES_KEY])
+    });
+    let addresses = list
+        .split(',')
+        .take(MAX_HOST_ADDRESSES + 1)
+        .map(|address| address.parse().ok());
+    let addresses: Option<Arc<[IpAddr]>> = addresses.collect();
+    addresses
+        .filter(|addresses| addresses.len() <= MAX_HOST_ADDRESSES)
+        .unwrap_or_default()
 }
 
 fn parse_telemetry(metadata: &Struct) -> AgentTelemetry {

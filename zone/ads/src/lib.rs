@@ -57,6 +57,7 @@ mod stream;
 mod subscription;
 
 pub use access_log_pipe::access_log_path;
+pub use dp_features::host_addresses;
 pub use message::{
     Acknowledgement, AnsweredConfig, DesiredConfig, ProxyEvent, ProxyProgress, Rejection,
     SessionAction, SessionEvent, SessionRequest, SessionResponse, Timer,

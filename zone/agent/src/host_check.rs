@@ -7,7 +7,7 @@ use std::time::Duration;
 use futures::future::{join, join_all};
 use torii_proto::kuma::mesh::v1alpha1::dataplane::Networking;
 use torii_proto::kuma::mesh::v1alpha1::dataplane::networking::transparent_proxying::IpFamilyMode;
-use torii_transparent_proxy::{Heartbeat, PortRange};
+use torii_transparent_proxy::{Heartbeat, HostInfo, PortRange};
 
 use crate::application_probe::connect;
 
@@ -140,6 +140,17 @@ pub(crate) fn excluded_ports_metadata() -> Option<(String, String)> {
     let excluded = Heartbeat::new().ok()?.excluded_inbound_ports();
     let excluded: Vec<_> = excluded.iter().map(ToString::to_string).collect();
     (!excluded.is_empty()).then(|| ("torii.excludedInboundPorts".to_owned(), excluded.join(",")))
+}
+
+/// Returns the metadata entry with the host's addresses, from which the zone learns whether an
+/// application is on this host. Every container adds a link-local address, so those are left out.
+pub(crate) fn host_addresses_metadata() -> (String, String) {
+    let mut addresses = HostInfo::detect_networks().addresses;
+    addresses.retain(
+        |address| !matches!(address, IpAddr::V6(address) if address.is_unicast_link_local()),
+    );
+    let addresses = Vec::from_iter(addresses.iter().map(ToString::to_string));
+    ("torii.hostAddresses".to_owned(), addresses.join(","))
 }
 
 #[cfg(test)]

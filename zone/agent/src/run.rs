@@ -192,6 +192,11 @@ impl AgentFlags {
         request
             .dynamic_metadata
             .extend(host_check::excluded_ports_metadata());
+        if proxy.outbound_port.is_some() {
+            request
+                .dynamic_metadata
+                .extend([host_check::host_addresses_metadata()]);
+        }
         if let Some(logs) = &access_logs {
             request = request.with_access_log_pipe(absolute_path(logs.path()));
         }

@@ -78,7 +78,7 @@ impl OwnResources {
         let mut snapshot = XdsSnapshot::new();
         let key = outbound::dataplane_key(view);
         let telemetry = SidecarTelemetry::new(view, features, &mut report);
-        add_inbounds(view, &telemetry, &key, &mut snapshot, &mut report);
+        add_inbounds(view, features, &telemetry, &key, &mut snapshot, &mut report);
         check_host(view, features, &key, &mut report);
         if let Some(redirection) = view.proxy.transparent_proxying() {
             passthrough::add_listeners(view, redirection, features, &mut snapshot, &mut report);
@@ -153,6 +153,7 @@ fn remove_own_addresses(view: &SidecarView, snapshot: &mut XdsSnapshot) {
 
 fn add_inbounds(
     view: &SidecarView,
+    features: &DataplaneFeatures,
     telemetry: &SidecarTelemetry<'_>,
     key: &ResourceKey,
     snapshot: &mut XdsSnapshot,
@@ -168,7 +169,10 @@ fn add_inbounds(
         let security = security::for_sidecar(view, inbound, &matched, &mut rules, report);
         telemetry.apply_to_inbound(inbound, &matched, &mut rules, report);
         rules.traffic = traffic::resolve(inbound, &matched);
-        snapshot.insert(TypeUrl::Cluster, cluster::build(inbound, &rules.traffic));
+        snapshot.insert(
+            TypeUrl::Cluster,
+            cluster::build(inbound, &rules.traffic, &features.host_addresses),
+        );
         snapshot.insert(
             TypeUrl::Listener,
             listener::build(inbound, &security, &rules),

@@ -21,6 +21,8 @@ pub struct DataplaneFeatures {
     pub dns: Option<DnsMode>,
     /// Additional local addresses on which a gateway listens.
     pub extra_listen_addresses: Arc<[IpAddr]>,
+    /// The host's addresses when the agent started. Empty if the agent does not report them.
+    pub host_addresses: Arc<[IpAddr]>,
     /// Whether the host has IPv6.
     pub ipv6: bool,
     /// Whether the agent was told that traffic is redirected (`kuma-dp run --transparent-proxy`).

@@ -79,7 +79,10 @@ impl HdsService {
             let stored = stream.current_dataplane()?;
             if revision != Some(stored.modified.revision) {
                 revision = Some(stored.modified.revision);
-                let specifier = service_probes(&stored.decode::<Dataplane>().unwrap_or_default());
+                let specifier = service_probes(
+                    &stored.decode::<Dataplane>().unwrap_or_default(),
+                    &stream.host_addresses,
+                );
                 if specifier.cluster_health_checks != last_sent.cluster_health_checks {
                     last_sent.clone_from(&specifier);
                     if sender.send(Ok(specifier)).await.is_err() {

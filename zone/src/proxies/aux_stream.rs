@@ -43,6 +43,8 @@ pub(crate) struct AuxStream<T> {
     token: ProxyToken,
     id: ProxyId,
     inbound: Streaming<T>,
+    /// The addresses of the proxy's host, if it reports them.
+    pub(crate) host_addresses: Arc<[std::net::IpAddr]>,
 }
 
 impl<T> AuxStream<T> {
@@ -151,6 +153,7 @@ impl ProxyAdmission {
             token,
             id,
             inbound,
+            host_addresses: torii_ads::host_addresses(node.metadata.as_ref()),
         };
         Ok((stream, unauthorized))
     }

@@ -33,7 +33,11 @@ const PASSTHROUGH_SOURCE_V4: &str = "127.0.0.6";
 const PASSTHROUGH_SOURCE_V6: &str = "::6";
 
 /// Builds the Envoy cluster for an inbound.
-pub(crate) fn build(inbound: &ServedInbound<'_>, traffic: &InboundTraffic) -> XdsResource {
+pub(crate) fn build(
+    inbound: &ServedInbound<'_>,
+    traffic: &InboundTraffic,
+    host: &[IpAddr],
+) -> XdsResource {
     let timeouts = upstream_timeouts(traffic);
     let workload = inbound.workload;
     let ip = workload.address.parse::<IpAddr>();
@@ -53,7 +57,7 @@ pub(crate) fn build(inbound: &ServedInbound<'_>, traffic: &InboundTraffic) -> Xd
         cluster_discovery_type: Some(ClusterDiscoveryType::Type(discovery as i32)),
         connect_timeout: Some(wire::duration(timeouts.connect.value)),
         load_assignment: Some(load_assignment(&inbound.cluster, workload)),
-        upstream_bind_config: bind_config(inbound),
+        upstream_bind_config: bind_config(inbound, host),
         ..Cluster::default()
     };
     apply_circuit_breaker(traffic, &mut cluster);
@@ -87,9 +91,13 @@ fn load_assignment(cluster: &str, workload: InboundWorkload<'_>) -> ClusterLoadA
 }
 
 /// Returns the source address for connections to the application, or `None` if any address will do.
-pub(crate) fn bind_config(inbound: &ServedInbound<'_>) -> Option<BindConfig> {
+/// `host` has the addresses of the sidecar's host, or none if they are unknown.
+pub(crate) fn bind_config(inbound: &ServedInbound<'_>, host: &[IpAddr]) -> Option<BindConfig> {
     let ip: IpAddr = inbound.workload.address.parse().ok()?;
-    (inbound.transparent && !ip.is_loopback()).then(|| passthrough_bind_config(ip))
+    // A packet with a loopback source cannot leave the host, for example to a container on a bridge.
+    let is_local =
+        host.is_empty() || host.contains(&ip) || inbound.workload.address == inbound.address;
+    (inbound.transparent && !ip.is_loopback() && is_local).then(|| passthrough_bind_config(ip))
 }
 
 /// Returns the source address from which the sidecar can connect to its own host without being

@@ -1,6 +1,8 @@
 //! Builds the application health checks that Envoy runs for the zone control plane over HDS
 //! (control-plane-api §13), and applies their results.
 
+use std::net::IpAddr;
+
 use torii_index::is_ready;
 use torii_ir::Diagnostics;
 use torii_proto::envoy::config::core::v3::health_check::{HealthChecker, TcpHealthCheck};
@@ -32,12 +34,12 @@ const fn seconds(seconds: i64) -> Duration {
 }
 
 /// Returns a TCP health check for each inbound of the Dataplane that has a `serviceProbe`. Each
-/// check is named after the inbound's listener.
-pub fn service_probes(dataplane: &DataplaneSpec) -> HealthCheckSpecifier {
+/// check is named after the inbound's listener. `host` has the addresses of the sidecar's host, if known.
+pub fn service_probes(dataplane: &DataplaneSpec, host: &[IpAddr]) -> HealthCheckSpecifier {
     HealthCheckSpecifier {
         cluster_health_checks: probed_inbounds(dataplane)
             .iter()
-            .map(cluster_health_check)
+            .map(|inbound| cluster_health_check(inbound, host))
             .collect(),
         interval: Some(REPORT_INTERVAL),
     }
@@ -55,7 +57,7 @@ fn probed_inbounds(dataplane: &DataplaneSpec) -> Vec<ServedInbound<'_>> {
     inbounds
 }
 
-fn cluster_health_check(inbound: &ServedInbound<'_>) -> ClusterHealthCheck {
+fn cluster_health_check(inbound: &ServedInbound<'_>, host: &[IpAddr]) -> ClusterHealthCheck {
     let probe = inbound.probe.cloned().unwrap_or_default();
     let ServiceProbe {
         interval, timeout, ..
@@ -89,7 +91,7 @@ fn cluster_health_check(inbound: &ServedInbound<'_>) -> ClusterHealthCheck {
             endpoints: vec![endpoint],
             ..LocalityEndpoints::default()
         }],
-        upstream_bind_config: cluster::bind_config(inbound),
+        upstream_bind_config: cluster::bind_config(inbound, host),
         ..ClusterHealthCheck::default()
     }
 }
@@ -192,7 +194,7 @@ mod tests {
             "{port: 80, servicePort: 8080, tags: {kuma.io/service: a}, serviceProbe: {interval: 3s, unhealthyThreshold: 4, \
              tcp: {}}}, {port: 81, tags: {kuma.io/service: b}}",
         );
-        let specifier = service_probes(&spec);
+        let specifier = service_probes(&spec, &[]);
         let [only] = &specifier.cluster_health_checks[..] else {
             panic!("{specifier:?}")
         };

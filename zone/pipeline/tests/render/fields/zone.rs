@@ -115,7 +115,7 @@ impl<'a> Zone<'a> {
             render_gateway(&view)
         } else {
             let view = self.index.sidecar(id)?;
-            probes = service_probes(&view.proxy.spec).encode_to_vec();
+            probes = service_probes(&view.proxy.spec, &[]).encode_to_vec();
             let features = DataplaneFeatures {
                 log_pipe: Some("/run/logs".into()),
                 dns: Some(DnsMode::Socket("/run/dns".into())),
