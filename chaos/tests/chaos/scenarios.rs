@@ -39,6 +39,12 @@ fn election_after_disk_restore_is_no_violation() {
     assert_no_violation(&RunPlan::new(1_239_165_291_244));
 }
 
+/// In this run, a leadership transfer fails while only the leader has the last entry.
+#[test]
+fn cluster_elects_leader_after_failed_transfer() {
+    assert_no_violation(&RunPlan::new(539_809_238_071));
+}
+
 /// A leader replicates entries while its own disk is still writing them. Acknowledged writes must
 /// survive a cluster-wide power loss.
 #[test]

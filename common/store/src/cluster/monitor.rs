@@ -29,13 +29,11 @@ use crate::cluster::timing::TimingRecorder;
 use crate::config::RaftTimeouts;
 use crate::disk::monitor::DiskMonitor;
 use crate::raft::runtime::random;
-use crate::raft::types::{Peer, Raft, Vote};
+use crate::raft::types::{NOBODY, Peer, Raft, Vote};
 
 /// Number of pre-votes in an early campaign. The other nodes may notice a little later that there
 /// is no leader.
 const PRE_VOTE_ATTEMPTS: u32 = 8;
-/// An ID that no node has.
-const NOBODY: u64 = 0;
 
 /// The connection monitor of one node.
 pub(crate) struct PeerMonitor {

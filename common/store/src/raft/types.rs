@@ -18,6 +18,9 @@ use crate::raft::snapshot::SnapshotFile;
 use crate::raft::state_machine::StateMachine;
 use crate::state::command::{Committed, LogCommand};
 
+/// An ID that no node has.
+pub(crate) const NOBODY: u64 = 0;
+
 /// Associated data for encrypting commands.
 const COMMAND_CONTEXT: &[u8] = b"command";
 
