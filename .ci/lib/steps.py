@@ -11,7 +11,9 @@ import tempfile
 import time
 from xml.etree import ElementTree
 
-from .host import missing_prerequisites
+from .host import ROOT, missing_prerequisites
+
+TARGET = ROOT / os.environ.get("CARGO_TARGET_DIR", "target")
 
 
 @dataclasses.dataclass
@@ -22,6 +24,7 @@ class Result:
     outcome: str
     seconds: float = 0
     detail: str = ""
+    failed_tests: str = ""
 
 
 class Steps:
@@ -45,7 +48,9 @@ class Steps:
                 failure = f"exit code {code}" if code else ""
             except subprocess.TimeoutExpired:
                 failure = f"stopped after {timeout} s"
-        return self.record(Result(command, "FAILED" if failure else "passed", time.monotonic() - start, failure))
+        seconds = time.monotonic() - start
+        tests = failed_tests(since=time.time() - seconds) if failure else ""
+        return self.record(Result(command, "FAILED" if failure else "passed", seconds, failure, tests))
 
     @contextlib.contextmanager
     def in_background(self, command):
@@ -77,6 +82,8 @@ class Steps:
             detail = f": {result.detail}" if result.detail else ""
             print(f"{minutes(result.seconds)}  {result.outcome:7}  {result.command}{detail}")
         print(f"{minutes(time.monotonic() - self.start)}  in total, with the preparation of the host")
+        # Last, because a report of a failed run may hold only the end of its output.
+        print("".join(result.failed_tests for result in self.results), end="")
         failed = any(result.outcome == "FAILED" for result in self.results)
         print("FAILED" if failed else "PASSED", flush=True)
         sys.exit(1 if failed else 0)
@@ -102,6 +109,17 @@ def process_group(command, niceness=0, **options):
 
 def minutes(seconds):
     return "{:4}:{:02}".format(*divmod(round(seconds), 60))
+
+
+def failed_tests(since):
+    """Returns the name and the start of the message of each failed test in nextest's reports after a Unix time."""
+    reports = [report for report in TARGET.glob("nextest/*/junit.xml") if report.stat().st_mtime >= since]
+    text = ""
+    for test in (test for report in reports for test in ElementTree.parse(report).iter("testcase")):
+        for failure in [*test.findall("failure"), *test.findall("error")]:
+            message = (failure.text or failure.get("type", "")).splitlines()[:8]
+            text += f"\nFailed: {test.get('classname')} {test.get('name')}\n" + "".join(f"  {line[:400]}\n" for line in message)
+    return text
 
 
 def slowest_tests(junit_report, count):
