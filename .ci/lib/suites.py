@@ -112,6 +112,8 @@ SUITES = [
         "faults",
         short=f"make test {OLDEST_ENVOY} ARGS=\"--workspace -E 'package(torii-pipeline) | package(torii-ads)'\"",
     ),
+    # On a new host, this first builds the old version, and overruns the slot.
+    Suite("upgrade", "make test-upgrade", "upgrade"),
     # `.ci/run` has the short forms of these in `make test`, `make test-slow` and `make chaos-ci`.
     Suite("isolation", "make test-isolation", None),
     Suite("system", "make chaos-system MINUTES=5", None, FAULTS),
@@ -123,7 +125,6 @@ SUITES = [
     # Its warm-up alone is longer than the slot.
     Suite("soak", "make test-soak MINUTES=60", None, ("root",)),
     # Each of these first builds Torii in another way, which takes longer than the slot.
-    Suite("upgrade", "make test-upgrade", None),
     Suite("dist", "make dist", None, ("dpkg",)),
     Suite(
         "fuzz",

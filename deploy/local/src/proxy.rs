@@ -23,8 +23,16 @@ pub(super) fn arguments(layout: &Layout, zone: usize, name: &str, envoy: &Path) 
     // A killed gateway leaves its bootstrap behind, so keep it with the deployment's other files.
     let work_dir = layout.data_dir(name);
     add_flag(&mut arguments, "--work-dir", path_arg(&work_dir));
-    add_flag(&mut arguments, "--state-dir", path_arg(&work_dir));
     arguments
+}
+
+/// Keeps the proxy's state with its other files. An older binary would reject the flag for this.
+pub(super) fn with_state_dir(server: Server, layout: &Layout) -> Server {
+    server.set_variable(
+        "TORII_DP_STATE_DIR",
+        Some(&path_arg(&layout.data_dir(server.name()))),
+    );
+    server
 }
 
 impl LocalDeployment {
@@ -75,13 +83,14 @@ impl LocalDeployment {
         };
         write_private_file(&self.layout.file(&format!("{name}.token")), &token)?;
         write_private_file(&self.layout.file(&format!("{name}.yaml")), document)?;
-        Ok(Server::new(
+        let server = Server::new(
             name,
             self.launcher.clone(),
             &self.binary,
             arguments(&self.layout, index, name, envoy),
             self.layout.log(name),
             self.layout.global_context(),
-        ))
+        );
+        Ok(with_state_dir(server, &self.layout))
     }
 }

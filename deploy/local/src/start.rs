@@ -298,7 +298,10 @@ impl ProcessBuilder<'_> {
         let envoy = self.envoy.as_deref()?;
         let name = format!("gateway-{zone}");
         let arguments = proxy::arguments(self.layout, index, &name, envoy);
-        Some(self.server(&name, arguments))
+        Some(proxy::with_state_dir(
+            self.server(&name, arguments),
+            self.layout,
+        ))
     }
 
     fn server(&self, name: &str, arguments: Vec<String>) -> Server {

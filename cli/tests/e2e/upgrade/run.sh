@@ -2,16 +2,16 @@
 # Usage: run.sh [COMMIT]
 #
 # Builds COMMIT, and tests an upgrade from it to the working tree. The default is the latest release before HEAD, or else the
-# first commit of the upgrade policy.
+# oldest commit that can be upgraded. Its binary is kept beside the cache of .ci/dependencies.
 #
 # TORII_UPGRADE_FROM selects a binary instead of building one.
 set -eu
 cd "$(dirname "$0")/../../../.."
 cargo=${CARGO:-cargo}
-# The policy starts with the commit that recorded the formats of cluster version 2.
-first=$(git log --diff-filter=A --format=%H -- cli/tests/e2e/upgrade/fixtures/v2.tar.gz | tail -n 1)
-if [ -z "$first" ] || [ "$(git rev-parse --is-shallow-repository)" = true ]; then
-    echo 'failed to find the first commit of the upgrade policy: run `git fetch --unshallow`' >&2
+# This commit ends the removal of formats and names that were never released.
+first=24807157
+if ! git cat-file -e "$first^{commit}" 2> /dev/null; then
+    echo "commit $first not found: run \`git fetch --unshallow\`" >&2
     exit 1
 fi
 release=$(git describe --tags --match 'v[0-9]*' --abbrev=0 HEAD^ 2>/dev/null || echo "$first")
@@ -22,17 +22,25 @@ if ! git merge-base --is-ancestor "$first" "$commit"; then
 fi
 
 if [ -z "${TORII_UPGRADE_FROM:-}" ]; then
-    checkout=$PWD/target/upgrade/$commit
-    if [ ! -x "$checkout/torii" ]; then
+    cache_dir=${TORII_CI_CACHE-${XDG_CACHE_HOME:-$HOME/.cache}/torii-ci}
+    TORII_UPGRADE_FROM=${cache_dir:-target}/upgrade/torii-$commit
+    if [ ! -x "$TORII_UPGRADE_FROM" ]; then
         echo "building $commit"
-        mkdir -p "$checkout"
+        # Inside the repository, Cargo would add the flags of both checkouts, and reuse nothing from the cache.
+        checkout=$(mktemp -d)
+        trap 'rm -rf "$checkout"' EXIT
+        mkdir -p "$(dirname "$TORII_UPGRADE_FROM")"
         git archive "$commit" | tar --extract --touch --directory "$checkout"
-        (cd "$checkout" && $cargo build --locked --target-dir ../target -p torii-cli)
-        cp "$checkout/../target/debug/torii" "$checkout/torii"
+        (
+            export CARGO_TARGET_DIR="$checkout/target"
+            .ci/dependencies restore
+            make -C "$checkout" build
+        )
+        cp "$checkout/target/debug/torii" "$TORII_UPGRADE_FROM.$$"
+        mv "$TORII_UPGRADE_FROM.$$" "$TORII_UPGRADE_FROM"
     fi
-    TORII_UPGRADE_FROM=$checkout/torii
 fi
 TORII_UPGRADE_FROM=$(realpath "$TORII_UPGRADE_FROM")
 export TORII_UPGRADE_FROM
 
-$cargo test -p torii-cli --test e2e upgrade::rolling:: -- --ignored --nocapture --test-threads 1
+$cargo test --workspace --test e2e upgrade::rolling:: -- --ignored --nocapture --test-threads 1
