@@ -59,6 +59,8 @@ make test-NAME   run a longer test suite:
   load           apply changes under load for 60 s
   upgrade        upgrade and roll back a deployment under writes and traffic (OLD=commit, or
                  TORII_UPGRADE_FROM=binary; the default is the previous release)
+  unattended     expire credentials, reboot hosts, reload a gateway and rotate CAs under traffic for 12 minutes, and run
+                 bench-unattended (needs root; SHORT=1 takes five minutes)
   security       check access control, and attack three nodes as an unauthenticated client
   openapi        run schemathesis against a global and a zone (installs it; EXAMPLES=n per operation)
   console        drive Chromium through the web console and single sign-on; screenshots go to target/console (needs Node.js)
@@ -95,6 +97,7 @@ make bench-NAME  run one benchmark:
   targetref      a changed MeshHTTPRoute among 500, and a policy for one service among 1,000 sidecars
   fleet          the cost of each zone against commit $(BEFORE), and a change to 1,000 zones (TORII_BENCH_ZONES=n)
   kubernetes     kubectl changes and 1,000 gateway instances (needs root)
+  unattended     the start of a gateway from disk against from its zone, and propagation against commit 32798c79
   compare        propagation latency and zone memory against an older commit (OLD=commit)
 endef
 
@@ -209,6 +212,10 @@ test-status-changes = $(BUILD) && $(if $(SEED),TORII_STATUS_SEED=$(SEED)) \
 	$(CARGO) test --workspace --test status generated_scenarios -- --ignored --nocapture
 test-load = TORII_LOAD_SECONDS=$(or $(TORII_LOAD_SECONDS),60) $(CARGO) test -p torii-cli --test e2e load:: -- --include-ignored --nocapture
 test-upgrade = CARGO='$(CARGO)' cli/tests/e2e/upgrade/run.sh $(OLD)
+# SHORT=1 is the form for CI: longer lifetimes for a slow host, fewer of them, and no release builds.
+test-unattended = $(if $(SHORT),TORII_UNATTENDED_LIFETIME=150 TORII_UNATTENDED_LIFETIMES=2 TORII_UNATTENDED_RELOADS=3) \
+	$(CARGO) test --workspace --test e2e docs::install::unattended:: -- --ignored --nocapture \
+	$(if $(SHORT),,&& $(MAKE) bench-unattended)
 test-soak = $(BUILD) && TORII_SOAK_MINUTES=$(or $(MINUTES),60) $(if $(RATE),TORII_SOAK_RATE=$(RATE)) \
 	$(CARGO) test --workspace --test faults soak:: -- --ignored --nocapture
 test-security = $(BUILD) && TORII_SECURITY=long $(CARGO) test --workspace --test security -- --include-ignored --nocapture
@@ -269,6 +276,7 @@ bench-fleet = $(call against,$(BEFORE)) && $(BUILD_RELEASE) && $(BENCH) -p torii
 bench-kubernetes = $(BUILD_RELEASE) -p torii-kube && chaos/kubernetes/bench $(OUT)/release target/bench/cluster.json
 bench-gateway-api = $(if $(BIN_DIR),,$(BUILD_RELEASE) -p torii-kube &&) \
 	chaos/kubernetes/bench-gateway-api $(or $(BIN_DIR),$(OUT)/release) target/bench/gateway-api.json
+bench-unattended = $(MAKE) bench-compare OLD=32798c79 && $(BENCH) -p torii-bench --bench unattended
 bench-compare = $(call against,$(or $(OLD),$(error usage: make bench-compare OLD=COMMIT))) && \
 	$(BUILD_RELEASE) && $(BENCH) -p torii-bench --bench propagation
 

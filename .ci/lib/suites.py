@@ -112,6 +112,7 @@ SUITES = [
         "faults",
         short=f"make test {OLDEST_ENVOY} ARGS=\"--workspace -E 'package(torii-pipeline) | package(torii-ads)'\"",
     ),
+    Suite("unattended", "make test-unattended", "unattended", ("root", "nftables", "curl"), short="make test-unattended SHORT=1"),
     # On a new host, this first builds the old version, and overruns the slot.
     Suite("upgrade", "make test-upgrade", "upgrade"),
     # `.ci/run` has the short forms of these in `make test`, `make test-slow` and `make chaos-ci`.

@@ -4,6 +4,7 @@
 #
 # Usage: hosts.sh create TORII ENVOY NAME=ADDRESS...
 #        hosts.sh ssh NAME|ADDRESS COMMAND
+#        hosts.sh power_off|power_on NAME
 #
 # Each host has its own network namespace, home directory, /etc, /var/lib and /tmp. On a host, this script also stands in
 # for sudo, ssh, scp and systemctl. The login user is root. Services run as their unit's user, without its sandbox.
@@ -29,9 +30,10 @@ create() {
     mount --bind "$1" "$root/bin/torii"
     mount --bind "$(envoy_executable "$2")" "$root/bin/envoy"
     shift 2
-    for program in sudo ssh scp systemctl; do cp "$0" "$root/bin/$program"; done
+    for program in sudo ssh scp systemctl hosts.sh; do cp "$0" "$root/bin/$program"; done
     cp -r "$repository/deploy/systemd" "$repository/deploy/package" "$root"
     ip link add hub up type bridge
+    ip address add 10.9.0.2/8 dev hub
     for host in "$@"; do
         name=${host%=*} address=${host#*=}
         mkdir -p "$root/$name/home" "$root/$name/lib" "$root/$name/logs"
@@ -80,12 +82,44 @@ sudo() {
     exec "$@"
 }
 
-# Supports only `enable --now UNIT`. A service that exits is not restarted.
+# Cuts the host's link before it kills its processes, so that no peer sees a connection close.
+power_off() {
+    ip link set "$1" down
+    while pids=$(ip netns pids "$1") && [ -n "$pids" ]; do
+        # shellcheck disable=SC2086 # one argument per process
+        kill -KILL $pids 2> /dev/null || true
+        sleep 0.05
+    done
+    ip netns exec "$1" ss --kill --tcp state all > /dev/null 2>&1 || true
+    find "$root/$1/tmp" -mindepth 1 -delete
+}
+
+power_on() {
+    ip link set "$1" up
+    # shellcheck disable=SC2016 # the host's shell expands these
+    ssh "$1" 'for unit in $(cat ../enabled); do systemctl start "$unit"; done'
+}
+
+# Supports `enable --now`, `start`, `restart` and `reload`, for one unit. A service that exits is not restarted.
 systemctl() {
-    [ "$1 $2" = 'enable --now' ]
-    instance=${3#*@} log=$HOME/../logs/$3.log
-    unit=$root/systemd/$(echo "$3" | sed 's/@.*/@/').service
+    if [ "$1 $2" = 'enable --now' ]; then
+        echo "$3" >> "$HOME/../enabled"
+        set -- start "$3"
+    fi
+    instance=${2#*@} log=$HOME/../logs/$2.log pid_file=$HOME/../$2.pid
+    unit=$root/systemd/$(echo "$2" | sed 's/@.*/@/').service
     setting() { sed -n "s/%i/$instance/; s/^$1=//p" "$unit"; }
+    case $1 in
+    start) ;;
+    reload) exec env MAINPID="$(cat "$pid_file")" sh -c "$(setting ExecReload)" ;;
+    restart)
+        kill "$(cat "$pid_file")"
+        # Nothing reaps the process, so only its executable goes away.
+        while [ -e "/proc/$(cat "$pid_file")/exe" ]; do sleep 0.05; done
+        ;;
+    *) exit 2 ;;
+    esac
+    [ -z "$(setting RuntimeDirectory)" ] || rm -rf "/run/$(setting RuntimeDirectory)"
     user=$(setting User)
     install -d -o "$user" -g "$user" -m "$(setting StateDirectoryMode)" "/var/lib/$(setting StateDirectory)"
     [ -z "$(setting RuntimeDirectory)" ] || install -d -o "$user" -g "$user" -m 0700 "/run/$(setting RuntimeDirectory)"
@@ -94,7 +128,8 @@ systemctl() {
     cd /
     # shellcheck disable=SC2046,SC2086 # the settings must be split into arguments
     setpriv --reuid "$user" --regid "$user" --clear-groups \
-        env -i PATH="$root/bin" $variables $(setting ExecStart) < /dev/null > "$log" 2>&1 &
+        env -i PATH="$root/bin" $variables $(setting ExecStart) < /dev/null >> "$log" 2>&1 &
+    echo $! > "$pid_file"
 }
 
 case ${0##*/} in

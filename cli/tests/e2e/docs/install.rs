@@ -3,6 +3,8 @@
 //! Each `sh` block in a guide follows a comment such as `<!-- run on: east-cp west-cp -->`. A table
 //! row of a host and `name=value` pairs sets shell variables for that host's later blocks.
 
+mod unattended;
+
 use std::collections::BTreeMap;
 use std::fs;
 
@@ -13,7 +15,7 @@ use crate::transparent_proxy::rerun_in_namespace;
 const VM_GUIDE: &str = "docs/install/vms.md";
 const SINGLE_NODE_HEADING: &str = "### Alternative: a single node";
 const HOSTS: &str = "workstation=10.9.0.1 global-a=10.0.0.11 global-b=10.0.0.12 global-c=10.0.0.13 \
-                     east-cp=10.1.0.10 east-gateway=10.1.0.20 \
+                     east-cp=10.1.0.10 east-standby=10.1.0.11 east-gateway=10.1.0.20 \
                      west-cp=10.2.0.10 west-ingress=10.2.0.20 west-orders=10.2.0.30";
 
 #[tokio::test(flavor = "multi_thread")]
@@ -111,6 +113,11 @@ impl SimulatedHosts {
     /// Runs the blocks below the selected headings and returns their standard output.
     async fn run_guide(&self, page: &str, is_selected: impl Fn(&str) -> bool) -> String {
         let text = fs::read_to_string(repository_root().join(page)).unwrap();
+        self.run_text(&text, is_selected).await
+    }
+
+    /// Like [`Self::run_guide`], for the text of a page.
+    async fn run_text(&self, text: &str, is_selected: impl Fn(&str) -> bool) -> String {
         let (mut heading, mut hosts, mut output) = ("", None, String::new());
         let mut variables = BTreeMap::new();
         let mut lines = text.lines();
