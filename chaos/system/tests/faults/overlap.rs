@@ -45,6 +45,7 @@ async fn promises_hold_under_overlapping_faults() {
         for episode in schedule::round(&mut run.rng) {
             check(&episode).await;
         }
+        check(&schedule::maintenance(&mut run.rng)).await;
     }
     nemesis.site.links.assert_used();
 }

@@ -128,7 +128,7 @@ impl TwoZoneSite {
                 let server = server.unwrap();
                 let xds = links.address(Link::AgentToZone { zone, role });
                 server.set_flag("--cp-address", &format!("https://{xds}"));
-                server.set_flag("--drain-time", "1s");
+                server.set_flag("--drain-time", "3s");
                 configure(process, &server);
                 server.start().await.unwrap();
                 agents.insert(process, server);

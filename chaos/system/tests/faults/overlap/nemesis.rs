@@ -17,7 +17,7 @@ use super::clock::Clocks;
 use super::schedule::{Connections, Fault, Scheduled, Tier};
 use crate::links::Link;
 use crate::run::EventTimeline;
-use crate::site::{SiteProcess, TwoZoneSite};
+use crate::site::{ProxyRole, SiteProcess, TwoZoneSite};
 use crate::workload::SiteWorkload;
 use crate::{DEADLINE, binary, with_envoy};
 
@@ -62,7 +62,8 @@ impl Nemesis {
         let site = TwoZoneSite::start(options, failpoints, |process, server| {
             clocks.attach(process, server);
         });
-        let site = site.await;
+        let mut site = site.await;
+        site.deployment.set_binary(&binary());
         Self {
             workload: SiteWorkload::start(&site, timeline, REQUEST_INTERVAL).await,
             site,
@@ -120,11 +121,15 @@ impl Nemesis {
         self.dir.path().join("backup").display().to_string()
     }
 
-    /// Repeats a `torii global snapshot` command until it succeeds, which needs a quorum.
     async fn snapshot_command(&self, arguments: &[&str]) {
-        let arguments = [&["global", "snapshot"], arguments].concat();
+        self.repeat(&[&["global", "snapshot"], arguments].concat())
+            .await;
+    }
+
+    /// Repeats a `torii` command until it succeeds, which needs a quorum.
+    async fn repeat(&self, arguments: &[&str]) {
         wait_until(&arguments.join(" "), DEADLINE, || async {
-            let result = self.site.deployment.torii(&arguments, "").await;
+            let result = self.site.deployment.torii(arguments, "").await;
             result.map_err(|error| error.to_string())
         })
         .await
@@ -178,6 +183,21 @@ impl Nemesis {
                 self.workload.during_restore(backup, restore).await;
             }
             Fault::Upgrade(tier) => self.upgrade(tier).await,
+            Fault::Reload { zone } => {
+                let gateway = self
+                    .site
+                    .server(SiteProcess::Agent(zone, ProxyRole::Gateway));
+                let pid = gateway.id().await.unwrap().to_string();
+                self.site
+                    .deployment
+                    .torii(&["dp", "reload", "--pid", &pid], "")
+                    .await
+                    .unwrap();
+            }
+            Fault::RotateMeshCa => {
+                self.repeat(&["global", "mesh-ca", "default", "--rotate", "--timeout=10s"])
+                    .await
+            }
         }
         self.timeline.record(format!("end   {fault:?}"));
     }

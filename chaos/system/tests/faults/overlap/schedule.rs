@@ -46,6 +46,12 @@ pub(super) enum Fault {
     Restore,
     /// Restarts the processes of a tier with the new binary, one at a time.
     Upgrade(Tier),
+    /// Reloads the gateway of a zone.
+    Reload {
+        zone: usize,
+    },
+    /// Rotates the mesh's CA, and resumes that until it is complete.
+    RotateMeshCa,
 }
 
 /// A group of links.
@@ -72,7 +78,7 @@ pub(super) enum Tier {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Scheduled {
     pub(super) start: Duration,
-    /// Ignored for a restore or an upgrade, which take as long as they need.
+    /// Ignored for a restore, an upgrade, a reload or a rotation, which take as long as they need.
     pub(super) duration: Duration,
     pub(super) fault: Fault,
 }
@@ -159,6 +165,25 @@ pub(super) fn zone_restart_with_fast_clock() -> [Scheduled; 2] {
         duration: Duration::from_secs(seconds),
         fault,
     })
+}
+
+/// Returns an episode of maintenance while control planes fail, in which no request may fail. A restore
+/// would undo the rotation in one step, so these are not among the faults of a round.
+pub(super) fn maintenance(rng: &mut SmallRng) -> Vec<Scheduled> {
+    let zone = rng.random_range(0..ZONES.len());
+    let faults = [
+        Fault::RotateMeshCa,
+        Fault::Kill(SiteProcess::Zone(zone)),
+        Fault::Kill(SiteProcess::Global(rng.random_range(0..NODES))),
+        Fault::Network(Connections::Kds { zone: 1 - zone }, ConnectionFault::Cut),
+        Fault::Reload { zone: 1 - zone },
+    ];
+    let schedule = |fault| Scheduled {
+        start: Duration::from_millis(rng.random_range(0..2_000)),
+        duration: Duration::from_millis(rng.random_range(3_000..6_000)),
+        fault,
+    };
+    faults.map(schedule).into()
 }
 
 /// Returns the faults of one round, with random targets.
