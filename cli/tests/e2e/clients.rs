@@ -53,6 +53,8 @@ async fn all_clients_work_through_gateway() {
 async fn all_clients_work_through_gateway_with_scoped_routes() {
     // `apply --wait` fails unless each host has a certificate and the backend has endpoints.
     let filler = crate::scoped_routes::many_hosts_in("example.com", "shop");
+    // As in Kuma, the listener for `*.example.com` would serve these routes for all of its hosts.
+    let filler = filler.replace("edge-gateway}", "edge-gateway, host: shop}");
     run_cases(&filler, CASES.iter().collect()).await;
 }
 

@@ -289,7 +289,8 @@ describe("console", () => {
     const tags = { "torii.io/gateway": "kuma-demo/web", "kuma.io/service": "web_kuma-demo_gateway" };
     const proxy = await demo.startProxy("west", gatewayProxy("web", WEST, tags));
     await page.goto("/gui/gateways");
-    await page.getByRole("link", { name: "web.kuma-demo" }).click();
+    // The rows are sorted by state, so a click could hit another gateway when this one gets ready.
+    await page.goto(await page.getByRole("link", { name: "web.kuma-demo" }).getAttribute("href"));
     await seeTraffic("prefix /app", WEST, 8081, "/app");
     await inspect("gateway-api");
     const gatewayUrl = page.url();

@@ -158,7 +158,13 @@ async fn envoy_that_rejects_clusters_does_not_take_over() {
     };
     install("");
     gateway.set_flag("--envoy", wrapper.to_str().unwrap());
+    let notify_path = layout.file("notify");
+    let systemd = UnixDatagram::bind(&notify_path).unwrap();
+    gateway.set_variable("NOTIFY_SOCKET", notify_path.to_str());
     gateway.restart().await.unwrap();
+    // Envoy can serve before the agent has seen that, and accepts a reload.
+    expect_notification(&systemd, "READY=1").await;
+    drop(systemd);
     let route = route_with_header("x-change", "one");
     deployment.apply_and_wait(&route).await.unwrap();
     let pid = gateway.id().await.unwrap().to_string();

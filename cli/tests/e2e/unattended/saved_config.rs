@@ -84,6 +84,8 @@ async fn gateway_starts_without_zone_until_its_token_is_revoked() {
         .await
         .unwrap();
     change(&deployment, "saved").await;
+    // Envoy serves a route before it acknowledges it.
+    deployment.wait_for_proxies().await.unwrap();
     is_hung.store(true, Ordering::Relaxed);
     zone.kill9().await;
     gateway.restart().await.unwrap();

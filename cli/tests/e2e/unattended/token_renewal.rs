@@ -9,8 +9,8 @@ use torii_local::{LocalDeployment, route_with_header, wait_until};
 use super::{start, wait_for_log, wait_for_output};
 use crate::{DEADLINE, wait_for_change_header};
 
-/// Long enough for a process to start and renew its token on a busy host.
-const LIFETIME: [&str; 2] = ["--valid-for", "25s"];
+/// On a busy host, a restart must fit into half of it, and `torii status` into a fifth.
+const LIFETIME: [&str; 2] = ["--valid-for", "45s"];
 
 /// Gives a process a new token from the global control plane or a zone, and returns it.
 async fn replace_token(
