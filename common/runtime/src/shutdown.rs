@@ -4,6 +4,7 @@ use std::fmt;
 use std::io;
 use std::sync::{Arc, OnceLock};
 
+use tokio::signal::unix::{SignalKind, signal};
 use tokio_util::sync::CancellationToken;
 
 use crate::StopSignals;
@@ -98,12 +99,26 @@ impl Shutdown {
     }
 
     /// Spawns a task that begins shutdown on the first SIGINT or SIGTERM and forces it on the
-    /// second.
+    /// second. SIGHUP and SIGUSR1, which log rotation may send, are only logged.
     ///
     /// # Errors
     /// Fails if the signal handlers cannot be installed.
     pub fn listen_for_signals(&self) -> io::Result<()> {
         let mut signals = StopSignals::listen()?;
+        for (name, kind) in [
+            ("SIGHUP", SignalKind::hangup()),
+            ("SIGUSR1", SignalKind::user_defined1()),
+        ] {
+            let mut ignored = signal(kind)?;
+            tokio::spawn(async move {
+                while ignored.recv().await.is_some() {
+                    tracing::info!(
+                        signal = name,
+                        "ignoring the signal; restart the process to change its settings"
+                    );
+                }
+            });
+        }
         let shutdown = self.clone();
         tokio::spawn(async move {
             loop {

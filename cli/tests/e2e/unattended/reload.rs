@@ -183,3 +183,17 @@ async fn envoy_that_rejects_clusters_does_not_take_over() {
     wait_for_change_header(&deployment, "the gateway starts from disk", "one").await;
     deployment.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn control_planes_outlive_reload_signals() {
+    let options = crate::without_envoy().nodes(1).zones(&["east"]);
+    let deployment = LocalDeployment::start(options).await.unwrap();
+    let zone = &deployment.zone("east").unwrap().control_plane;
+    for (server, log) in [(deployment.global(0).unwrap(), "global-1"), (zone, "east")] {
+        for (count, name) in ["HUP", "USR1"].into_iter().enumerate() {
+            send_signal(name, &server.id().await.unwrap().to_string());
+            wait_for_log(&deployment, log, "ignoring the signal", count).await;
+        }
+    }
+    deployment.stop().await;
+}
