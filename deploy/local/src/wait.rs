@@ -18,14 +18,16 @@ pub async fn wait_until<T, F: Future<Output = Result<T, String>>>(
     mut check: impl FnMut() -> F,
 ) -> Result<T, LocalError> {
     let started = Instant::now();
+    let mut last_state = "the check timed out".to_owned();
     loop {
         let remaining = timeout.saturating_sub(started.elapsed());
         // A check that hangs counts as failed.
-        let last_state = match tokio::time::timeout(remaining.max(POLL_INTERVAL), check()).await {
+        match tokio::time::timeout(remaining.max(POLL_INTERVAL), check()).await {
             Ok(Ok(value)) => return Ok(value),
-            Ok(Err(last_state)) => last_state,
-            Err(_) => "the check timed out".to_owned(),
-        };
+            Ok(Err(state)) => last_state = state,
+            // The deadline often cuts the last check short, and the one before says more.
+            Err(_) => {}
+        }
         if started.elapsed() >= timeout {
             return Err(LocalError::Timeout {
                 condition: condition.to_owned(),
