@@ -27,6 +27,7 @@ use hyper::body::Incoming;
 use hyper::server::conn::http2;
 use hyper::service::service_fn;
 use hyper_rustls::{HttpsConnector, HttpsConnectorBuilder};
+use hyper_timeout::TimeoutConnector;
 use hyper_util::client::legacy;
 use hyper_util::client::legacy::connect::HttpConnector;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
@@ -53,6 +54,8 @@ use saved_config::{Observer, SavedAds};
 const PING_INTERVAL: Duration = Duration::from_secs(15);
 /// Time to wait for a ping acknowledgment.
 const PING_TIMEOUT: Duration = Duration::from_secs(15);
+/// Time for TCP and TLS together. The kernel of a hung zone still accepts connections.
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 /// gRPC status code for a retryable failure.
 const UNAVAILABLE: &str = "14";
 const PAUSED: &str = "another process is replacing this one";
@@ -68,7 +71,7 @@ pub(crate) struct XdsProxy {
 /// Body of a stream to the zone, from Envoy or from the agent itself.
 type UpstreamBody = Either<Either<RequestStream, EnrichedLoadReports>, tonic::body::Body>;
 
-type ZoneClient = legacy::Client<HttpsConnector<HttpConnector>, UpstreamBody>;
+type ZoneClient = legacy::Client<TimeoutConnector<HttpsConnector<HttpConnector>>, UpstreamBody>;
 
 /// Forwards streams to the zone.
 #[derive(Debug)]
@@ -413,6 +416,8 @@ fn zone_client(ca: &str) -> Result<ZoneClient, ClientError> {
         .https_only()
         .enable_http2()
         .wrap_connector(tcp_connector());
+    let mut connector = TimeoutConnector::new(connector);
+    connector.set_connect_timeout(Some(HANDSHAKE_TIMEOUT));
     Ok(legacy::Client::builder(TokioExecutor::new())
         .http2_only(true)
         .timer(TokioTimer::new())
