@@ -294,13 +294,17 @@ pub(crate) fn forged_token(name: &str) -> String {
 
 /// Issues a token like [`token`] that expired yesterday.
 pub(crate) fn expired_token(name: &str) -> String {
+    token_issued_at(name, clock::now() - 24 * HOUR)
+}
+
+/// Issues a token like [`token`] at another time.
+pub(crate) fn token_issued_at(name: &str, time: jiff::Timestamp) -> String {
     let claims = DataplaneClaims {
         mesh: "default".to_owned(),
         name: name.to_owned(),
         ..DataplaneClaims::default()
     };
-    let yesterday = clock::now() - Duration::from_secs(24 * 3600);
-    issue(&claims, &KEY, 1, yesterday, HOUR).unwrap()
+    issue(&claims, &KEY, 1, time, HOUR).unwrap()
 }
 
 /// Authorizes `token` against the Dataplane of [`gateway`], through the production code path.

@@ -109,6 +109,11 @@ impl IntoResponse for BootstrapRejection {
             Self::Unauthenticated(error @ TokenError::Missing { .. }) => {
                 (StatusCode::UNPROCESSABLE_ENTITY, error.client_message()).into_response()
             }
+            // The zone's clock may be behind after a boot. A 403 would make the proxy exit, where it
+            // can start from disk and retry.
+            Self::Unauthenticated(error @ TokenError::NotYetValid { .. }) => {
+                (StatusCode::SERVICE_UNAVAILABLE, error.client_message()).into_response()
+            }
             Self::Unauthenticated(error) => {
                 let mut response = (StatusCode::FORBIDDEN, error.client_message()).into_response();
                 mark_if_revoked(response.headers_mut(), &error);

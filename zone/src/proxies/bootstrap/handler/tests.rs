@@ -195,6 +195,15 @@ async fn status_code_indicates_whether_to_retry() {
             "expired",
         ),
         (
+            "a token that is not valid yet",
+            body(&crate::testing::token_issued_at(
+                "gw",
+                jiff::Timestamp::now() + jiff::SignedDuration::from_hours(1),
+            )),
+            503,
+            "not valid until",
+        ),
+        (
             "certificate that is not a CA",
             with(valid(), "caCert", json!(leaf)),
             400,
