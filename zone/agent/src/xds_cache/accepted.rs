@@ -18,12 +18,9 @@ use super::protection::is_as_protected;
 const LISTENER: &str = "type.googleapis.com/envoy.config.listener.v3.Listener";
 const CLUSTER: &str = "type.googleapis.com/envoy.config.cluster.v3.Cluster";
 const ROUTE: &str = "type.googleapis.com/envoy.config.route.v3.RouteConfiguration";
+const SCOPE: &str = "type.googleapis.com/envoy.config.route.v3.ScopedRouteConfiguration";
 /// The types of which Envoy requests all resources. It requests the others by name.
-const WILDCARD_TYPES: [&str; 3] = [
-    LISTENER,
-    CLUSTER,
-    "type.googleapis.com/envoy.config.route.v3.ScopedRouteConfiguration",
-];
+const WILDCARD_TYPES: [&str; 3] = [LISTENER, CLUSTER, SCOPE];
 /// A zone repeats a rejected version at least every five minutes. If it has not for this long, the
 /// version was withdrawn, which xDS does not announce.
 const REJECTION_MINUTES: u32 = 11;
@@ -96,6 +93,8 @@ struct TypeState {
     offered: Vec<(String, Vec<Arc<Resource>>)>,
     is_requested: bool,
     is_requested_on_stream: bool,
+    /// Whether any response has been sent to this Envoy.
+    has_response: bool,
 }
 
 impl std::fmt::Debug for AcceptedConfig {
@@ -171,6 +170,7 @@ impl AcceptedConfig {
             .filter(|resource| resource.resource.is_some());
         let resources = resources.cloned().map(Arc::new).collect();
         state.offered.push((response.nonce.clone(), resources));
+        state.has_response = true;
         self.has_listeners_of_zone |= self.source == Source::Zone && response.type_url == LISTENER;
     }
 
@@ -434,6 +434,12 @@ impl AcceptedConfig {
 
     /// Returns what Envoy has, and the saved versions of what it still waits for or has rejected.
     pub(super) fn resources(&self) -> Vec<SavedResource> {
+        let awaits_first = |state: &TypeState| state.is_requested && !state.has_response;
+        // Envoy requests a route table only after it has processed the scope that names it.
+        let lacks_scopes = self
+            .types
+            .get(SCOPE)
+            .is_some_and(|scopes| awaits_first(scopes) || !scopes.offered.is_empty());
         let mut resources = Vec::new();
         for (type_url, state) in &self.types {
             let offered = state.offered.iter().flat_map(|(_, resources)| resources);
@@ -442,6 +448,8 @@ impl AcceptedConfig {
                 state.subscribed.contains(name)
                     || offered.contains(name)
                     || type_url == LISTENER && self.rejected.contains_key(name)
+                    || type_url == SCOPE && awaits_first(state)
+                    || type_url == ROUTE && lacks_scopes
             };
             let needed = state.saved.iter().filter(|(name, _)| is_needed(name));
             resources.extend(

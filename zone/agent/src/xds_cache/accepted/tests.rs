@@ -182,3 +182,33 @@ fn rejection_is_loss_only_if_earlier_envoy_may_have_had_resource() {
         assert!(successor.lost_resource().is_none());
     }
 }
+
+#[test]
+fn crash_during_start_keeps_scopes_and_their_routes() {
+    let scope = resource(SCOPE, "host", "s1", Vec::new());
+    let mut earlier = connected(Vec::new());
+    earlier.record_request(&request(SCOPE, &[]));
+    accept(&mut earlier, scope.clone());
+    earlier.record_request(&request(ROUTE, &["a"]));
+    accept(&mut earlier, resource(ROUTE, "a", "a1", Vec::new()));
+    let saved = |config: &AcceptedConfig| {
+        [
+            served_after_restart(config, SCOPE, &[]),
+            served_after_restart(config, ROUTE, &["a"]),
+        ]
+        .concat()
+    };
+
+    let mut config = connected(earlier.resources());
+    config.record_request(&request(SCOPE, &[]));
+    accept(&mut config, listener("1", &[false]));
+    assert_eq!(saved(&config), ["s1", "a1"]);
+    let ack = offer(&mut config, scope);
+    assert_eq!(saved(&config), ["s1", "a1"]);
+    config.record_request(&ack);
+    assert_eq!(
+        saved(&config),
+        ["s1", "empty"],
+        "no scope has named the table"
+    );
+}
