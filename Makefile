@@ -135,8 +135,8 @@ fmt:
 	$(CARGO) fmt --all
 
 docs:
-	TORII_WRITE_PAGES=1 $(CARGO) test -p torii-cli --test docs reference::
-	TORII_WRITE_PAGES=1 $(CARGO) test -p torii-pipeline --test render -- feature_matrix ignored_fields
+	TORII_WRITE_PAGES=1 $(CARGO) test --workspace --test docs reference::
+	TORII_WRITE_PAGES=1 $(CARGO) test --workspace --test render -- feature_matrix ignored_fields
 	TORII_WRITE_PAGES=1 $(CARGO) test -p torii-kube -p torii-workspace-hack --test reference
 	.ci/tool mdbook build
 
@@ -190,27 +190,27 @@ bench-%: envoy
 
 test-all = $(TEST) --workspace --profile all && $(CARGO) test --workspace --doc
 test-slow = $(TEST) --workspace --ignore-default-filter -E 'not default() & not binary_id(torii-kube::real)'
-test-guides = $(TEST) -p torii-cli --test e2e --profile all docs::guides::
-test-kuma = $(TEST) -p torii-cli --test e2e --profile all kuma_programs::
+test-guides = $(TEST) --workspace --test e2e --profile all docs::guides::
+test-kuma = $(TEST) --workspace --test e2e --profile all kuma_programs::
 # CASES=DIR runs the recorded cases of another directory. CASE=TEXT runs only those whose name contains the text.
 test-targetref = $(if $(CASES),TORII_TARGETREF_CASES='$(abspath $(CASES))') $(if $(CASE),TORII_TARGETREF_CASE='$(CASE)') \
-	$(CARGO) test -p torii-cli --test e2e recorded_cases:: -- --include-ignored --nocapture
+	$(CARGO) test --workspace --test e2e recorded_cases:: -- --include-ignored --nocapture
 test-advisories = .ci/tool cargo deny check advisories
 test-package = $(BUILD) -p torii-kube && PROFILE=dev deploy/package/dist.sh && deploy/package/check.sh $(OUT)/package
 # The following suites run their ignored tests unconditionally, and fail if a prerequisite is missing.
-test-complexity = $(CARGO) test -p torii-resource --test resource complexity:: -- --ignored
+test-complexity = $(CARGO) test --workspace --test resource complexity:: -- --ignored
 # TORII_CONFORMANCE_SEED=n selects other random requests.
 test-conformance = TORII_CONFORMANCE_GATEWAYS=$(or $(TORII_CONFORMANCE_GATEWAYS),500) \
 	TORII_CONFORMANCE_REQUESTS=$(or $(TORII_CONFORMANCE_REQUESTS),30000) \
-	$(CARGO) test -p torii-pipeline --test conformance -- --include-ignored --nocapture \
+	$(CARGO) test --workspace --test conformance -- --include-ignored --nocapture \
 	--skip gateway_api::manifests --skip gateway_api::browser
 test-isolation = TORII_ISOLATION_CASES=$(or $(CASES),400) TORII_ISOLATION_SEED=$(or $(SEED),$$(date +%s)) \
-	$(CARGO) test -p torii-pipeline --test render isolation:: -- --nocapture
+	$(CARGO) test --workspace --test render isolation:: -- --nocapture
 test-status = $(BUILD) && $(if $(SEED),TORII_STATUS_SEED=$(SEED)) \
 	$(CARGO) test --workspace --test status generated_rounds -- --ignored --nocapture
 test-status-changes = $(BUILD) && $(if $(SEED),TORII_STATUS_SEED=$(SEED)) \
 	$(CARGO) test --workspace --test status generated_scenarios -- --ignored --nocapture
-test-load = TORII_LOAD_SECONDS=$(or $(TORII_LOAD_SECONDS),60) $(CARGO) test -p torii-cli --test e2e load:: -- --include-ignored --nocapture
+test-load = TORII_LOAD_SECONDS=$(or $(TORII_LOAD_SECONDS),60) $(CARGO) test --workspace --test e2e load:: -- --include-ignored --nocapture
 test-upgrade = CARGO='$(CARGO)' cli/tests/e2e/upgrade/run.sh $(OLD)
 # SHORT=1 is the form for CI: longer lifetimes for a slow host, fewer of them, and no release builds.
 test-unattended = $(if $(SHORT),TORII_UNATTENDED_LIFETIME=150 TORII_UNATTENDED_LIFETIMES=2 TORII_UNATTENDED_RELOADS=3) \
@@ -220,22 +220,22 @@ test-soak = $(BUILD) && TORII_SOAK_MINUTES=$(or $(MINUTES),60) $(if $(RATE),TORI
 	$(CARGO) test --workspace --test faults soak:: -- --ignored --nocapture
 test-security = $(BUILD) && TORII_SECURITY=long $(CARGO) test --workspace --test security -- --include-ignored --nocapture
 test-openapi = $(if $(EXAMPLES),TORII_OPENAPI_EXAMPLES=$(EXAMPLES)) \
-	$(CARGO) test -p torii-cli --test e2e openapi::control_planes -- --ignored --nocapture
+	$(CARGO) test --workspace --test e2e openapi::control_planes -- --ignored --nocapture
 test-clients = cli/tests/e2e/clients/install.sh && \
-	$(CARGO) test -p torii-cli --test e2e clients::all_clients -- --ignored --nocapture && \
-	$(CARGO) test -p torii-pipeline --test conformance gateway_api::browser -- --ignored
+	$(CARGO) test --workspace --test e2e clients::all_clients -- --ignored --nocapture && \
+	$(CARGO) test --workspace --test conformance gateway_api::browser -- --ignored
 test-console = $(BUILD) && common/console/browser/run test.js $(OUT)/debug/torii
 test-telemetry = cli/tests/e2e/policies/telemetry/install.sh && promtool test rules deploy/alerts/torii.test.yaml && \
-	$(CARGO) test -p torii-cli --test e2e -- --include-ignored --nocapture policies::telemetry:: traffic::prometheus::
+	$(CARGO) test --workspace --test e2e -- --include-ignored --nocapture policies::telemetry:: traffic::prometheus::
 # This cluster has no node, so its pods do not run.
 test-kubernetes-api = $(BUILD) && TORII_CLUSTER_PROGRAMS="$$(chaos/kubernetes/install)" && export TORII_CLUSTER_PROGRAMS && \
 	$(TEST) --workspace --profile all -E 'binary_id(torii-kube::real)'
 # CASE=TEXT runs only the tests whose name starts with the text. After a failure, the logs are in target/cluster.
 test-gateway-api-scale = $(BUILD) && TORII_CLUSTER_PROGRAMS="$$(chaos/kubernetes/install)" \
-	cargo test -p torii-kube --test real -- --ignored --test-threads=1 gateway_api::scale::$(CASE)
+	cargo test --workspace --test real -- --ignored --test-threads=1 gateway_api::scale::$(CASE)
 test-kubernetes = $(if $(BIN_DIR),,$(BUILD) -p torii-kube &&) chaos/kubernetes/run $(or $(BIN_DIR),$(OUT)/debug) $(SCENARIOS)
 test-gateway-api-manifests = TORII_GATEWAY_API_SOURCE=$$(chaos/kubernetes/install-gateway-api source) \
-	$(CARGO) test -p torii-pipeline --test conformance gateway_api::manifests -- --ignored
+	$(CARGO) test --workspace --test conformance gateway_api::manifests -- --ignored
 # The report and the logs are in target/cluster/gateway-api.
 test-gateway-api = $(if $(BIN_DIR)$(TESTS),,$(test-gateway-api-manifests) &&) \
 	$(if $(BIN_DIR),,$(BUILD) -p torii-kube &&) chaos/kubernetes/conformance/run $(or $(BIN_DIR),$(OUT)/debug) $(TESTS)
