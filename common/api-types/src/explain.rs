@@ -13,8 +13,8 @@ pub use outbound::{OutboundExplanation, OutboundOutcome, OutboundQuery};
 pub use request::{GatewayRequest, UrlError, default_port, host_and_port};
 pub use trace::{
     BackendProblem, BackendTrace, Choice, CrossMeshTrace, EditKind, EditTrace, EndpointTrace,
-    Explanation, Forwarded, HeaderLine, LocalReply, MirrorTrace, NormalizedRequest, RequestLimits,
-    RequestOutcome, ResponseSource, RouteChoice, RouteStep, TraceStep,
+    Explanation, Forwarded, HeaderLine, LocalReply, MirrorTrace, NormalizedRequest, PolicyResult,
+    PolicyTrace, RequestLimits, RequestOutcome, ResponseSource, RouteChoice, RouteStep, TraceStep,
 };
 
 /// Identifies a gateway proxy. All fields can be omitted if there is only one MeshGateway.

@@ -13,9 +13,11 @@ use utoipa::ToSchema;
 
 use torii_resource::ResourceKey;
 use torii_resource::gateway_api::status::{
-    ApiCondition, ApiConditionStatus, ObjectStatus, PROGRAMMED, find,
+    ApiCondition, ApiConditionStatus, ObjectStatus, PROGRAMMED, ParentStatus, find,
 };
-use torii_resource::gateway_api::{GatewayAddress, NamespacedName, SourceMeta};
+use torii_resource::gateway_api::{
+    EDGE_KINDS, GatewayAddress, MESH_GROUP, NamespacedName, SourceMeta,
+};
 
 pub use problems::{object_problems, waiting_problem};
 pub use report::{ReportedObjects, next_report};
@@ -41,6 +43,12 @@ pub mod reason {
     pub const ZONE_UNAVAILABLE: &str = "ZoneUnavailable";
     /// No Gateway of the global control plane is a parent of the route.
     pub const NO_MATCHING_PARENT: &str = "NoMatchingParent";
+    /// A target of the policy does not exist, or leads to no gateway.
+    pub const TARGET_NOT_FOUND: &str = "TargetNotFound";
+    /// The policy of a gateway applies instead of this one.
+    pub const OVERRIDDEN: &str = "Overridden";
+    /// The policy is enforced, but does not apply to some listeners or routes of its target.
+    pub const PARTIALLY_PROGRAMMED: &str = "PartiallyProgrammed";
 }
 
 /// Identifies a Gateway API object on one control plane.
@@ -72,6 +80,32 @@ impl ApiObjectId {
     /// Returns whether the object is a route of any protocol.
     pub fn is_route(&self) -> bool {
         self.kind.ends_with("Route")
+    }
+
+    /// Returns whether the object is an edge policy or an ACMECertificate.
+    pub fn is_edge(&self) -> bool {
+        EDGE_KINDS.contains(&&*self.kind)
+    }
+}
+
+/// Returns whether only the control plane writes a kind, to record what it has fetched or ordered.
+pub fn is_written_by_control_plane(kind: &str) -> bool {
+    ["ACMEStatus", "IssuerMetadata"].contains(&kind)
+}
+
+/// Returns whether an ancestor stands for the MeshGateways of a mesh.
+pub fn is_in_mesh(ancestor: &ParentStatus) -> bool {
+    let namespace = ancestor.gateway.split_once('/').map(|(first, _)| first);
+    namespace == Some(MESH_GROUP)
+}
+
+/// Returns how messages name a parent or ancestor, such as `Gateway shop/edge` or `MeshGateway edge`.
+pub fn parent_title(parent: &ParentStatus) -> String {
+    if parent.gateway.is_empty() || is_in_mesh(parent) {
+        let kind = parent.parent_ref.kind.as_deref().unwrap_or("Gateway");
+        format!("{kind} {}", parent.parent_ref.name)
+    } else {
+        format!("Gateway {}", parent.gateway)
     }
 }
 

@@ -152,7 +152,9 @@ pub struct NextExpiry {
 /// The zones that receive a Secret. An item of `GET /torii/secrets`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct SecretPlacement {
-    /// Mesh of the Secret. Empty for a TLSSecret.
+    /// `Secret`, `TLSSecret` or `OpaqueSecret`.
+    pub kind: String,
+    /// Mesh of a `Secret`. Empty for the other kinds.
     pub mesh: String,
     /// Name of the Secret.
     pub name: String,

@@ -18,17 +18,42 @@ pub const KINDS: [&str; 10] = [
     "UDPRoute",
 ];
 
-/// The kinds that hold what Torii reads from the core Kubernetes objects that [`KINDS`] refer to.
-pub const SUPPORTING_KINDS: [&str; 4] = [
+/// The kinds of the group `torii.io` that extend Gateway API: the edge policies (decision 041).
+pub const EDGE_KINDS: [&str; 11] = [
+    "ACMECertificate",
+    "AuthenticationPolicy",
+    "AuthorizationPolicy",
+    "BodyLimitPolicy",
+    "CORSPolicy",
+    "ClientTrafficPolicy",
+    "CompressionPolicy",
+    "ErrorPagePolicy",
+    "HTTPRouteFilter",
+    "RateLimitPolicy",
+    "SessionPersistencePolicy",
+];
+
+/// The kinds that hold what Torii reads from the core Kubernetes objects and the outside services
+/// that [`KINDS`] and [`EDGE_KINDS`] refer to.
+pub const SUPPORTING_KINDS: [&str; 8] = [
+    "ACMEStatus",
     "BackendService",
     "CABundle",
+    "ConfigMapData",
+    "IssuerMetadata",
     "KubernetesNamespace",
+    "OpaqueSecret",
     "TLSSecret",
 ];
 
-/// Returns whether a kind is one of [`KINDS`] or [`SUPPORTING_KINDS`].
+/// Returns whether a kind is one of [`KINDS`] or [`EDGE_KINDS`], which are stored as written.
+pub fn is_object_kind(kind: &str) -> bool {
+    KINDS.contains(&kind) || EDGE_KINDS.contains(&kind)
+}
+
+/// Returns whether a kind is one of [`KINDS`], [`EDGE_KINDS`] or [`SUPPORTING_KINDS`].
 pub fn is_kind(kind: &str) -> bool {
-    KINDS.contains(&kind) || SUPPORTING_KINDS.contains(&kind)
+    is_object_kind(kind) || SUPPORTING_KINDS.contains(&kind)
 }
 
 /// Returns the name under which zones store an object of the global control plane.

@@ -44,12 +44,19 @@ pub use policy::{
 pub use reference::{BackendRef, MeshBackend, ObjectRef, ParentRef};
 pub use stream_route::{StreamRule, TCPRoute, TLSRoute, UDPRoute};
 pub use supporting::{
-    BackendEndpoint, BackendPort, BackendService, CABundle, KubernetesNamespace, TLSSecret,
+    BackendEndpoint, BackendPort, BackendService, CABundle, ConfigMapData, KubernetesNamespace,
+    OpaqueSecret, TLSSecret,
 };
-pub use torii_core::gateway_api::{KINDS, SUPPORTING_KINDS, copy_name, is_kind, original_name};
+pub use torii_core::gateway_api::{
+    EDGE_KINDS, KINDS, SUPPORTING_KINDS, copy_name, is_kind, is_object_kind, original_name,
+};
 
 /// The API group of the kinds.
 pub const GROUP: &str = "gateway.networking.k8s.io";
+/// The API group of [`EDGE_KINDS`].
+pub const EDGE_GROUP: &str = "torii.io";
+/// The only version of [`EDGE_KINDS`].
+pub const EDGE_VERSION: &str = "v1alpha1";
 /// The API group of backends in the mesh: `MeshService` and `ExternalService`.
 pub const MESH_GROUP: &str = "kuma.io";
 /// The `controllerName` of Torii's GatewayClasses.
@@ -60,6 +67,15 @@ pub const LOCAL_CLASS: &str = "torii";
 pub const GLOBAL_CLASS: &str = "torii-global";
 /// The gateway tag with which a Dataplane names its Gateway, as `NAMESPACE/NAME`.
 pub const GATEWAY_TAG: &str = "torii.io/gateway";
+
+/// Returns the API group of one of [`KINDS`] or [`EDGE_KINDS`].
+pub fn group_of(kind: &str) -> &'static str {
+    if EDGE_KINDS.contains(&kind) {
+        EDGE_GROUP
+    } else {
+        GROUP
+    }
+}
 
 /// Returns the `kuma.io/service` of a Gateway's proxies, which is their identity in the mesh.
 ///
@@ -77,7 +93,7 @@ pub fn claimed_gateway(tags: &Tags) -> Option<NamespacedName> {
 }
 
 /// Describes a namespaced kind that users write on either control plane.
-const fn descriptor(
+pub(crate) const fn descriptor(
     name: &'static str,
     plural: &'static str,
     short_names: &'static [&'static str],

@@ -56,12 +56,11 @@ pub const MESH_METRICS: IgnoredField = ignored(
 );
 
 /// The warning for the TLS options of Gateway API, which gateways also report in `torii status`.
-pub const NO_TLS_OPTIONS: &str = "has no effect, because Torii defines no TLS options: remove them, or change the TLS settings with a MeshProxyPatch";
+pub const NO_TLS_OPTIONS: &str = "has no effect, because the only TLS option is torii.io/acme on a listener: remove the others, or change the TLS settings with a ClientTrafficPolicy";
 
 const NO_CA_TIMEOUT: &str = "has no effect in Torii zones, which sign certificates themselves and call no other CA: remove it";
 const ONLY_TOP_LEVEL: &str =
     "has no effect here: to select proxies by type, set it in spec.targetRef";
-const NO_EXTENSION_FILTERS: &str = "is not supported, because Torii defines no extension filters, so the rule responds with 500: remove the filter";
 const CLIENT_BY_TAG: &str = "has no effect, because a client is matched by its kuma.io/service tag: put that tag's value in name";
 const ONLY_ON_RULES: &str =
     "is not supported on a backend, so the rule responds with 500: move the filter to the rule";
@@ -88,11 +87,18 @@ pub static IGNORED_FIELDS: &[IgnoredField] = &[
         "probes",
         "has no effect in Torii zones, whose sidecars serve no virtual probes: probe a port that is not redirected, or use the serviceProbe of an inbound",
     ),
-    ignored(
-        &["Gateway", "ListenerSet"],
-        "spec.listeners[].tls.options",
-        NO_TLS_OPTIONS,
-    ),
+    IgnoredField {
+        kinds: &["Gateway", "ListenerSet"],
+        path: "spec.listeners[].tls.options",
+        reason: NO_TLS_OPTIONS,
+        is_satisfied: |options| {
+            let mut names = options
+                .as_object()
+                .into_iter()
+                .flat_map(|options| options.keys());
+            names.all(|name| name == crate::edge::ACME_OPTION)
+        },
+    },
     ignored(&["BackendTLSPolicy"], "spec.options", NO_TLS_OPTIONS),
     ignored(
         &["GatewayClass"],
@@ -101,13 +107,8 @@ pub static IGNORED_FIELDS: &[IgnoredField] = &[
     ),
     ignored(
         &["GRPCRoute", "HTTPRoute"],
-        "spec.rules[].filters[].extensionRef",
-        NO_EXTENSION_FILTERS,
-    ),
-    ignored(
-        &["GRPCRoute", "HTTPRoute"],
         "spec.rules[].backendRefs[].filters[].extensionRef",
-        NO_EXTENSION_FILTERS,
+        ONLY_ON_RULES,
     ),
     ignored(
         &["GRPCRoute", "HTTPRoute"],
@@ -117,6 +118,11 @@ pub static IGNORED_FIELDS: &[IgnoredField] = &[
     ignored(
         &["HTTPRoute"],
         "spec.rules[].backendRefs[].filters[].cors",
+        ONLY_ON_RULES,
+    ),
+    ignored(
+        &["HTTPRoute"],
+        "spec.rules[].backendRefs[].filters[].externalAuth",
         ONLY_ON_RULES,
     ),
     ignored(

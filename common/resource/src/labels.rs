@@ -52,8 +52,13 @@ const SYSTEM_LABELS: [&str; 6] = [
     label::TUNNEL_KEY,
     label::CLUSTER,
 ];
-/// Torii labels that only describe a resource.
-const DESCRIPTIVE_LABELS: [&str; 2] = ["torii.io/zone-namespace", "torii.io/in-zones"];
+/// Torii labels that only describe a resource, or limit what it can do.
+const DESCRIPTIVE_LABELS: [&str; 4] = [
+    "torii.io/zone-namespace",
+    "torii.io/in-zones",
+    gateway_api::label::POLICY_DATA,
+    gateway_api::label::TENANT,
+];
 
 /// A value of the [`OWNER`] label.
 #[derive(Clone, Debug, PartialEq, Eq)]

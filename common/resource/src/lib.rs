@@ -7,6 +7,7 @@
 
 pub mod admission;
 pub mod defaults;
+pub mod edge;
 pub mod format;
 pub mod gateway_api;
 pub mod gateway_warnings;

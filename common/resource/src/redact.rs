@@ -6,7 +6,8 @@
 //! * inline data source content, unless it contains only certificates;
 //! * any string that contains a private key, as PEM or base64-encoded PEM;
 //! * fields that Envoy marks as sensitive, including in messages embedded as text in a
-//!   ProxyTemplate.
+//!   ProxyTemplate;
+//! * the entries of an OpaqueSecret, and the password hashes and symmetric keys that routes carry.
 
 mod key;
 mod sensitive;
@@ -109,8 +110,12 @@ impl Redactor {
     fn redact_document(&mut self, node: &mut Value, name: &str, inline: bool) {
         match node {
             Value::Object(fields) => {
+                let is_opaque = fields
+                    .get("type")
+                    .is_some_and(|kind| kind == "OpaqueSecret");
                 for (field, value) in fields.iter_mut() {
                     self.descend(field, |redactor| match (field.as_str(), &mut *value) {
+                        ("spec", _) if is_opaque => redactor.redact_entries(value),
                         ("inline" | "inlineString" | "inlineBytes", _) => {
                             redactor.redact_document(value, field, true);
                         }
@@ -146,6 +151,18 @@ impl Redactor {
                 self.redact_string(text, secret, mask);
             }
             _ => {}
+        }
+    }
+
+    /// Masks every value of an OpaqueSecret, whatever its key.
+    fn redact_entries(&mut self, node: &mut Value) {
+        match node {
+            Value::Object(fields) => {
+                for (name, value) in fields {
+                    self.descend(name, |redactor| redactor.redact_entries(value));
+                }
+            }
+            other => self.redact_message(other, None, true),
         }
     }
 
@@ -219,7 +236,10 @@ impl Redactor {
                     redactor.redact_message(item, parent, secret)
                 });
             }
-            Value::String(text) => self.redact_string(text, secret, MASK),
+            Value::String(text) => {
+                let secret = secret || crate::edge::credentials::contains_secret(text);
+                self.redact_string(text, secret, MASK);
+            }
             _ => {}
         }
     }

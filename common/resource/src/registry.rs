@@ -5,6 +5,7 @@ use std::sync::OnceLock;
 use prost::Message;
 use serde_json::Value;
 
+use crate::edge;
 use crate::format::proto_json::nearest;
 use crate::format::spec::decode_fields;
 use crate::json_kind::JsonKind;
@@ -19,14 +20,24 @@ use crate::{gateway_api, ignored_fields, json_kind, kinds};
 /// Every kind that this build supports, sorted by name.
 // Not a `const`, because each crate that used it would compile every decoder again.
 pub static KINDS: &[KindEntry] = &[
+    KindEntry::json::<edge::ACMECertificate>(),
+    KindEntry::json::<edge::ACMEStatus>().unconfined(),
     KindEntry::json::<kinds::AccessRole>(),
     KindEntry::json::<kinds::AccessRoleBinding>(),
+    KindEntry::json::<edge::AuthenticationPolicy>(),
+    KindEntry::json::<edge::AuthorizationPolicy>(),
     KindEntry::json::<gateway_api::BackendService>().unconfined(),
     KindEntry::json::<gateway_api::BackendTLSPolicy>(),
+    KindEntry::json::<edge::BodyLimitPolicy>(),
     KindEntry::json::<gateway_api::CABundle>(),
+    KindEntry::json::<edge::CORSPolicy>(),
     KindEntry::policy::<kinds::CircuitBreaker>(),
+    KindEntry::json::<edge::ClientTrafficPolicy>(),
+    KindEntry::json::<edge::CompressionPolicy>(),
     KindEntry::new::<kinds::Config>(),
+    KindEntry::json::<gateway_api::ConfigMapData>(),
     KindEntry::new::<kinds::Dataplane>().unconfined(),
+    KindEntry::json::<edge::ErrorPagePolicy>(),
     KindEntry::new::<kinds::ExternalService>(),
     KindEntry::policy::<kinds::FaultInjection>(),
     KindEntry::json::<gateway_api::GRPCRoute>(),
@@ -34,8 +45,10 @@ pub static KINDS: &[KindEntry] = &[
     KindEntry::json::<gateway_api::GatewayClass>(),
     KindEntry::new::<kinds::GlobalSecret>(),
     KindEntry::json::<gateway_api::HTTPRoute>(),
+    KindEntry::json::<edge::HTTPRouteFilter>(),
     KindEntry::policy::<kinds::HealthCheck>(),
     KindEntry::json::<kinds::HostnameGenerator>(),
+    KindEntry::json::<edge::IssuerMetadata>().unconfined(),
     KindEntry::json::<gateway_api::KubernetesNamespace>(),
     KindEntry::json::<kinds::KubernetesService>().unconfined(),
     KindEntry::json::<gateway_api::ListenerSet>(),
@@ -65,11 +78,14 @@ pub static KINDS: &[KindEntry] = &[
     KindEntry::target_ref_policy::<kinds::MeshTrafficPermission>(),
     KindEntry::json::<kinds::MeshTrust>(),
     KindEntry::json::<kinds::MeshZoneAddress>(),
+    KindEntry::json::<gateway_api::OpaqueSecret>(),
     KindEntry::policy::<kinds::ProxyTemplate>(),
     KindEntry::policy::<kinds::RateLimit>(),
+    KindEntry::json::<edge::RateLimitPolicy>(),
     KindEntry::json::<gateway_api::ReferenceGrant>(),
     KindEntry::policy::<kinds::Retry>(),
     KindEntry::new::<kinds::Secret>(),
+    KindEntry::json::<edge::SessionPersistencePolicy>(),
     KindEntry::json::<gateway_api::TCPRoute>(),
     KindEntry::json::<gateway_api::TLSRoute>(),
     KindEntry::json::<gateway_api::TLSSecret>(),
@@ -297,7 +313,7 @@ impl KindEntry {
 
     /// Returns the schema that is derived from the spec of a [`JsonKind`], or `Null` for any other
     /// kind.
-    pub(crate) fn json_schema(&self) -> &'static Value {
+    pub fn json_schema(&self) -> &'static Value {
         static SCHEMAS: [OnceLock<Value>; KINDS.len()] = [const { OnceLock::new() }; KINDS.len()];
         let mut cells = KINDS.iter().zip(&SCHEMAS);
         let cell = cells.find(|(kind, _)| kind.descriptor.name == self.descriptor.name);

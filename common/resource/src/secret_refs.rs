@@ -14,7 +14,7 @@ use crate::kind::Kind as _;
 use crate::kinds::{ExternalService, Mesh, MeshGateway, Secret};
 use crate::meta::ResourceKey;
 use crate::tags::{self, Tags, match_rank};
-use crate::{mesh_ca, registry};
+use crate::{edge, mesh_ca, registry};
 
 /// Name prefix of a mesh's dataplane token signing keys and revocation list.
 const TOKEN_SECRET_PREFIX: &str = "dataplane-token-";
@@ -115,7 +115,7 @@ pub fn referenced_by(key: &ResourceKey, spec: &[u8]) -> BTreeMap<String, SecretC
 /// A secret, or several, that a resource puts to use.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum SecretUse {
-    /// A Secret of the resource's mesh, or a TLSSecret.
+    /// A Secret of the resource's mesh, a TLSSecret or an OpaqueSecret.
     One(ResourceKey),
     /// Every TLSSecret of the resource's namespace.
     WholeNamespace,
@@ -138,6 +138,13 @@ pub fn used_by(key: &ResourceKey, namespace: &str, spec: &[u8]) -> Vec<SecretUse
         return referenced_by(key, spec)
             .keys()
             .map(|name| in_mesh(name))
+            .collect();
+    }
+    if gateway_api::EDGE_KINDS.contains(&kind) {
+        let references = edge::references(&serde_json::from_slice(spec).unwrap_or_default());
+        let secrets = references.iter().filter(|reference| reference.is_secret());
+        return secrets
+            .map(|secret| SecretUse::One(secret.resource(namespace)))
             .collect();
     }
     // Most specs refer to no secret. Parsing has removed the escapes of letters.

@@ -1,6 +1,7 @@
 //! The client request to explain, and its construction from a URL.
 
 use std::fmt;
+use std::net::IpAddr;
 
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -24,6 +25,11 @@ pub struct GatewayRequest {
     pub target: String,
     /// All other headers, in order.
     pub headers: Vec<(String, String)>,
+    /// The address from which the client connects, or that the PROXY protocol states. If it is that
+    /// of a trusted proxy, `X-Forwarded-For` is evaluated. Without it, address rules are not checked.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<String>)]
+    pub client_ip: Option<IpAddr>,
 }
 
 impl fmt::Debug for GatewayRequest {
@@ -38,6 +44,7 @@ impl fmt::Debug for GatewayRequest {
             .field("method", &self.method)
             .field("target", &self.target)
             .field("headers", &names)
+            .field("client_ip", &self.client_ip)
             .finish()
     }
 }
@@ -95,7 +102,7 @@ impl GatewayRequest {
                 _ => return Err(invalid("the port must be a number from 1 to 65535")),
             },
         };
-        let is_hostname = !host.starts_with('[') && host.parse::<std::net::IpAddr>().is_err();
+        let is_hostname = !host.starts_with('[') && host.parse::<IpAddr>().is_err();
         // Clients omit the scheme's default port from the Host header.
         let explicit_port = port.filter(|port| *port != default_port(tls));
         Ok(Self {
@@ -112,6 +119,7 @@ impl GatewayRequest {
                 None => target.to_owned(),
             },
             headers: Vec::new(),
+            client_ip: None,
         })
     }
 

@@ -31,6 +31,9 @@ pub struct Explanation {
     pub virtual_host: TraceStep,
     /// Selection of the route, rule and match.
     pub route: RouteStep,
+    /// The edge policies of the request, in the order in which they see it.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub policies: Vec<PolicyTrace>,
     /// Outcome of the request.
     pub outcome: RequestOutcome,
     /// Additional notes, such as omitted resources and headers that Envoy sets itself.
@@ -108,6 +111,51 @@ pub struct RouteStep {
     pub others: Vec<RouteChoice>,
 }
 
+/// One part of an edge policy, and what it does with the request. It contains no credential.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct PolicyTrace {
+    /// The policy, as `KIND NAME`. Empty if the rule itself or several policies cause the effect.
+    pub policy: String,
+    /// What the policy requires or does.
+    pub effect: String,
+    /// What that means for this request.
+    pub result: PolicyResult,
+    /// The reason for the result. Empty if the effect says it all.
+    pub reason: String,
+}
+
+/// What an edge policy does with a request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub enum PolicyResult {
+    /// It takes effect, and refuses no request.
+    Applies,
+    /// The request meets it.
+    Passes,
+    /// It depends on something that is not known here. The outcome assumes that the request passes.
+    NotChecked,
+    /// It refuses the request.
+    Denies,
+    /// An earlier policy answers the request.
+    NotReached,
+    /// A value from a later version of Torii.
+    #[serde(other)]
+    Unknown,
+}
+
+impl fmt::Display for PolicyResult {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.pad(match self {
+            Self::Applies => "applies",
+            Self::Passes => "passes",
+            Self::NotChecked => "not checked",
+            Self::Denies => "denies",
+            Self::NotReached => "not reached",
+            Self::Unknown => "unknown",
+        })
+    }
+}
+
 /// Outcome of the request.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
 #[serde(tag = "kind", rename_all = "camelCase")]
@@ -178,6 +226,8 @@ impl RequestOutcome {
 pub enum ResponseSource {
     /// A route, such as a redirect.
     Route,
+    /// An edge policy that refuses the request.
+    Policy,
     /// The default page of a virtual host without routes.
     Gateway,
     /// Envoy's built-in behavior.

@@ -2,10 +2,10 @@
 
 use torii_resource::gateway_api::ParentRef;
 use torii_resource::gateway_api::status::{
-    ACCEPTED, ApiCondition, ApiConditionStatus, ObjectStatus, PROGRAMMED,
+    ACCEPTED, ApiCondition, ApiConditionStatus, ISSUED, KEYS_CURRENT, ObjectStatus, PROGRAMMED,
 };
 
-use super::{ApiObjectId, CONFIGURED, is_fault, reason};
+use super::{ApiObjectId, CONFIGURED, is_fault, parent_title, reason};
 use crate::status::{ProblemCode, ReportedProblem, Severity};
 
 const WAITING: &str = "is not yet acknowledged by the proxies of its Gateway";
@@ -20,14 +20,18 @@ pub fn object_problems(
     let mut add =
         |field: &dyn Fn() -> String, parent: Option<&ParentRef>, conditions: &[ApiCondition]| {
             let parent = || parent.cloned().map(Box::new);
-            if conditions
+            if let Some(unknown) = conditions
                 .iter()
-                .any(|condition| condition.status == ApiConditionStatus::Unknown)
+                .find(|condition| condition.status == ApiConditionStatus::Unknown)
             {
-                let waiting = ReportedProblem {
+                let mut waiting = ReportedProblem {
                     parent: parent(),
                     ..waiting_problem(zone, id)
                 };
+                // It waits for keys or a certificate, and not for Envoy.
+                if ![PROGRAMMED, CONFIGURED].contains(&&*unknown.r#type) {
+                    waiting.reason.clone_from(&unknown.message);
+                }
                 if !problems.contains(&waiting) {
                     problems.push(waiting);
                 }
@@ -39,8 +43,12 @@ pub fn object_problems(
             let faults = conditions.iter().filter(|condition| is_fault(condition));
             for fault in faults.filter(|condition| !has_cause || condition.r#type != PROGRAMMED) {
                 let (severity, code) = classify(fault);
-                // The listeners of a Gateway that has no proxy would all repeat its problem.
+                // The listeners and policies of a Gateway that has no proxy would all repeat its problem.
                 if code == ProblemCode::NoProxies && !id.is_route() && !field().is_empty() {
+                    continue;
+                }
+                // Translation reports the cause.
+                if fault.reason == reason::OVERRIDDEN {
                     continue;
                 }
                 problems.push(ReportedProblem {
@@ -67,7 +75,7 @@ pub fn object_problems(
     }
     for parent in &status.parents {
         add(
-            &|| format!("Gateway {}", parent.gateway),
+            &|| parent_title(parent),
             Some(&parent.parent_ref),
             &parent.conditions,
         );
@@ -77,14 +85,17 @@ pub fn object_problems(
 
 fn classify(fault: &ApiCondition) -> (Severity, ProblemCode) {
     match (fault.r#type.as_str(), fault.reason.as_str()) {
-        ("OverlappingTLSConfig" | "InsecureFrontendValidationMode", _) => {
-            (Severity::Warning, ProblemCode::InvalidConfiguration)
-        }
+        ("OverlappingTLSConfig" | "InsecureFrontendValidationMode" | KEYS_CURRENT, _)
+        | (ISSUED, "RenewalFailed") => (Severity::Warning, ProblemCode::InvalidConfiguration),
+        // A policy is often applied before the route that it protects.
+        (ACCEPTED, reason::TARGET_NOT_FOUND) => (Severity::Warning, ProblemCode::TargetNotFound),
         (
             PROGRAMMED | CONFIGURED,
             reason::PENDING | reason::NO_PROXY | reason::ADDRESS_NOT_ASSIGNED,
         ) => (Severity::Error, ProblemCode::NoProxies),
-        (CONFIGURED, reason::REJECTED) => (Severity::Error, ProblemCode::ConfigurationRejected),
+        (PROGRAMMED | CONFIGURED, reason::REJECTED) => {
+            (Severity::Error, ProblemCode::ConfigurationRejected)
+        }
         // The Service may be on its way.
         (_, "BackendNotFound") => (Severity::Error, ProblemCode::NoEndpoints),
         _ => (Severity::Error, ProblemCode::InvalidConfiguration),

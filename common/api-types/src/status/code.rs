@@ -92,6 +92,8 @@ problem_codes! {
         NoMatchingListener,
         /// A reference of a policy matches nothing.
         TargetNotFound,
+        /// An edge policy has no effect on a listener or route that it targets.
+        PolicyNotApplied,
         /// The latest version of a Gateway API object is not acknowledged yet.
         NotAcknowledged,
     }
@@ -126,6 +128,8 @@ problem_codes! {
         AgentVersionSkew,
         /// A gateway has proxies that do not count their requests.
         TrafficNotCounted,
+        /// The zone did not answer a proxy in time, so a shared rate limit did not count some requests.
+        RateLimitUnavailable,
         /// The reports about a proxy are invalid or have stopped, so its state is unknown.
         ReportInvalid,
     }

@@ -258,7 +258,7 @@ impl From<wire::Problem> for ReportedProblem {
             code,
             zone: String::new(),
             local: problem.resource.as_ref().is_some_and(|key| {
-                gateway_api::KINDS.contains(&key.kind.as_str())
+                gateway_api::is_object_kind(&key.kind)
                     && original_name(&key.kind, &key.name) == key.name
             }),
             parent: None,

@@ -19,7 +19,7 @@ const MAX_LISTED_PROBLEMS: usize = 5;
 /// policies. Proxies and zones have their own entries in a status.
 pub fn has_status(kind: &str) -> bool {
     if gateway_api::is_kind(kind) {
-        return gateway_api::KINDS.contains(&kind)
+        return gateway_api::is_object_kind(kind)
             && !["GatewayClass", "ReferenceGrant"].contains(&kind);
     }
     registry::by_name(kind).is_some_and(|entry| {

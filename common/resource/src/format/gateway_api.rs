@@ -1,5 +1,5 @@
 //! Converts between the Gateway API kinds and the Kubernetes objects that they stand for: those of
-//! `gateway.networking.k8s.io`, TLS Secrets, ConfigMaps with CA certificates, and Namespaces.
+//! `gateway.networking.k8s.io` and `torii.io`, the Secrets and ConfigMaps that they use, and Namespaces.
 
 use std::collections::BTreeMap;
 
@@ -12,7 +12,8 @@ use super::node::DocumentNode;
 use super::parsed::{ParseMode, ParsedResource, ReadOptions};
 use super::{metadata, object_spec};
 use crate::gateway_api::{
-    CABundle, GROUP, KINDS, KubernetesNamespace, NamespacedName, TLSSecret, label,
+    CABundle, ConfigMapData, EDGE_GROUP, EDGE_KINDS, EDGE_VERSION, GROUP, KINDS,
+    KubernetesNamespace, NamespacedName, OpaqueSecret, TLSSecret, label,
 };
 use crate::json_kind::JsonKind as _;
 use crate::labels::OWNER;
@@ -23,6 +24,8 @@ use crate::violation::Violations;
 
 const TLS_SECRET: &str = TLSSecret::DESCRIPTOR.name;
 const CA_BUNDLE: &str = CABundle::DESCRIPTOR.name;
+const OPAQUE_SECRET: &str = OpaqueSecret::DESCRIPTOR.name;
+const CONFIG_MAP: &str = ConfigMapData::DESCRIPTOR.name;
 const NAMESPACE: &str = KubernetesNamespace::DESCRIPTOR.name;
 const TLS_SECRET_TYPE: &str = "kubernetes.io/tls";
 
@@ -30,7 +33,7 @@ const TLS_SECRET_TYPE: &str = "kubernetes.io/tls";
 const BETA_KINDS: [&str; 4] = ["Gateway", "GatewayClass", "HTTPRoute", "ReferenceGrant"];
 
 /// Labels that a control plane or `torii-kube` sets. A manifest neither has nor sets them.
-const COMPUTED_LABELS: [&str; 8] = [
+const COMPUTED_LABELS: [&str; 9] = [
     common::DISPLAY_NAME,
     common::ENV,
     common::NAMESPACE,
@@ -38,6 +41,7 @@ const COMPUTED_LABELS: [&str; 8] = [
     common::ZONE,
     label::CREATED,
     label::GENERATION,
+    label::TENANT,
     "torii.io/cluster",
 ];
 
@@ -51,10 +55,21 @@ fn text<'a>(node: &'a DocumentNode, key: &str) -> &'a str {
 /// to do with Gateway API. The name is not validated.
 pub(super) fn stored_kind(node: &DocumentNode) -> Option<&str> {
     let has_ca = || node.get("data").and_then(|data| data.get("ca.crt"));
+    // An application's other Secrets are often in the same files, and must not be uploaded.
+    let is_policy_data = || {
+        let labels = node.get("metadata").and_then(|meta| meta.get("labels"));
+        labels.is_some_and(|labels| labels.get(label::POLICY_DATA).is_some())
+    };
     match (text(node, "apiVersion"), text(node, "kind")) {
         ("v1", "Secret") if text(node, "type") == TLS_SECRET_TYPE => Some(TLS_SECRET),
         ("v1", "ConfigMap") if has_ca().is_some() => Some(CA_BUNDLE),
+        ("v1", "Secret") if is_policy_data() => Some(OPAQUE_SECRET),
+        ("v1", "ConfigMap") if is_policy_data() => Some(CONFIG_MAP),
         ("v1", "Namespace") => Some(NAMESPACE),
+        // GatewayParameters exist only in Kubernetes.
+        (version, kind) if version.split('/').next() == Some(EDGE_GROUP) => {
+            (kind != "GatewayParameters").then_some(kind)
+        }
         (version, kind) => (version.split('/').next() == Some(GROUP)).then_some(kind),
     }
 }
@@ -62,8 +77,8 @@ pub(super) fn stored_kind(node: &DocumentNode) -> Option<&str> {
 /// Returns the `kind` of the Kubernetes objects that are stored as this kind.
 pub fn object_kind(stored_kind: &str) -> &str {
     match stored_kind {
-        TLS_SECRET => "Secret",
-        CA_BUNDLE => "ConfigMap",
+        TLS_SECRET | OPAQUE_SECRET => "Secret",
+        CA_BUNDLE | CONFIG_MAP => "ConfigMap",
         NAMESPACE => "Namespace",
         kind => kind,
     }
@@ -86,6 +101,11 @@ pub(super) fn read(
     let spec = match kind.descriptor.name {
         NAMESPACE => json!({"labels": std::mem::take(&mut labels)}).to_string(),
         TLS_SECRET => read_tls_secret(node, &mut violations).to_string(),
+        OPAQUE_SECRET => read_opaque_secret(node, &mut violations).to_string(),
+        CONFIG_MAP => {
+            let data = metadata::read_string_map(node.get("data"), "data", &mut violations);
+            json!({"data": data}).to_string()
+        }
         CA_BUNDLE => {
             let field = node.get("data").and_then(|data| data.get("ca.crt"));
             let pem = metadata::read_string(field, "data[\"ca.crt\"]", &mut violations);
@@ -119,6 +139,15 @@ fn check_version(
     kind: &str,
     violations: &mut Violations,
 ) -> Option<&'static KindEntry> {
+    if let Some(version) = api_version.strip_prefix(EDGE_GROUP) {
+        if !EDGE_KINDS.contains(&kind) {
+            violations.add("kind", format!("must be one of {}", EDGE_KINDS.join(", ")));
+            return None;
+        }
+        if version.strip_prefix('/') != Some(EDGE_VERSION) {
+            violations.add("apiVersion", format!("must be {EDGE_GROUP}/{EDGE_VERSION}"));
+        }
+    }
     match api_version.strip_prefix(GROUP) {
         Some(_) if !KINDS.contains(&kind) => {
             violations.add("kind", format!("must be one of {}", KINDS.join(", ")));
@@ -185,6 +214,26 @@ fn read_tls_secret(node: &DocumentNode, violations: &mut Violations) -> Value {
     json!({"certificate": read("tls.crt"), "key": read("tls.key")})
 }
 
+fn read_opaque_secret(node: &DocumentNode, violations: &mut Violations) -> Value {
+    let mut data = metadata::read_string_map(node.get("data"), "data", violations);
+    for (key, value) in &mut data {
+        let decoded = BASE64.decode(value.replace(['\r', '\n'], "")).ok();
+        match decoded.and_then(|bytes| String::from_utf8(bytes).ok()) {
+            Some(text) => *value = text,
+            None => violations.add(
+                format!("data[{key:?}]"),
+                "must be text in base64 with padding",
+            ),
+        }
+    }
+    data.extend(metadata::read_string_map(
+        node.get("stringData"),
+        "stringData",
+        violations,
+    ));
+    json!({"data": data})
+}
+
 /// Converts a resource in Universal format to the Kubernetes object that it stands for, which
 /// `torii apply` and `kubectl apply` both accept. Returns `None` if its kind has no such object.
 pub fn to_manifest(document: &Value) -> Option<Value> {
@@ -205,6 +254,15 @@ pub fn to_manifest(document: &Value) -> Option<Value> {
                 core("Secret"),
                 json!({"type": TLS_SECRET_TYPE, "data": data}),
             )
+        }
+        CONFIG_MAP => (core("ConfigMap"), json!({"data": spec["data"]})),
+        OPAQUE_SECRET => (
+            core("Secret"),
+            json!({"type": "Opaque", "stringData": spec["data"]}),
+        ),
+        name if EDGE_KINDS.contains(&name) => {
+            let head = json!({"apiVersion": format!("{EDGE_GROUP}/{EDGE_VERSION}"), "kind": name});
+            (head, json!({"spec": spec}))
         }
         name if KINDS.contains(&name) => {
             let head = json!({"apiVersion": format!("{GROUP}/v1"), "kind": name});
@@ -252,6 +310,9 @@ fn object_metadata(document: &Value, is_namespaced: bool) -> Map<String, Value> 
         meta.insert("creationTimestamp".to_owned(), time.into());
     }
     labels.retain(|key, _| !COMPUTED_LABELS.contains(key));
+    if document["type"] == OPAQUE_SECRET || document["type"] == CONFIG_MAP {
+        labels.entry(label::POLICY_DATA).or_insert("true");
+    }
     // A label's value cannot have commas.
     let mut annotations = BTreeMap::from_iter(labels.remove_entry(common::ZONES));
     // The labels of a Namespace are its spec.

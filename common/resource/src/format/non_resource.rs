@@ -4,6 +4,7 @@
 use super::node::DocumentNode;
 use super::parsed::{DocumentFormat, ParseMode};
 use super::{gateway_api, metadata};
+use crate::gateway_api::label::POLICY_DATA;
 use crate::meta::label;
 use crate::registry;
 
@@ -36,8 +37,14 @@ pub(crate) fn skip_reason(
             let is_resource = text("kind") == "Secret"
                 && (text("type").starts_with("system.kuma.io/")
                     || labels.is_some_and(|labels| labels.get(label::MESH).is_some()));
+            let hint = match text("kind") {
+                "Secret" | "ConfigMap" => {
+                    format!(". If a policy refers to it, give it the label {POLICY_DATA}: \"true\"")
+                }
+                _ => String::new(),
+            };
             (!is_resource)
-                .then(|| "it is a Kubernetes object, not a control plane resource".to_owned())
+                .then(|| format!("it is a Kubernetes object, not a control plane resource{hint}"))
         }
     }
 }

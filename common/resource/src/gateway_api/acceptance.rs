@@ -42,9 +42,9 @@ pub fn host_edit(filter: &Filter, is_grpc: bool) -> Option<(String, String)> {
             "requestHeaderModifier",
             filter.request_header_modifier.as_ref()?,
             if is_grpc {
-                "remove this entry, or use an HTTPRoute and set hostname in a URLRewrite filter"
+                "use set instead"
             } else {
-                "set hostname in a URLRewrite filter of the rule instead"
+                "use set, or set hostname in a URLRewrite filter of the rule"
             },
         ),
         "ResponseHeaderModifier" => (
@@ -54,9 +54,11 @@ pub fn host_edit(filter: &Filter, is_grpc: bool) -> Option<(String, String)> {
         ),
         _ => return None,
     };
-    let is_host = |name: &str| name.eq_ignore_ascii_case("host") || name == ":authority";
+    // A request's host can be set, as URLRewrite does.
+    let can_set = field == "requestHeaderModifier";
     let written = [("set", &spec.set), ("add", &spec.add)]
         .into_iter()
+        .skip(usize::from(can_set))
         .find_map(|(list, headers)| {
             let index = headers.iter().position(|header| is_host(&header.name))?;
             Some(format!("{field}.{list}[{index}].name"))
@@ -66,4 +68,9 @@ pub fn host_edit(filter: &Filter, is_grpc: bool) -> Option<(String, String)> {
         Some(format!("{field}.remove[{index}]"))
     })?;
     Some((path, format!("cannot modify the Host header: {fix}")))
+}
+
+/// Returns whether a header name is that of the Host header.
+pub fn is_host(name: &str) -> bool {
+    name.eq_ignore_ascii_case("host") || name == ":authority"
 }

@@ -17,7 +17,7 @@ use crate::redact::MASK;
 use crate::validation::{FieldChecker, check_root, check_spec};
 use crate::violation::Violations;
 
-use super::{GatewayClass, TLSSecret, crd, label};
+use super::{GatewayClass, OpaqueSecret, TLSSecret, crd, label};
 
 /// Maximum length of a namespace, in bytes.
 const MAX_NAMESPACE_BYTES: usize = 63;
@@ -59,7 +59,10 @@ pub(crate) fn admit(
     let validated = kind
         .validate(&spec, &context)
         .map_err(|error| check_spec(|checker| checker.reject("", error)))?;
-    violations.extend(validated.violations);
+    // A policy that is not stored could not make its routes fail closed.
+    if !is_from_api_server || !super::EDGE_KINDS.contains(&kind.descriptor.name) {
+        violations.extend(validated.violations);
+    }
     if !is_from_api_server {
         violations.extend(validated.strict_violations);
     }
@@ -119,6 +122,14 @@ fn apply_crd(parsed: &ParsedResource, existing: Option<&Resource>) -> Result<Vec
         {
             let reason = "is masked; read the key with `torii get tlssecret NAME -o yaml`";
             checker.reject("key", reason);
+        }
+        if kind == OpaqueSecret::DESCRIPTOR.name {
+            for (key, value) in spec["data"].as_object().into_iter().flatten() {
+                let reason = "is masked; read it with `torii get opaquesecret NAME -o yaml`";
+                checker
+                    .at_key("data", key)
+                    .reject_if(value == MASK, "", reason);
+            }
         }
     }));
     violations.is_empty().then_some(()).ok_or(violations)?;

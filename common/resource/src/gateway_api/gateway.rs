@@ -109,7 +109,7 @@ pub struct ListenerTls {
     pub mode: Option<String>,
     /// Secrets of type `kubernetes.io/tls`.
     pub certificate_refs: Vec<ObjectRef>,
-    /// Settings for other implementations. Torii defines none.
+    /// Torii defines `torii.io/acme`, which orders the certificate. Others have no effect.
     pub options: BTreeMap<String, String>,
 }
 

@@ -128,7 +128,10 @@ pub struct Filter {
     /// Answers preflight requests and adds CORS headers.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub cors: Option<CorsFilter>,
-    /// A filter of another API. Torii defines none.
+    /// Asks a service whether to allow each request.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub external_auth: Option<crate::edge::ExternalAuthFilter>,
+    /// Attaches an edge policy of the group `torii.io` to the rule.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub extension_ref: Option<ObjectRef>,
 }

@@ -16,6 +16,11 @@ pub mod label {
     pub const CREATED: &str = "torii.io/created";
     /// `metadata.generation`. If absent, the revision of the resource's last change is used.
     pub const GENERATION: &str = "torii.io/generation";
+    /// Marks an object whose author may not change all gateways. It cannot target Kuma's gateways,
+    /// and its URLs cannot reach private networks.
+    pub const TENANT: &str = "torii.io/tenant";
+    /// Makes `torii apply` store a Secret or ConfigMap for edge policies, instead of skipping it.
+    pub const POLICY_DATA: &str = "torii.io/policy-data";
 }
 
 /// The namespace and name of a Kubernetes object. Displayed as `NAMESPACE/NAME`.

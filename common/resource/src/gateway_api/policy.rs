@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{GROUP, ObjectRef, SourceMeta, descriptor};
+use super::{ObjectRef, SourceMeta, descriptor, group_of};
 use crate::json_kind::JsonKind;
 use crate::kind::Descriptor;
 
@@ -22,7 +22,8 @@ pub struct ReferenceGrant {
 impl ReferenceGrant {
     /// Returns whether `from` may refer to this object in the grant's namespace.
     pub fn allows(&self, from: &SourceMeta, group: &str, kind: &str, name: &str) -> bool {
-        let from = (GROUP, from.key.kind.as_str(), &*from.name.namespace);
+        let from_kind = from.key.kind.as_str();
+        let from = (group_of(from_kind), from_kind, &*from.name.namespace);
         let mut sources = self.from.iter();
         sources.any(|source| (&*source.group, &*source.kind, &*source.namespace) == from)
             && self.to.iter().any(|target| {

@@ -20,13 +20,25 @@ pub const PARTIALLY_INVALID: &str = "PartiallyInvalid";
 /// The route or Gateway is in effect: acknowledged, with usable backends, and not failing.
 pub const SERVED: &str = "torii.io/Served";
 
+/// The last fetch of the keys of an AuthenticationPolicy succeeded. Present only while it does not hold.
+pub const KEYS_CURRENT: &str = "torii.io/KeysCurrent";
+/// The Secret of an ACMECertificate has a certificate, and the last order succeeded.
+pub const ISSUED: &str = "torii.io/Issued";
+
+/// Returns the [`ParentStatus::gateway`] that stands for all MeshGateways of a mesh. No namespace has
+/// a dot.
+pub fn mesh_gateways(mesh: &str) -> String {
+    format!("{}/{mesh}", super::MESH_GROUP)
+}
+
 /// The status of an object of any kind. Fields that its kind does not have are empty.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(default, rename_all = "camelCase")]
 pub struct ObjectStatus {
     /// The generation that all conditions are about.
     pub observed_generation: i64,
-    /// Of a GatewayClass, Gateway or ListenerSet.
+    /// Of a GatewayClass, Gateway or ListenerSet, or of an edge policy or ACMECertificate without
+    /// ancestors.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub conditions: Vec<ApiCondition>,
     /// Of a Gateway or ListenerSet, in the order of its spec.
@@ -38,7 +50,7 @@ pub struct ObjectStatus {
     /// Of a Gateway.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub addresses: Vec<GatewayAddress>,
-    /// The parents of a route that Torii serves, or the ancestors of a BackendTLSPolicy.
+    /// The parents of a route that Torii serves, or the ancestors of a policy or ACMECertificate.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub parents: Vec<ParentStatus>,
 }
@@ -63,7 +75,8 @@ pub struct ListenerStatus {
 pub struct ParentStatus {
     /// The reference as a route has it, or the Gateway that uses a policy.
     pub parent_ref: ParentRef,
-    /// The Gateway of that parent, as `NAMESPACE/NAME`. Kubernetes has no such field.
+    /// The Gateway of that parent, as `NAMESPACE/NAME`. For an edge policy, it is `kuma.io/MESH` if the
+    /// target is one of Kuma's, and empty if the target leads to no gateway. Kubernetes has no such field.
     pub gateway: String,
     /// Its conditions.
     pub conditions: Vec<ApiCondition>,

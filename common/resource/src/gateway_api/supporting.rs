@@ -124,3 +124,44 @@ impl JsonKind for CABundle {
     const SYSTEM_NAMESPACE_ONLY: bool = false;
     const DESCRIPTOR: Descriptor = descriptor("CABundle", "cabundles", &[]);
 }
+
+/// A Secret of type `Opaque` that an edge policy refers to.
+#[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(default, rename_all = "camelCase")]
+pub struct OpaqueSecret {
+    /// Its entries, as text. From a cluster, only those that policies use.
+    pub data: BTreeMap<String, String>,
+}
+
+impl fmt::Debug for OpaqueSecret {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("OpaqueSecret").finish_non_exhaustive()
+    }
+}
+
+impl JsonKind for OpaqueSecret {
+    type Spec = Self;
+
+    const SYSTEM_NAMESPACE_ONLY: bool = false;
+
+    const DESCRIPTOR: Descriptor = Descriptor {
+        access: Access::Admin,
+        ..descriptor("OpaqueSecret", "opaquesecrets", &[])
+    };
+}
+
+/// A ConfigMap with pages or response bodies that an edge policy refers to.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(default, rename_all = "camelCase")]
+pub struct ConfigMapData {
+    /// Its entries. From a cluster, only those that policies use.
+    pub data: BTreeMap<String, String>,
+}
+
+impl JsonKind for ConfigMapData {
+    type Spec = Self;
+
+    const SYSTEM_NAMESPACE_ONLY: bool = false;
+
+    const DESCRIPTOR: Descriptor = descriptor("ConfigMapData", "configmapdata", &[]);
+}

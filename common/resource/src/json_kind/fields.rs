@@ -40,6 +40,12 @@ impl<'de> Deserialize<'de> for GoDuration {
     }
 }
 
+impl serde::Serialize for GoDuration {
+    fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_str(&format_args!("{}ns", self.nanos))
+    }
+}
+
 impl JsonSchema for GoDuration {
     fn schema_name() -> Cow<'static, str> {
         "GoDuration".into()

@@ -22,7 +22,7 @@ const METHODS: [&str; 9] = [
 ];
 
 /// The filter types, with their fields. A GRPCRoute has only the first [`GRPC_FILTERS`].
-const FILTERS: [(&str, &str); 7] = [
+const FILTERS: [(&str, &str); 8] = [
     ("RequestHeaderModifier", "requestHeaderModifier"),
     ("ResponseHeaderModifier", "responseHeaderModifier"),
     ("RequestMirror", "requestMirror"),
@@ -30,6 +30,7 @@ const FILTERS: [(&str, &str); 7] = [
     ("RequestRedirect", "requestRedirect"),
     ("URLRewrite", "urlRewrite"),
     ("CORS", "cors"),
+    ("ExternalAuth", "externalAuth"),
 ];
 const GRPC_FILTERS: usize = 4;
 
@@ -230,6 +231,30 @@ fn filter(types: usize) -> CrdShape {
     .rule(|filter| tagged_union(filter, &FILTERS))
 }
 
+/// Only in the experimental CRDs. Admission and the resolver check the values.
+fn external_auth() -> CrdShape {
+    let names = || list(0..=64, text(1..=256));
+    let http = object([
+        ("allowedHeaders", names()),
+        ("allowedResponseHeaders", names()),
+        ("path", text(0..=1024)),
+    ]);
+    object([
+        (
+            "backendRef",
+            core_reference("Service").with("port", port()).required(),
+        ),
+        ("forwardBody", object([("maxSize", integer(0..=65_535))])),
+        ("grpc", object([("allowedHeaders", names())])),
+        ("http", http),
+        ("protocol", one_of(["GRPC", "HTTP"]).required()),
+    ])
+    .rule(|filter| {
+        let filter = serde_json::from_value::<crate::edge::ExternalAuthFilter>(filter.clone());
+        filter.map_or(Ok(()), |filter| filter.to_service().map(drop))
+    })
+}
+
 fn http_filter() -> CrdShape {
     let rewrite = || {
         let path = object([
@@ -249,6 +274,7 @@ fn http_filter() -> CrdShape {
         .with("statusCode", one_of([301, 302, 303, 307, 308]).or(302));
     filter(FILTERS.len())
         .with("cors", cors())
+        .with("externalAuth", external_auth())
         .with("requestRedirect", redirect)
         .with("urlRewrite", rewrite())
 }

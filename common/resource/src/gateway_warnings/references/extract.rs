@@ -27,6 +27,7 @@ pub(super) fn references(resource: &Resource, catalog: &Catalog<'_>) -> Fields<R
         "ExternalService" => secrets(resource, "networking.tls"),
         "MeshExternalService" => secrets(resource, "spec.tls"),
         kind if api::KINDS.contains(&kind) => of_object(resource, catalog),
+        kind if api::EDGE_KINDS.contains(&kind) => of_edge_policy(resource, catalog),
         kind => registry::by_name(kind)
             .and_then(|kind| kind.decode_target_ref_policy(resource))
             .filter(|policy| !policy.is_shadow())
@@ -175,6 +176,32 @@ fn policy_target(policy: &TargetRefPolicy, target: &TargetRef) -> Option<Referen
         | TargetKind::MeshHTTPRoute => stored(),
         TargetKind::Mesh | TargetKind::MeshSubset | TargetKind::Service => return None,
     })
+}
+
+/// An edge policy uses only objects that were written in the same place.
+fn of_edge_policy(resource: &Resource, catalog: &Catalog<'_>) -> Fields<Reference> {
+    let namespace = SourceMeta::of(resource).name.namespace;
+    let own = |kind: &str, name: &str| {
+        Reference::Object(ObjectReference {
+            is_global: Some(catalog.is_global(resource)),
+            ..object(kind, NamespacedName::new(&namespace, name))
+        })
+    };
+    let mut found = Fields::new();
+    for target in crate::edge::targets(resource) {
+        if !target.is_kuma() {
+            found.push((
+                target.field(),
+                own(&target.reference.kind, &target.reference.name),
+            ));
+        }
+    }
+    let spec = serde_json::from_slice(&resource.spec).unwrap_or_default();
+    for reference in crate::edge::references(&spec) {
+        let field = format!("spec.{}", reference.field);
+        found.push((field, own(reference.kind, &reference.name)));
+    }
+    found
 }
 
 fn of_object(resource: &Resource, catalog: &Catalog<'_>) -> Fields<Reference> {

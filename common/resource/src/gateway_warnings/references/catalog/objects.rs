@@ -30,9 +30,7 @@ impl<'a> Catalog<'a> {
         let searched = vec![ResourceKey::new(kind, "", &name.resource_name())];
         let title = match kind {
             "BackendService" => "Service",
-            "TLSSecret" => "Secret",
-            "CABundle" => "ConfigMap",
-            kind => kind,
+            kind => crate::format::gateway_api::object_kind(kind),
         };
         if let Some(entry) = self.object(reference) {
             let missing = self.missing_section(entry, reference)?;
@@ -53,7 +51,9 @@ impl<'a> Catalog<'a> {
             });
         }
         let (absence, unless) = match kind {
-            "BackendService" | "TLSSecret" | "CABundle" if self.input.is_kubernetes => {
+            "BackendService" | "TLSSecret" | "CABundle" | "OpaqueSecret" | "ConfigMapData"
+                if self.input.is_kubernetes =>
+            {
                 (Absence::Unknown, UNLESS_IN_KUBERNETES)
             }
             "TLSSecret" | "CABundle" if may_be_in_zones => (Absence::Likely, UNLESS_IN_ZONES),

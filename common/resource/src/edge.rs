@@ -1,0 +1,131 @@
+//! The edge policies: the kinds of the group `torii.io` (decision 041).
+//!
+//! They have the form of Gateway API's policies, and are stored like its objects. Unlike other specs,
+//! theirs reject unknown fields, because a misspelled restriction must not be ignored.
+
+mod acme;
+mod authentication;
+mod authorization;
+mod client_traffic;
+pub mod credentials;
+mod limits;
+mod reference;
+mod responses;
+mod target;
+#[cfg(test)]
+mod tests;
+pub mod values;
+
+use crate::json_kind::JsonKind;
+use crate::validation::check_spec;
+use crate::violation::Violations;
+
+pub use acme::{ACME_OPTION, ACMECertificate, ACMEStatus, ExternalAccount};
+pub use authentication::{
+    ApiKeyAuthentication, ApiKeySource, AuthenticationPolicy, BasicAuthentication, ClaimHeader,
+    IssuerMetadata, IssuerRequest, JwtAuthentication, JwtProvider, KeySetSource, NoAuthentication,
+    OidcAuthentication,
+};
+pub use authorization::{
+    AllowRule, AuthorizationPolicy, CertificateRule, ClaimRule, ExternalAuthFilter,
+    ExternalProtocol, ExternalService, FailureAction, FilterHttp, ForwardBody, GrpcAuthorization,
+    HttpAuthorization, SourceRanges,
+};
+pub use client_traffic::{
+    ClientAddress, ClientCertificate, ClientCertificateMode, ClientHeaders, ClientTls,
+    ClientTrafficPolicy, EscapedSlashes, ForwardedHeaders, Http3, TlsVersion, Underscores,
+};
+pub use limits::{BodyLimitPolicy, LimitKey, LimitMode, RateLimitPolicy};
+pub use reference::{DataReference, KeyRef, NameRef, check_data, references};
+pub use responses::{
+    CORSPolicy, CompressionPolicy, DirectResponse, Encoding, ErrorPage, ErrorPagePolicy,
+    HTTPRouteFilter, MAX_PAGE_BYTES, MAX_RESPONSE_BYTES, Maintenance, PageSource, RegexRewrite,
+    ResponseBody, SameSite, SessionPersistencePolicy,
+};
+pub use target::{
+    EdgeTarget, ROUTES_WITH_FILTERS, TargetReference, filter_references, is_tenant, targets,
+};
+
+use target::TargetScope;
+
+/// Declares each kind that has targets: its names, what it can target, and whether it restricts
+/// requests. Its type needs the field `target_refs` and a method `check`.
+macro_rules! policies {
+    ($($variant:ident($kind:ident), $plural:literal, $scope:ident, restricts: $restricts:literal;)*) => {
+        /// The valid spec of an edge policy.
+        #[derive(Clone, Debug, PartialEq)]
+        pub enum PolicySpec {
+            $(#[doc = concat!("A [`", stringify!($kind), "`].")] $variant(Box<$kind>),)*
+        }
+
+        impl PolicySpec {
+            /// Decodes and validates a stored spec, which an API server may have accepted unchecked.
+            ///
+            /// # Errors
+            /// Returns the invalid fields.
+            pub fn parse(kind: &str, spec: &[u8]) -> Result<Self, Violations> {
+                match kind {
+                    $(stringify!($kind) => {
+                        let spec = $kind::decode(spec)?;
+                        let violations = spec.violations();
+                        violations.is_empty().then(|| Self::$variant(Box::new(spec))).ok_or(violations)
+                    })*
+                    _ => Err(check_spec(|checker| checker.reject("", "is not that of a policy"))),
+                }
+            }
+        }
+
+        /// Returns the name of a kind that has targets, or `None` for any other.
+        pub fn policy_kind(kind: &str) -> Option<&'static str> {
+            [$(stringify!($kind)),*].into_iter().find(|own| *own == kind)
+        }
+
+        /// Returns whether a kind restricts requests. Its routes then answer 500 while it cannot be
+        /// enforced.
+        pub fn is_restriction(kind: &str) -> bool {
+            [$((stringify!($kind), $restricts)),*].contains(&(kind, true))
+        }
+
+        fn target_scope(kind: &str) -> Option<TargetScope> {
+            match kind {
+                $(stringify!($kind) => Some(TargetScope::$scope),)*
+                _ => None,
+            }
+        }
+
+        $(impl $kind {
+            fn violations(&self) -> Violations {
+                check_spec(|checker| {
+                    target::check(&self.target_refs, TargetScope::$scope, checker);
+                    self.check(checker);
+                })
+            }
+        }
+
+        impl JsonKind for $kind {
+            type Spec = Self;
+
+            const SYSTEM_NAMESPACE_ONLY: bool = false;
+
+            const DESCRIPTOR: crate::kind::Descriptor =
+                crate::gateway_api::descriptor(stringify!($kind), $plural, &[]);
+
+            fn validate_strict(spec: &Self, _: &crate::kind::AdmissionContext<'_>) -> Violations {
+                spec.violations()
+            }
+        })*
+    };
+}
+
+policies! {
+    Authentication(AuthenticationPolicy), "authenticationpolicies", Http, restricts: true;
+    Authorization(AuthorizationPolicy), "authorizationpolicies", All, restricts: true;
+    BodyLimit(BodyLimitPolicy), "bodylimitpolicies", Http, restricts: true;
+    ClientTraffic(ClientTrafficPolicy), "clienttrafficpolicies", Gateways, restricts: true;
+    Compression(CompressionPolicy), "compressionpolicies", Http, restricts: false;
+    Cors(CORSPolicy), "corspolicies", Http, restricts: false;
+    ErrorPage(ErrorPagePolicy), "errorpagepolicies", Http, restricts: false;
+    RateLimit(RateLimitPolicy), "ratelimitpolicies", Http, restricts: true;
+    RouteFilter(HTTPRouteFilter), "httproutefilters", Routes, restricts: true;
+    SessionPersistence(SessionPersistencePolicy), "sessionpersistencepolicies", Http, restricts: false;
+}

@@ -1,0 +1,428 @@
+//! AuthenticationPolicy, and what a zone keeps of the issuers that such policies name.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use super::values::{is_token, secure_url};
+use super::{KeyRef, NameRef, TargetReference};
+use crate::gateway_api::{NamespacedName, SourceMeta, descriptor};
+use crate::json_kind::JsonKind;
+use crate::kind::{Descriptor, SyncFlags};
+use crate::meta::Resource;
+use crate::validation::FieldChecker;
+
+/// Requires credentials. Set exactly one of `jwt`, `oidc`, `apiKey`, `basic` and `none`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields, rename_all = "camelCase")]
+pub struct AuthenticationPolicy {
+    /// The gateways, listeners, routes or rules that the policy applies to. May be empty if rules name
+    /// the policy in an `ExtensionRef` filter.
+    pub target_refs: Vec<TargetReference>,
+    /// Requires a JSON Web Token in the header `Authorization: Bearer`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub jwt: Option<JwtAuthentication>,
+    /// Sends browsers to an OpenID Connect provider to log in.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub oidc: Option<OidcAuthentication>,
+    /// Requires an API key.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub api_key: Option<ApiKeyAuthentication>,
+    /// Requires a user name and password.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub basic: Option<BasicAuthentication>,
+    /// Requires nothing, in place of a broader policy. Write `none: {}`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub none: Option<NoAuthentication>,
+    /// Whether the policy of a ListenerSet or route may replace this one. Defaults to false.
+    pub overridable: bool,
+}
+
+/// The absence of authentication.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields, rename_all = "camelCase")]
+#[expect(
+    clippy::empty_structs_with_brackets,
+    reason = "it is written as an empty object"
+)]
+pub struct NoAuthentication {}
+
+/// The tokens to accept.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields, rename_all = "camelCase")]
+pub struct JwtAuthentication {
+    /// A token must be valid for one of these, and have an expiry.
+    pub providers: Vec<JwtProvider>,
+    /// Claims that backends receive as headers.
+    pub claim_to_headers: Vec<ClaimHeader>,
+    /// Whether to remove the token before the request is forwarded. Defaults to false.
+    pub remove_token: bool,
+}
+
+/// An issuer of tokens.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields, rename_all = "camelCase")]
+pub struct JwtProvider {
+    /// The claim `iss`, which must match exactly, including a trailing slash.
+    pub issuer: String,
+    /// The claim `aud` must have one of these. Without them, every audience is accepted.
+    pub audiences: Vec<String>,
+    /// Where the keys are. By default, OpenID Connect discovery finds them from the issuer's URL.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub jwks: Option<KeySetSource>,
+    /// A ConfigMap with the key `ca.crt` that verifies the issuer's server. Defaults to the system's CAs.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub ca_ref: Option<NameRef>,
+}
+
+/// The place of a JSON Web Key Set. Set exactly one field.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields, rename_all = "camelCase")]
+pub struct KeySetSource {
+    /// An `https://` URL, which each zone fetches every 30 s.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub url: Option<String>,
+    /// An entry of a Secret. It may also hold symmetric keys.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub secret_ref: Option<KeyRef>,
+}
+
+/// A claim that backends receive as a header.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields, rename_all = "camelCase")]
+pub struct ClaimHeader {
+    /// The path of the claim, such as `[sub]` or `[realm_access, roles]`.
+    pub claim: Vec<String>,
+    /// Name of the header. A client cannot set it.
+    pub header: String,
+}
+
+/// A login with the authorization code flow of OpenID Connect.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields, rename_all = "camelCase")]
+pub struct OidcAuthentication {
+    /// The URL of the provider, from which its endpoints and keys are discovered.
+    pub issuer: String,
+    /// The client ID that the provider has for the gateway.
+    pub client_id: String,
+    /// The Secret with the client secret.
+    pub client_secret_ref: KeyRef,
+    /// Scopes to request besides `openid`.
+    pub scopes: Vec<String>,
+    /// The path to which the provider sends the browser back. Defaults to `/oauth2/callback`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub callback_path: Option<String>,
+    /// The path that ends the session. Defaults to `/oauth2/logout`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub logout_path: Option<String>,
+    /// Whether to renew expired tokens with the refresh token. Defaults to true. Turn it off if the
+    /// provider's refresh tokens can be used only once.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub refresh: Option<bool>,
+    /// Whether backends receive the access token as `Authorization: Bearer`. Defaults to false.
+    pub forward_access_token: bool,
+    /// Claims of the ID token that backends receive as headers.
+    pub claim_to_headers: Vec<ClaimHeader>,
+    /// A ConfigMap with the key `ca.crt` that verifies the provider. Defaults to the system's CAs.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub ca_ref: Option<NameRef>,
+}
+
+/// The API keys to accept.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields, rename_all = "camelCase")]
+pub struct ApiKeyAuthentication {
+    /// A Secret with one entry per client: its name and its key.
+    pub secret_ref: NameRef,
+    /// Where a request has its key. Defaults to the header `x-api-key`. Backends do not receive it.
+    pub from: Vec<ApiKeySource>,
+    /// The header in which backends receive the client's name. Defaults to `x-client`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub client_header: Option<String>,
+}
+
+/// The place of an API key in a request. Set exactly one field.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields, rename_all = "camelCase")]
+pub struct ApiKeySource {
+    /// Name of a header.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub header: Option<String>,
+    /// Name of a query parameter. Access logs may then contain the key.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub query: Option<String>,
+    /// Name of a cookie.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub cookie: Option<String>,
+}
+
+/// The users to accept with HTTP basic authentication.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields, rename_all = "camelCase")]
+pub struct BasicAuthentication {
+    /// The Secret with a file that `htpasswd -B` wrote.
+    pub secret_ref: KeyRef,
+    /// The name that browsers show when they ask for the password. Defaults to `Restricted`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub realm: Option<String>,
+    /// The header in which backends receive the user's name. Defaults to `x-user`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub user_header: Option<String>,
+}
+
+impl AuthenticationPolicy {
+    pub(super) fn check(&self, checker: &mut FieldChecker<'_>) {
+        checker.exactly_one(&[
+            ("jwt", self.jwt.is_some()),
+            ("oidc", self.oidc.is_some()),
+            ("apiKey", self.api_key.is_some()),
+            ("basic", self.basic.is_some()),
+            ("none", self.none.is_some()),
+        ]);
+        checker.optional("jwt", self.jwt.as_ref(), |jwt, checker| {
+            checker.entries("providers", &jwt.providers, 1, JwtProvider::check);
+            checker.entries(
+                "claimToHeaders",
+                &jwt.claim_to_headers,
+                0,
+                ClaimHeader::check,
+            );
+        });
+        checker.optional("oidc", self.oidc.as_ref(), OidcAuthentication::check);
+        checker.optional("apiKey", self.api_key.as_ref(), |keys, checker| {
+            keys.secret_ref.check(&mut checker.at("secretRef"));
+            checker.optional(
+                "clientHeader",
+                keys.client_header.as_deref(),
+                identity_header,
+            );
+            checker.entries("from", &keys.from, 0, |source, checker| {
+                let names = [
+                    ("header", &source.header),
+                    ("query", &source.query),
+                    ("cookie", &source.cookie),
+                ];
+                checker.exactly_one(&names.map(|(field, name)| (field, name.is_some())));
+                checker.optional("header", source.header.as_deref(), |name, checker| {
+                    checker.written_header("", name)
+                });
+                for (field, name) in &names[1..] {
+                    let is_invalid = name.as_deref().is_some_and(|name| !is_token(name));
+                    checker.reject_if(
+                        is_invalid,
+                        field,
+                        "must be a name without spaces or separators",
+                    );
+                }
+            });
+        });
+        checker.optional("basic", self.basic.as_ref(), |basic, checker| {
+            basic.secret_ref.check(&mut checker.at("secretRef"));
+            checker.optional("userHeader", basic.user_header.as_deref(), identity_header);
+            let is_allowed = |c: char| c.is_ascii_alphanumeric() || " .-_@:/".contains(c);
+            let is_invalid = basic.realm.as_ref().is_some_and(|realm| {
+                realm.trim().is_empty() || realm.len() > 128 || !realm.chars().all(is_allowed)
+            });
+            checker.reject_if(
+                is_invalid,
+                "realm",
+                "must have 1 to 128 letters, digits, spaces or characters of .-_@:/",
+            );
+        });
+    }
+
+    /// Returns what a zone must fetch for this spec of `policy`.
+    pub fn issuer_requests(&self, policy: &Resource) -> Vec<IssuerRequest> {
+        let providers = self.jwt.iter().flat_map(|jwt| &jwt.providers);
+        let of_providers = providers.filter_map(|provider| provider.request(policy));
+        of_providers
+            .chain(self.oidc.iter().map(|oidc| oidc.request(policy)))
+            .collect()
+    }
+}
+
+fn identity_header(name: &str, checker: &mut FieldChecker<'_>) {
+    checker.written_header("", name);
+    let is_credential = ["authorization", "cookie"].contains(&&*name.to_ascii_lowercase());
+    checker.reject_if(
+        is_credential,
+        "",
+        "carries the client's credentials: use another header",
+    );
+}
+
+pub(super) fn check_claim(claim: &[String], checker: &mut FieldChecker<'_>) {
+    checker.entries("claim", claim, 1, |name, checker| {
+        checker.printable("", name)
+    });
+}
+
+impl ClaimHeader {
+    fn check(&self, checker: &mut FieldChecker<'_>) {
+        check_claim(&self.claim, checker);
+        identity_header(&self.header, &mut checker.at("header"));
+    }
+}
+
+impl JwtProvider {
+    fn check(&self, checker: &mut FieldChecker<'_>) {
+        checker.printable("issuer", &self.issuer);
+        checker.entries("audiences", &self.audiences, 0, |name, checker| {
+            checker.printable("", name)
+        });
+        checker.optional("caRef", self.ca_ref.as_ref(), NameRef::check);
+        let Some(jwks) = &self.jwks else {
+            let reason = secure_url(&self.issuer)
+                .err()
+                .map(|cause| format!("{cause}, unless jwks is set"));
+            return checker.reject_if_some("issuer", reason);
+        };
+        let is_unused = jwks.secret_ref.is_some() && self.ca_ref.is_some();
+        checker.reject_if(
+            is_unused,
+            "caRef",
+            "has no effect with jwks.secretRef: remove it",
+        );
+        let checker = &mut checker.at("jwks");
+        checker.exactly_one(&[
+            ("url", jwks.url.is_some()),
+            ("secretRef", jwks.secret_ref.is_some()),
+        ]);
+        checker.reject_if_some(
+            "url",
+            jwks.url.as_ref().and_then(|url| secure_url(url).err()),
+        );
+        checker.optional("secretRef", jwks.secret_ref.as_ref(), KeyRef::check);
+    }
+
+    /// Returns what to fetch, or `None` if the keys are in a Secret.
+    pub fn request(&self, policy: &Resource) -> Option<IssuerRequest> {
+        let key_set_url = match &self.jwks {
+            Some(jwks) => Some(jwks.url.clone()?),
+            None => None,
+        };
+        Some(IssuerRequest {
+            key_set_url,
+            ..IssuerRequest::new(&self.issuer, self.ca_ref.as_ref(), policy)
+        })
+    }
+}
+
+impl OidcAuthentication {
+    fn check(&self, checker: &mut FieldChecker<'_>) {
+        checker.reject_if_some("issuer", secure_url(&self.issuer).err());
+        checker.printable("clientId", &self.client_id);
+        self.client_secret_ref
+            .check(&mut checker.at("clientSecretRef"));
+        checker.entries("scopes", &self.scopes, 0, |scope, checker| {
+            checker.printable("", scope);
+            checker.reject_if(scope.contains(' '), "", "must be one scope");
+        });
+        checker.literal_path("callbackPath", self.callback_path.as_deref());
+        checker.literal_path("logoutPath", self.logout_path.as_deref());
+        checker.reject_if(
+            self.callback() == self.logout(),
+            "logoutPath",
+            "must differ from callbackPath",
+        );
+        checker.entries(
+            "claimToHeaders",
+            &self.claim_to_headers,
+            0,
+            ClaimHeader::check,
+        );
+        checker.optional("caRef", self.ca_ref.as_ref(), NameRef::check);
+    }
+
+    /// Returns `callbackPath` or its default.
+    pub fn callback(&self) -> &str {
+        self.callback_path.as_deref().unwrap_or("/oauth2/callback")
+    }
+
+    /// Returns `logoutPath` or its default.
+    pub fn logout(&self) -> &str {
+        self.logout_path.as_deref().unwrap_or("/oauth2/logout")
+    }
+
+    /// Returns what to fetch.
+    pub fn request(&self, policy: &Resource) -> IssuerRequest {
+        IssuerRequest::new(&self.issuer, self.ca_ref.as_ref(), policy)
+    }
+}
+
+/// The documents of one issuer that a zone must fetch. Policies of one namespace with equal requests
+/// share the result.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+pub struct IssuerRequest {
+    /// The issuer.
+    pub issuer: String,
+    /// `None` selects discovery.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub key_set_url: Option<String>,
+    /// Name of the ConfigMap with the CA certificates.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub ca: Option<String>,
+    /// The namespace of the policy.
+    pub namespace: String,
+    /// Whether the policy was written at the global control plane.
+    pub is_global: bool,
+    /// Whether private networks are out of reach.
+    pub is_tenant: bool,
+}
+
+impl IssuerRequest {
+    fn new(issuer: &str, ca: Option<&NameRef>, policy: &Resource) -> Self {
+        let meta = SourceMeta::of(policy);
+        Self {
+            issuer: issuer.to_owned(),
+            key_set_url: None,
+            ca: ca.map(|ca| ca.name.clone()),
+            namespace: meta.name.namespace.to_string(),
+            is_global: meta.is_global,
+            is_tenant: super::is_tenant(policy),
+        }
+    }
+
+    /// Returns the name of the [`IssuerMetadata`] with the result.
+    pub fn name(&self) -> NamespacedName {
+        NamespacedName::new(&self.namespace, &super::acme::digest(self))
+    }
+}
+
+/// What a zone has fetched from an issuer. The zone writes it, and it never leaves the zone.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(default, rename_all = "camelCase")]
+pub struct IssuerMetadata {
+    /// The issuer.
+    pub issuer: String,
+    /// The last usable JSON Web Key Set. Absent if none was ever fetched.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub keys: Option<String>,
+    /// From discovery, the URL of the login page.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub authorization_endpoint: Option<String>,
+    /// From discovery, the URL that exchanges a code for tokens.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub token_endpoint: Option<String>,
+    /// From discovery, the URL that ends the session at the provider.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub end_session_endpoint: Option<String>,
+    /// Whether the token endpoint takes the client secret only in the Authorization header.
+    pub needs_basic_auth: bool,
+    /// When the keys changed. While `error` is set, when they were last fetched.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub fetched_at: Option<String>,
+    /// Why fetching fails.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub error: Option<String>,
+}
+
+impl JsonKind for IssuerMetadata {
+    type Spec = Self;
+
+    const SYSTEM_NAMESPACE_ONLY: bool = false;
+
+    const DESCRIPTOR: Descriptor = Descriptor {
+        sync: SyncFlags::ZONE_ONLY,
+        ..descriptor("IssuerMetadata", "issuermetadata", &[])
+    };
+}

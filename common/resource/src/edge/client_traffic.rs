@@ -1,0 +1,230 @@
+//! ClientTrafficPolicy.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use super::values::size;
+use super::{NameRef, TargetReference};
+use crate::json_kind::IntOrString;
+use crate::validation::FieldChecker;
+
+/// Sets how a gateway treats the connections of clients. A change drains the affected connections.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields, rename_all = "camelCase")]
+pub struct ClientTrafficPolicy {
+    /// The Gateways or MeshGateways, or single listeners of them.
+    pub target_refs: Vec<TargetReference>,
+    /// Takes the client's address from a load balancer or CDN.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub client_address: Option<ClientAddress>,
+    /// Asks clients for a certificate, or passes it on.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub client_certificate: Option<ClientCertificate>,
+    /// Also serves HTTP/3 on the UDP port with the same number. Write `http3: {}` for the defaults.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub http3: Option<Http3>,
+    /// What `%2F` and `%5C` in a path do: `Redirect` (the default), `Keep` or `Reject`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub escaped_slashes: Option<EscapedSlashes>,
+    /// Limits and edits of request headers.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub headers: Option<ClientHeaders>,
+    /// The TLS versions.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub tls: Option<ClientTls>,
+}
+
+/// The proxies in front of a gateway.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields, rename_all = "camelCase")]
+pub struct ClientAddress {
+    /// The addresses or ranges from which they connect. No other client can state an address.
+    pub trusted_sources: Vec<String>,
+    /// The number of trusted proxies that append to `X-Forwarded-For`. Defaults to 1, or to 0 with
+    /// `proxyProtocol`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub forwarded_for_hops: Option<u32>,
+    /// Whether every connection to the port starts with the PROXY protocol. Others are closed.
+    pub proxy_protocol: bool,
+}
+
+/// The certificates of clients.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields, rename_all = "camelCase")]
+pub struct ClientCertificate {
+    /// A ConfigMap with the key `ca.crt`, which verifies them. It replaces `spec.tls.frontend` of a Gateway.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub ca_ref: Option<NameRef>,
+    /// `Required` (the default) or `Optional`. Needs `caRef`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub mode: Option<ClientCertificateMode>,
+    /// Whether backends receive the certificate's details in `X-Forwarded-Client-Cert`.
+    pub forward: bool,
+}
+
+/// Whether a client must have a certificate. An invalid one always fails the handshake.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub enum ClientCertificateMode {
+    /// It must.
+    #[default]
+    Required,
+    /// It may connect without one.
+    Optional,
+}
+
+/// The settings of HTTP/3.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields, rename_all = "camelCase")]
+pub struct Http3 {
+    /// The UDP port that `Alt-Svc` tells clients. Defaults to the listener's port.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub advertised_port: Option<u32>,
+}
+
+/// The handling of escaped slashes in a path.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub enum EscapedSlashes {
+    /// The client is redirected to the unescaped path.
+    #[default]
+    Redirect,
+    /// They are matched and forwarded as they are. A backend that decodes them may then serve a path
+    /// whose route has stricter policies.
+    Keep,
+    /// The request gets 400.
+    Reject,
+}
+
+/// The handling of request headers.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields, rename_all = "camelCase")]
+pub struct ClientHeaders {
+    /// What a name with an underscore does: `Reject` (the default), `Drop` or `Allow`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub underscores: Option<Underscores>,
+    /// Maximum size of all headers, from 1Ki to 1Mi. Defaults to 60Ki.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub max_size: Option<IntOrString>,
+    /// `Set` gives backends `X-Real-IP`, `X-Forwarded-Host` and `X-Forwarded-Port`, and is the default
+    /// with `clientAddress`. `Remove` only removes those of untrusted clients.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub forwarded: Option<ForwardedHeaders>,
+}
+
+/// The handling of header names with an underscore.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub enum Underscores {
+    /// The request gets 400.
+    #[default]
+    Reject,
+    /// The header is removed.
+    Drop,
+    /// The header is forwarded. Many frameworks cannot tell `x_user` from `x-user`.
+    Allow,
+}
+
+/// The headers that describe the client's request to backends.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub enum ForwardedHeaders {
+    /// Backends get only those of a trusted proxy.
+    #[default]
+    Remove,
+    /// The gateway sets them.
+    Set,
+}
+
+/// The TLS versions of a listener.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields, rename_all = "camelCase")]
+pub struct ClientTls {
+    /// Defaults to `"1.2"`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub min_version: Option<TlsVersion>,
+    /// Defaults to `"1.3"`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub max_version: Option<TlsVersion>,
+}
+
+/// A version of TLS.
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
+)]
+pub enum TlsVersion {
+    /// TLS 1.2.
+    #[serde(rename = "1.2")]
+    Tls12,
+    /// TLS 1.3.
+    #[serde(rename = "1.3")]
+    Tls13,
+}
+
+impl ClientTrafficPolicy {
+    pub(super) fn check(&self, checker: &mut FieldChecker<'_>) {
+        checker.optional(
+            "clientAddress",
+            self.client_address.as_ref(),
+            |address, checker| {
+                checker.reject_if(
+                    address.trusted_sources.is_empty(),
+                    "trustedSources",
+                    "must list the addresses of the proxies",
+                );
+                checker.ranges("trustedSources", &address.trusted_sources);
+                checker.range(
+                    "forwardedForHops",
+                    address.forwarded_for_hops,
+                    (!address.proxy_protocol).into(),
+                    10,
+                );
+            },
+        );
+        checker.optional(
+            "clientCertificate",
+            self.client_certificate.as_ref(),
+            |certificate, checker| {
+                checker.optional("caRef", certificate.ca_ref.as_ref(), NameRef::check);
+                checker.reject_if(
+                    certificate.mode.is_some() && certificate.ca_ref.is_none(),
+                    "mode",
+                    "needs caRef",
+                );
+            },
+        );
+        let tls = self.tls.clone().unwrap_or_default();
+        let is_empty = tls
+            .min_version
+            .zip(tls.max_version)
+            .is_some_and(|(min, max)| min > max);
+        checker.reject_if(is_empty, "tls.minVersion", "must not be above maxVersion");
+        checker.optional("http3", self.http3.as_ref(), |http3, checker| {
+            checker.range("advertisedPort", http3.advertised_port, 1, 65_535);
+            let has_proxy_protocol = self
+                .client_address
+                .as_ref()
+                .is_some_and(|address| address.proxy_protocol);
+            checker.reject_if(
+                has_proxy_protocol,
+                "",
+                "cannot be combined with clientAddress.proxyProtocol",
+            );
+            checker.reject_if(
+                tls.max_version == Some(TlsVersion::Tls12),
+                "",
+                "needs TLS 1.3: remove tls.maxVersion",
+            );
+        });
+        let limit = self
+            .headers
+            .as_ref()
+            .and_then(|headers| headers.max_size.as_ref());
+        checker.optional("headers.maxSize", limit, |limit, checker| {
+            match size(limit) {
+                Ok(bytes) => checker.reject_if(
+                    !(1 << 10..=1 << 20).contains(&bytes),
+                    "",
+                    "must be from 1Ki to 1Mi",
+                ),
+                Err(cause) => checker.reject("", cause),
+            }
+        });
+    }
+}
