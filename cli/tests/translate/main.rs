@@ -4,6 +4,7 @@
 
 mod cases;
 mod differences;
+mod edge_policies;
 mod envoy;
 mod golden;
 mod invalid_input;

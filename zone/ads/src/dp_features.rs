@@ -111,6 +111,7 @@ fn parse_telemetry(metadata: &Struct) -> AgentTelemetry {
             .ok(),
         certificate: files.map(|(chain, key)| CertificateFiles { chain, key }),
         traffic_pipe: path(&["dynamicMetadata", "torii.trafficPipe"]),
+        policy_socket: path(&["dynamicMetadata", "torii.policySocket"]),
     }
 }
 

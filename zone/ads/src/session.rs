@@ -7,6 +7,7 @@
 //! - [`warming`] delays resources until their clusters are warm.
 //! - [`startup`] keeps slow clusters from delaying the first listeners.
 //! - [`new_listeners`] orders updates around new listeners.
+//! - [`slots`] orders the filters of edge policies and the routes that need them.
 //! - [`removal`] decides when resources can be removed.
 //! - [`ack`] handles ACKs and NACKs.
 //! - [`progress`] tracks which revision the proxy has.
@@ -22,6 +23,7 @@ mod pending;
 mod plan;
 mod progress;
 mod removal;
+mod slots;
 mod stall;
 mod startup;
 mod timers;
@@ -42,6 +44,7 @@ use crate::message::{
 use new_listeners::DnsTableBarrier;
 use progress::ProgressTracker;
 use removal::PendingRemovals;
+use slots::SlotTransitions;
 use stall::StallState;
 use startup::Startup;
 use timers::SessionTimers;
@@ -67,6 +70,7 @@ pub struct Session {
     variant: XdsVariant,
     desired: Option<Arc<DesiredConfig>>,
     types: [TypeState; TypeUrl::ALL.len()],
+    slots: SlotTransitions,
     warming: WarmingState,
     startup: Startup,
     dns_barrier: DnsTableBarrier,
@@ -92,6 +96,7 @@ impl Session {
             variant,
             desired: None,
             types: Default::default(),
+            slots: SlotTransitions::default(),
             warming: WarmingState::default(),
             startup: Startup::default(),
             dns_barrier: DnsTableBarrier::default(),
@@ -114,7 +119,7 @@ impl Session {
         match event {
             SessionEvent::Request(request) => self.on_request(request, &mut out),
             SessionEvent::Desired(desired) => {
-                if !self.on_desired(desired) {
+                if !self.slots.request(desired) {
                     return out;
                 }
             }
@@ -126,6 +131,7 @@ impl Session {
             SessionEvent::Expired(Timer::Stall) => self.stall.on_timer(),
             SessionEvent::Expired(Timer::Retry { number, .. }) => self.on_retry(number),
         }
+        self.update_slots();
         self.flush(&mut out);
         self.set_timers(&mut out);
         self.report_progress(&mut out);
@@ -179,6 +185,9 @@ impl Session {
         {
             self.startup = Startup::Deferring(BTreeSet::new());
         }
+        if request.type_url == TypeUrl::ExtensionConfig && !state.subscription.has_requested() {
+            self.slots.report(&request);
+        }
         state.subscribed_at_nonce = self.last_nonce;
         state.subscribe(&request);
         self.subscription_limit_exceeded |= state.exceeds_limit(&request);
@@ -200,16 +209,9 @@ impl Session {
         }
     }
 
-    /// Stores a new desired configuration and returns `true`. Returns `false` for an older
-    /// revision, so that Envoy is never rolled back.
-    fn on_desired(&mut self, desired: Arc<DesiredConfig>) -> bool {
+    /// Stores the configuration to work toward.
+    fn set_desired(&mut self, desired: Arc<DesiredConfig>) {
         let previous = self.desired.clone();
-        if previous
-            .as_ref()
-            .is_some_and(|previous| desired.revision < previous.revision)
-        {
-            return false;
-        }
         let (empty, snapshot) = (XdsSnapshot::new(), &*desired.snapshot);
         let before = previous.as_ref().map_or(&empty, |before| &before.snapshot);
         let mut has_changes = false;
@@ -244,7 +246,6 @@ impl Session {
         let clusters = &self.types[TypeUrl::Cluster as usize];
         self.warming.on_desired(clusters, &desired.snapshot);
         self.desired = Some(desired);
-        true
     }
 }
 

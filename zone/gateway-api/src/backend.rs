@@ -10,6 +10,7 @@ use torii_resource::namespace::{NAMESPACES_LABEL, NamespaceList};
 
 use crate::backend_tls::TlsPolicyTable;
 use crate::dependencies::ResolverInput;
+use crate::edge::table::EdgePolicyTable;
 use crate::gateway::RouteParent;
 use crate::model::{BackendTarget, BackendUse, ResolvedService, ServicePortUse};
 use crate::objects::ApiObjects;
@@ -30,10 +31,11 @@ pub type MeshServiceLookup<'a> = &'a dyn Fn(&str, &MeshBackend) -> Option<FoundS
 /// The results of the lookups that routes depend on.
 pub(crate) type MeshLookups = BTreeMap<(Arc<str>, MeshBackend), Option<FoundService>>;
 
-/// Resolves the backends of one route.
+/// Resolves the backends of one route, or the authorization services of policies.
 pub(crate) struct RouteBackends<'a, 'b> {
     pub(crate) reader: &'a mut ObjectReader<'b>,
     pub(crate) policies: &'a TlsPolicyTable,
+    pub(crate) edge: &'a EdgePolicyTable,
     pub(crate) mesh: (MeshServiceLookup<'a>, &'a mut MeshLookups),
     pub(crate) route: &'a SourceMeta,
     pub(crate) parents: &'a [&'a RouteParent],
@@ -213,7 +215,7 @@ impl RouteBackends<'_, '_> {
     }
 }
 
-fn unsupported_kind(kind: &str) -> ApiFailure {
+pub(crate) fn unsupported_kind(kind: &str) -> ApiFailure {
     let message = format!(
         "unsupported kind {kind:?}: use Service, or MeshService, MeshMultiZoneService, MeshExternalService or ExternalService with the group kuma.io"
     );

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use torii_resource::ResourceKey;
 use torii_resource::gateway_api::NamespacedName;
 
 use crate::MeshBackend;
@@ -21,6 +22,12 @@ pub(crate) enum ResolverInput {
     Parent(&'static str, NamespacedName),
     /// The resolved BackendTLSPolicies of a Service.
     BackendTls(NamespacedName),
+    /// The resolved edge policy with this key.
+    Policy(ResourceKey),
+    /// The edge policies that target the Gateway or ListenerSet with this key.
+    Policies(ResourceKey),
+    /// The ACMECertificates that write a Secret.
+    Orders(NamespacedName),
     /// What a backend in a mesh resolves to.
     Mesh(Arc<str>, MeshBackend),
 }

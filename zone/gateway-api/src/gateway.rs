@@ -147,7 +147,9 @@ impl GatewayListeners {
                 ListenerOwner::rejected(set, &ApiFailure::new("NotAllowed", message))
             } else {
                 let listeners = check(&set.spec.listeners, set, gateway, &mut claims, reader);
-                ListenerOwner::new(set, listeners, |listener| listener.served().is_some())
+                ListenerOwner::new(set, listeners, |listener| {
+                    listener.served().is_some() || listener.pending().is_some()
+                })
             };
             resolved.owners.push(owner);
         }
@@ -196,7 +198,12 @@ impl GatewayListeners {
             .filter(|listener| listener.has_unresolved_refs())
         {
             let message = format!("listener {} has invalid references", listener.rules.name);
-            unresolved.push(ApiFailure::new("ListenersNotResolved", message));
+            unresolved.push(
+                listener
+                    .pending()
+                    .cloned()
+                    .unwrap_or_else(|| ApiFailure::new("ListenersNotResolved", message)),
+            );
         }
         owner.conditions.push(resolved_refs(&unresolved));
 

@@ -6,6 +6,7 @@
 mod backend;
 mod backend_tls;
 mod dependencies;
+pub mod edge;
 mod gateway;
 mod listener;
 mod model;
@@ -24,7 +25,7 @@ pub use model::{
     RouteKind, ServicePortUse,
 };
 pub use objects::{needs_previous_version, server_certificate};
-pub use resolver::{GatewayChange, GatewayResolver};
+pub use resolver::{GatewayChange, GatewayResolver, KumaOriginLookup, ResolverChanges};
 pub use torii_resource::gateway_api::MeshBackend;
 
 /// The status of every Gateway API object that has one, by the key of its resource.

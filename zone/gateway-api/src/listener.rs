@@ -5,15 +5,16 @@ use std::sync::Arc;
 
 use imbl::OrdMap;
 
+use torii_resource::edge::{ACME_OPTION, ACMECertificate};
 use torii_resource::gateway_api::status::{
     ACCEPTED, ApiCondition, CONFLICTED, ListenerStatus, PROGRAMMED,
 };
-use torii_resource::gateway_api::{self as api, NamespaceSelection};
+use torii_resource::gateway_api::{self as api, NamespaceSelection, NamespacedName};
 use torii_resource::hostname;
 
 use crate::model::{ClientValidation, ListenerProtocol, ResolvedListener, RouteKind};
 use crate::objects::{ApiObject, MeshedGateway};
-use crate::reference::{ApiFailure, CertificateRole, ObjectReader, resolved_refs};
+use crate::reference::{ApiFailure, CertificateRole, ObjectReader, resolved_refs, target};
 
 /// The TCP port on which the pods of a Gateway answer probes. It is reserved in every zone, so that a
 /// Gateway has the same listeners in all of them.
@@ -34,6 +35,8 @@ pub(crate) struct AttachmentRules {
 #[derive(Clone, Debug)]
 pub(crate) struct CheckedListener {
     pub(crate) rules: AttachmentRules,
+    /// The Secrets of its certificates that it may refer to, whether or not they exist.
+    pub(crate) secrets: Vec<NamespacedName>,
     /// The listener without routes, unless its protocol, port or hostname is invalid.
     resolved: Option<ResolvedListener>,
     rejection: Option<ApiFailure>,
@@ -69,6 +72,7 @@ impl CheckedListener {
                     .as_ref()
                     .and_then(|all| all.namespaces.clone()),
             },
+            secrets: Vec::new(),
             resolved: None,
             rejection: None,
             unresolved: Vec::new(),
@@ -100,8 +104,9 @@ impl CheckedListener {
                     tls_options: spec
                         .tls
                         .as_ref()
-                        .filter(|tls| !tls.options.is_empty())
+                        .filter(|tls| tls.options.keys().any(|name| name != ACME_OPTION))
                         .map(|_| owner.field(format!("{field}.tls.options"))),
+                    policies: Arc::default(),
                     routes: OrdMap::new(),
                 };
                 if terminates_tls(protocol) {
@@ -177,9 +182,22 @@ impl CheckedListener {
             self.unresolved
                 .push(ApiFailure::new("InvalidCertificateRef", message).at(&field));
         }
+        let role = match ACMECertificate::of_listener(spec) {
+            Some(Ok(_)) => CertificateRole::Ordered,
+            Some(Err(cause)) => {
+                let option = format!("{}.tls.options: {ACME_OPTION}", resolved.source.field);
+                self.unresolved
+                    .push(ApiFailure::new("InvalidCertificateRef", cause).at(&option));
+                CertificateRole::Server
+            }
+            None => CertificateRole::Server,
+        };
         for (index, reference) in references.iter().enumerate() {
-            let (found, failure) =
-                reader.certificate(&owner.meta, reference, CertificateRole::Server);
+            let secret = target(&owner.meta, reference);
+            if reader.permit(&owner.meta, "", "Secret", &secret).is_ok() {
+                self.secrets.push(secret);
+            }
+            let (found, failure) = reader.certificate(&owner.meta, reference, role);
             self.unresolved
                 .extend(failure.map(|failure| failure.at(&format!("{field}[{index}]"))));
             let certificates = &mut resolved.certificates;
@@ -231,12 +249,22 @@ impl CheckedListener {
         self.rejection.is_none() && self.conflict.is_none()
     }
 
+    /// Returns the listener, without routes, if it has its port and hostname. It may lack a certificate.
+    pub(crate) fn accepted(&self) -> Option<&ResolvedListener> {
+        self.resolved.as_ref().filter(|_| self.is_accepted())
+    }
+
     /// Returns the listener, without routes, if it can be served.
     pub(crate) fn served(&self) -> Option<&ResolvedListener> {
-        self.resolved.as_ref().filter(|listener| {
-            self.is_accepted()
-                && !(terminates_tls(listener.protocol) && listener.certificates.is_empty())
+        self.accepted().filter(|listener| {
+            !(terminates_tls(listener.protocol) && listener.certificates.is_empty())
         })
+    }
+
+    /// Returns the order that the listener waits for, if nothing else is wrong with it.
+    pub(crate) fn pending(&self) -> Option<&ApiFailure> {
+        let is_pending = self.is_accepted() && self.unresolved.iter().all(ApiFailure::is_pending);
+        self.unresolved.first().filter(|_| is_pending)
     }
 
     pub(crate) fn has_unresolved_refs(&self) -> bool {
@@ -259,7 +287,8 @@ impl CheckedListener {
             let message =
                 rejection.map_or("the listener has no valid certificate", |why| &why.message);
             let reason = self.conflict.as_ref().map_or("Invalid", |why| why.reason);
-            conditions.push(ApiCondition::new(PROGRAMMED, false, reason, message));
+            let failure = ApiFailure::new(reason, message);
+            conditions.push(self.pending().unwrap_or(&failure).condition(PROGRAMMED));
         }
         if let Some(other) = &self.overlaps {
             let message = format!(

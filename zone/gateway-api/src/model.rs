@@ -15,6 +15,8 @@ use torii_resource::ResourceKey;
 use torii_resource::gateway_api::acceptance::intersection;
 use torii_resource::gateway_api::{BackendEndpoint, CorsFilter, NamespacedName, SourceMeta};
 
+use crate::edge::AttachedPolicy;
+
 /// An accepted Gateway, with the listeners of its ListenerSets.
 #[derive(Clone, Debug, PartialEq)]
 pub struct ResolvedGateway {
@@ -31,6 +33,8 @@ pub struct ResolvedGateway {
     pub services: OrdMap<ServicePortUse, Arc<ResolvedService>>,
     /// Every mesh service that the attached routes use, with the number of references.
     pub mesh_services: OrdMap<(Arc<str>, BackendUse), usize>,
+    /// The ACME challenges that its HTTP listeners answer.
+    pub challenges: ir::edge::Challenges,
 }
 
 /// A listener and its routes.
@@ -51,8 +55,10 @@ pub struct ResolvedListener {
     pub certificates: Vec<Arc<ResolvedCertificate>>,
     /// The requirements for client certificates. Only for `Https`.
     pub client_validation: Option<ClientValidation>,
-    /// The listener's `tls.options`, if it has any. They are only reported.
+    /// The listener's `tls.options`, if it has unknown ones. They are only reported.
     pub tls_options: Option<Source>,
+    /// The edge policies of the listener, its Gateway and its ListenerSet, in no order.
+    pub policies: Arc<[AttachedPolicy]>,
     /// The accepted routes. Of several TCPRoutes or UDPRoutes, or TLSRoutes with the same hostname,
     /// the first by [`SourceMeta::precedence`] gets the traffic.
     pub routes: OrdMap<ResourceRef, Arc<ResolvedRoute>>,
@@ -191,12 +197,12 @@ impl ResolvedRoute {
 /// A rule of a route.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct ResolvedRule {
-    /// The name by which a policy selects the rule. Missing if the rule is invalid.
+    /// The name by which a policy selects the rule.
     pub name: Option<Box<str>>,
     /// The valid matches. One that cannot be evaluated, such as an invalid regular expression, is
     /// missing.
     pub matches: Vec<ResolvedMatch>,
-    /// If true, all other fields are empty, and requests that match fail with 500.
+    /// If true, only the name, the matches and the policies are set, and requests that match fail with 500.
     pub is_invalid: bool,
     /// Edits of the request. Values are literal.
     pub request: HeaderEdits,
@@ -224,6 +230,8 @@ pub struct ResolvedRule {
     pub backend_timeout: Option<Duration>,
     /// `retry`.
     pub retry: Option<ResolvedRetry>,
+    /// The edge policies of the rule and its route, and its `ExternalAuth` filters in document order.
+    pub policies: Box<[AttachedPolicy]>,
 }
 
 /// A match of a rule.

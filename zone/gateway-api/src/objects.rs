@@ -1,10 +1,12 @@
 //! The decoded objects, indexed by the names that references use.
 
 use std::collections::BTreeMap;
+use std::convert::identity;
 use std::sync::Arc;
 
 use torii_ir::tls::{CaBundle, ServerCertificate};
 use torii_ir::{ResourceRef, Source};
+use torii_resource::edge::{self, ACMECertificate, ACMEStatus, IssuerMetadata};
 use torii_resource::gateway_api::{self as api, NamespacedName, SourceMeta};
 use torii_resource::meta::label;
 use torii_resource::{JsonKind, Resource, ResourceKey};
@@ -23,6 +25,18 @@ pub(crate) struct ApiObject<T> {
 }
 
 impl<T> ApiObject<T> {
+    fn new<K: JsonKind>(resource: &Resource, spec: T) -> Self {
+        Self {
+            meta: SourceMeta::of(resource),
+            resource: ResourceRef {
+                kind: K::DESCRIPTOR.name,
+                mesh: resource.key.mesh.as_str().into(),
+                name: resource.key.name.as_str().into(),
+            },
+            spec,
+        }
+    }
+
     pub(crate) fn field(&self, field: impl Into<String>) -> Source {
         self.resource.field(field.into())
     }
@@ -86,6 +100,20 @@ impl<T> ObjectTable<T> {
         visible.min_by_key(|found| found.meta.is_global)
     }
 
+    /// Returns the object with this name that was written in the same place as `other`.
+    pub(crate) fn written_with(
+        &self,
+        name: &NamespacedName,
+        other: &SourceMeta,
+    ) -> Option<&Arc<ApiObject<T>>> {
+        self.named(name)
+            .find(|found| found.meta.is_global == other.is_global)
+    }
+
+    pub(crate) fn values(&self) -> impl Iterator<Item = &Arc<ApiObject<T>>> {
+        self.by_key.values()
+    }
+
     pub(crate) fn in_namespace<'a>(
         &'a self,
         namespace: &'a str,
@@ -133,6 +161,15 @@ pub(crate) struct ApiObjects {
     pub(crate) services: ObjectTable<api::BackendService>,
     pub(crate) secrets: ObjectTable<ParsedSecret>,
     pub(crate) ca_bundles: ObjectTable<Result<Arc<CaBundle>, String>>,
+    /// Not decoded, because an invalid policy must still close its routes.
+    pub(crate) edge_policies: BTreeMap<ResourceKey, Resource>,
+    pub(crate) opaque_secrets: ObjectTable<api::OpaqueSecret>,
+    pub(crate) config_maps: ObjectTable<api::ConfigMapData>,
+    pub(crate) issuers: ObjectTable<IssuerMetadata>,
+    pub(crate) certificates: ObjectTable<Result<ACMECertificate, String>>,
+    /// The valid ACMECertificates by the TLSSecret that they write.
+    pub(crate) certificates_by_secret: MultiMap<NamespacedName, ResourceKey>,
+    pub(crate) acme_statuses: ObjectTable<ACMEStatus>,
     /// Whether Services, Secrets and ConfigMaps that are not stored are assumed to exist.
     pub(crate) has_placeholders: bool,
 }
@@ -159,15 +196,7 @@ impl ObjectChange {
         let spec = spec
             .map_err(|error| self.error = Some(error.to_string()))
             .ok()?;
-        Some(ApiObject {
-            meta: SourceMeta::of(resource),
-            resource: ResourceRef {
-                kind: K::DESCRIPTOR.name,
-                mesh: resource.key.mesh.as_str().into(),
-                name: resource.key.name.as_str().into(),
-            },
-            spec: convert(spec),
-        })
+        Some(ApiObject::new::<K>(resource, convert(spec)))
     }
 
     fn decode_route(&mut self, resource: &Resource) -> Option<ApiObject<RouteSpec>> {
@@ -268,6 +297,28 @@ impl ApiObjects {
                 }
             }
             "BackendService" => self.put_service(key, resource, &mut change),
+            "OpaqueSecret" => change.put::<api::OpaqueSecret, _>(
+                &mut self.opaque_secrets,
+                key,
+                resource,
+                identity,
+            ),
+            "ConfigMapData" => {
+                change.put::<api::ConfigMapData, _>(&mut self.config_maps, key, resource, identity)
+            }
+            "IssuerMetadata" => {
+                change.put::<IssuerMetadata, _>(&mut self.issuers, key, resource, identity)
+            }
+            "ACMEStatus" => {
+                change.put::<ACMEStatus, _>(&mut self.acme_statuses, key, resource, identity)
+            }
+            "ACMECertificate" => self.put_certificate(key, resource, &mut change),
+            kind if edge::policy_kind(kind).is_some() => {
+                match resource {
+                    Some(policy) => self.edge_policies.insert(key.clone(), policy.clone()),
+                    None => self.edge_policies.remove(key),
+                };
+            }
             _ => {
                 let valid = resource.filter(|route| change.decode_route(route).is_some());
                 match valid {
@@ -309,6 +360,42 @@ impl ApiObjects {
                 self.sets_by_gateway.remove(gateway.clone(), key.clone())
             }
             change.inputs.push(ResolverInput::ListenerSets(gateway));
+        }
+    }
+
+    fn put_certificate(
+        &mut self,
+        key: &ResourceKey,
+        resource: Option<&Resource>,
+        change: &mut ObjectChange,
+    ) {
+        let new = resource.map(|resource| {
+            ApiObject::new::<ACMECertificate>(resource, ACMECertificate::parse(resource))
+        });
+        for (certificate, is_current) in self
+            .certificates
+            .put(key, new)
+            .into_iter()
+            .zip([false, true])
+        {
+            let secret = certificate.and_then(|own| {
+                let spec = own.spec.as_ref().ok().filter(|spec| spec.mesh.is_none())?;
+                Some(NamespacedName::new(
+                    &own.meta.name.namespace,
+                    &spec.secret_name,
+                ))
+            });
+            let Some(secret) = secret else {
+                continue;
+            };
+            if is_current {
+                self.certificates_by_secret
+                    .insert(secret.clone(), key.clone());
+            } else {
+                self.certificates_by_secret
+                    .remove(secret.clone(), key.clone());
+            }
+            change.inputs.push(ResolverInput::Orders(secret));
         }
     }
 

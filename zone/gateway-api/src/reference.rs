@@ -6,13 +6,14 @@ use std::sync::Arc;
 use torii_ir::ResourceRef;
 use torii_ir::tls::{CaBundle, ServerCertificate};
 use torii_resource::ResourceKey;
-use torii_resource::gateway_api::status::{ApiCondition, RESOLVED_REFS};
+use torii_resource::gateway_api::status::{ApiCondition, ApiConditionStatus, RESOLVED_REFS};
 use torii_resource::gateway_api::{self as api, NamespacedName, ObjectRef, SourceMeta};
 
 use crate::dependencies::ResolverInput;
 use crate::model::ResolvedCertificate;
 use crate::objects::ApiObjects;
 
+const PENDING: &str = "Pending";
 const NAMESPACE_NAME_LABEL: &str = "kubernetes.io/metadata.name";
 
 /// Why a part of an object is not served, as a condition reports it.
@@ -33,7 +34,16 @@ impl ApiFailure {
         }
     }
 
-    fn caused_by(self, kind: &str, name: &NamespacedName) -> Self {
+    /// Describes something that the control plane is still fetching or ordering.
+    pub(crate) fn pending(message: impl Into<String>) -> Self {
+        Self::new(PENDING, message)
+    }
+
+    pub(crate) fn is_pending(&self) -> bool {
+        self.reason == PENDING
+    }
+
+    pub(crate) fn caused_by(self, kind: &str, name: &NamespacedName) -> Self {
         let related = Some(Box::new(ResourceKey::new(kind, "", &name.resource_name())));
         Self { related, ..self }
     }
@@ -44,18 +54,23 @@ impl ApiFailure {
         Self { message, ..self }
     }
 
-    /// Returns a condition of this type that does not hold.
+    /// Returns a condition of this type that does not hold, or that is unknown if the failure is pending.
     pub(crate) fn condition(&self, r#type: &str) -> ApiCondition {
         ApiCondition {
+            status: if self.is_pending() {
+                ApiConditionStatus::Unknown
+            } else {
+                ApiConditionStatus::False
+            },
             related: Vec::from_iter(self.related.as_deref().cloned()),
             ..ApiCondition::new(r#type, false, self.reason, &self.message)
         }
     }
 }
 
-/// Returns the ResolvedRefs condition, which has the reason of the first failure.
+/// Returns the ResolvedRefs condition, which has the reason of the first failure that is not pending.
 pub(crate) fn resolved_refs(failures: &[ApiFailure]) -> ApiCondition {
-    let Some(first) = failures.first() else {
+    let Some(first) = failures.iter().min_by_key(|failure| failure.is_pending()) else {
         return ApiCondition::ok(RESOLVED_REFS);
     };
     let messages: Vec<_> = failures.iter().map(|failure| &*failure.message).collect();
@@ -64,7 +79,8 @@ pub(crate) fn resolved_refs(failures: &[ApiFailure]) -> ApiCondition {
         .filter_map(|failure| failure.related.as_deref());
     ApiCondition {
         related: related.cloned().collect(),
-        ..ApiCondition::new(RESOLVED_REFS, false, first.reason, messages.join("; "))
+        message: messages.join("; "),
+        ..first.condition(RESOLVED_REFS)
     }
 }
 
@@ -72,6 +88,8 @@ pub(crate) fn resolved_refs(failures: &[ApiFailure]) -> ApiCondition {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum CertificateRole {
     Server,
+    /// That of a listener that orders it.
+    Ordered,
     Client,
 }
 
@@ -160,7 +178,9 @@ impl<'a> ObjectReader<'a> {
         role: CertificateRole,
     ) -> (Option<Arc<ResolvedCertificate>>, Option<ApiFailure>) {
         let invalid = |message: String| match role {
-            CertificateRole::Server => ApiFailure::new("InvalidCertificateRef", message),
+            CertificateRole::Server | CertificateRole::Ordered => {
+                ApiFailure::new("InvalidCertificateRef", message)
+            }
             CertificateRole::Client => ApiFailure::new("InvalidClientCertificateRef", message),
         };
         let name = target(from, reference);
@@ -189,10 +209,11 @@ impl<'a> ObjectReader<'a> {
                 );
             }
             let message = format!("Secret {name} of type kubernetes.io/tls not found: create it");
-            return (None, Some(invalid(message)));
+            let ordered = self.order_state(&name, from.is_global, role == CertificateRole::Ordered);
+            return (None, ordered.or_else(|| Some(invalid(message))));
         };
         let parsed = match role {
-            CertificateRole::Server => &secret.spec.server,
+            CertificateRole::Server | CertificateRole::Ordered => &secret.spec.server,
             CertificateRole::Client => &secret.spec.client,
         };
         match (&parsed.current, &parsed.previous) {
@@ -265,7 +286,7 @@ impl<'a> ObjectReader<'a> {
     }
 }
 
-fn target(from: &SourceMeta, reference: &ObjectRef) -> NamespacedName {
+pub(crate) fn target(from: &SourceMeta, reference: &ObjectRef) -> NamespacedName {
     let namespace = reference.namespace.as_deref();
     NamespacedName::new(namespace.unwrap_or(&from.name.namespace), &reference.name)
 }

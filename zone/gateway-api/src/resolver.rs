@@ -4,6 +4,8 @@
 //! later ones must recompute, so its cost is proportional to the change and to the number of
 //! listeners of the affected Gateways.
 
+mod edge;
+mod kuma;
 mod rivals;
 mod routes;
 
@@ -13,6 +15,7 @@ use std::sync::Arc;
 use imbl::OrdMap;
 
 use torii_ir::ResourceRef;
+use torii_resource::edge::policy_kind;
 use torii_resource::gateway_api::status::{ACCEPTED, ApiCondition, ObjectStatus, ParentStatus};
 use torii_resource::gateway_api::{self as api, NamespacedName, ParentRef};
 use torii_resource::{Resource, ResourceKey};
@@ -21,6 +24,8 @@ use crate::ObjectStatuses;
 use crate::backend::{MeshLookups, MeshServiceLookup, resolve_service};
 use crate::backend_tls::{CheckedTlsPolicy, TlsPolicyTable};
 use crate::dependencies::{InputIndex, ResolverInput};
+use crate::edge::MeshEdgePolicies;
+use crate::edge::table::EdgePolicyTable;
 use crate::gateway::GatewayListeners;
 use crate::listener::add_closed;
 use crate::model::{
@@ -30,8 +35,12 @@ use crate::objects::ApiObjects;
 use crate::reference::ObjectReader;
 use crate::route::{ListenerKey, RouteParents};
 
+use edge::GatewayPolicies;
+use kuma::KumaAttachments;
 use rivals::RivalIndex;
 use routes::AttachedRoute;
+
+pub use kuma::KumaOriginLookup;
 
 /// A Gateway that was added, changed or removed.
 #[derive(Clone, Debug)]
@@ -40,6 +49,15 @@ pub struct GatewayChange {
     pub before: Option<Arc<ResolvedGateway>>,
     /// What they must serve.
     pub after: Option<Arc<ResolvedGateway>>,
+}
+
+/// What a [flush](GatewayResolver::flush) changed.
+#[derive(Clone, Debug, Default)]
+pub struct ResolverChanges {
+    /// The Gateways whose configuration changed.
+    pub gateways: Vec<GatewayChange>,
+    /// The meshes whose [edge policies](GatewayResolver::mesh_policies) changed.
+    pub meshes: Vec<Arc<str>>,
 }
 
 /// The routes of one listener.
@@ -69,7 +87,16 @@ pub struct GatewayResolver {
     policy_inputs: InputIndex<ResourceKey>,
     gateway_inputs: InputIndex<NamespacedName>,
     route_inputs: InputIndex<ResourceKey>,
+    edge_inputs: InputIndex<ResourceKey>,
+    listener_policy_inputs: InputIndex<NamespacedName>,
     policies: TlsPolicyTable,
+    edge: EdgePolicyTable,
+    listener_policies: BTreeMap<NamespacedName, GatewayPolicies>,
+    /// The number of filters in the routes of each Gateway that name an edge policy.
+    filter_users: BTreeMap<(ResourceKey, NamespacedName), usize>,
+    kuma: KumaAttachments,
+    /// Edge policies and ACMECertificates.
+    dirty_statuses: BTreeSet<ResourceKey>,
     gateways: BTreeMap<NamespacedName, GatewayListeners>,
     parents: RouteParents,
     routes: BTreeMap<ResourceKey, AttachedRoute>,
@@ -111,7 +138,9 @@ impl GatewayResolver {
         let change = self.objects.put(key, resource, last_known_good);
         for input in &change.inputs {
             self.policy_inputs.invalidate(input);
+            self.edge_inputs.invalidate(input);
             self.gateway_inputs.invalidate(input);
+            self.listener_policy_inputs.invalidate(input);
             self.route_inputs.invalidate(input);
         }
         self.gateway_inputs.dirty.extend(change.gateways);
@@ -119,6 +148,12 @@ impl GatewayResolver {
         match key.kind.as_str() {
             "GatewayClass" => self.update_class(key),
             "BackendTLSPolicy" => drop(self.policy_inputs.dirty.insert(key.clone())),
+            "ACMECertificate" | "ACMEStatus" => {
+                self.dirty_statuses
+                    .insert(ResourceKey::new("ACMECertificate", "", &key.name));
+                self.kuma.is_dirty = true;
+            }
+            kind if policy_kind(kind).is_some() => drop(self.edge_inputs.dirty.insert(key.clone())),
             kind if kind.ends_with("Route") => drop(self.route_inputs.dirty.insert(key.clone())),
             _ => {}
         }
@@ -126,14 +161,20 @@ impl GatewayResolver {
     }
 
     /// Recomputes what the changes since the last call affect, including changes to the results of
-    /// `mesh`. Returns the Gateways whose configuration changed.
-    pub fn flush(&mut self, mesh: MeshServiceLookup<'_>) -> Vec<GatewayChange> {
+    /// `mesh` and `origin`.
+    pub fn flush(
+        &mut self,
+        mesh: MeshServiceLookup<'_>,
+        origin: KumaOriginLookup<'_>,
+    ) -> ResolverChanges {
         self.update_mesh_lookups(mesh);
         let mut policies = std::mem::take(&mut self.policy_inputs.dirty);
         for key in &policies {
             self.update_policy(key);
         }
+        self.update_edge_policies();
         self.update_listeners();
+        self.update_listener_policies(mesh);
         self.update_routes(mesh);
         for service in std::mem::take(&mut self.dirty_services) {
             self.update_service(&service);
@@ -146,11 +187,21 @@ impl GatewayResolver {
         for key in &policies {
             self.update_policy_status(key);
         }
+        let meshes = self.update_kuma(mesh, origin);
+        self.update_edge_statuses();
         let dirty = std::mem::take(&mut self.dirty_outputs);
-        dirty
-            .iter()
-            .filter_map(|name| self.update_output(name))
-            .collect()
+        ResolverChanges {
+            gateways: dirty
+                .iter()
+                .filter_map(|name| self.update_output(name))
+                .collect(),
+            meshes,
+        }
+    }
+
+    /// Returns the edge policies of a mesh's MeshGateways, if there are any.
+    pub fn mesh_policies(&self, mesh: &str) -> Option<&Arc<MeshEdgePolicies>> {
+        self.kuma.by_mesh.get(mesh)
     }
 
     /// Returns a Gateway that proxies may serve.
@@ -199,8 +250,11 @@ impl GatewayResolver {
             let is_current = lookup(mesh, backend) == *result;
             if !is_current {
                 self.route_inputs.invalidate(&input);
+                self.listener_policy_inputs.invalidate(&input);
             }
-            is_current && self.route_inputs.is_read(&input)
+            is_current
+                && (self.route_inputs.is_read(&input)
+                    || self.listener_policy_inputs.is_read(&input))
         });
     }
 
@@ -210,8 +264,9 @@ impl GatewayResolver {
         let policy = policy.map(|policy| CheckedTlsPolicy::new(policy, &mut reader));
         self.policy_inputs.set(key, reader.inputs);
         for service in self.policies.put(key, policy) {
-            self.route_inputs
-                .invalidate(&ResolverInput::BackendTls(service.clone()));
+            let input = ResolverInput::BackendTls(service.clone());
+            self.route_inputs.invalidate(&input);
+            self.listener_policy_inputs.invalidate(&input);
             self.dirty_services.insert(service);
         }
     }
@@ -235,7 +290,7 @@ impl GatewayResolver {
                 }
             }
             self.gateways.extend(new.map(|new| (name.clone(), new)));
-            self.dirty_outputs.insert(name);
+            self.listener_policy_inputs.dirty.insert(name);
         }
         old_parents.retain(|id, old| {
             let is_same = new_parents.get(id) == Some(old);
@@ -250,6 +305,7 @@ impl GatewayResolver {
                 self.parents.remove(&id);
             }
             self.statuses.remove(&key);
+            self.dirty_statuses.extend(self.edge.keys_for(&key));
             self.route_inputs
                 .invalidate(&ResolverInput::Parent(id.0, id.1));
         }
@@ -308,17 +364,9 @@ impl GatewayResolver {
                 .iter()
                 .flat_map(|(service, _)| self.users_of(service));
             let gateways: BTreeSet<_> = users.map(|(_, name)| name).collect();
-            let ancestors = gateways.into_iter().map(|gateway| ParentStatus {
-                parent_ref: ParentRef {
-                    group: Some(api::GROUP.to_owned()),
-                    kind: Some("Gateway".to_owned()),
-                    namespace: Some(gateway.namespace.to_string()),
-                    name: gateway.name.to_string(),
-                    ..ParentRef::default()
-                },
-                gateway: gateway.to_string(),
-                conditions: conditions.clone(),
-            });
+            let ancestors = gateways
+                .into_iter()
+                .map(|gateway| gateway_ancestor(gateway, conditions.clone()));
             ObjectStatus {
                 observed_generation: policy.meta.generation,
                 parents: ancestors.collect(),
@@ -332,17 +380,20 @@ impl GatewayResolver {
     /// ListenerSets.
     fn update_output(&mut self, name: &NamespacedName) -> Option<GatewayChange> {
         let mut listeners = Vec::new();
-        let gateway = self.gateways.get(name);
+        let (gateway, policies) = (self.gateways.get(name), self.listener_policies.get(name));
         for (index, owner) in gateway
             .iter()
             .flat_map(|gateway| gateway.owners.iter().enumerate())
         {
             let statuses = owner.listeners.iter().map(|listener| {
-                let routes = self
-                    .listener_routes
-                    .get(&(owner.meta.key.clone(), listener.rules.name.clone()));
+                let key = (owner.meta.key.clone(), listener.rules.name.clone());
+                let routes = self.listener_routes.get(&key);
                 listeners.extend(listener.served().map(|served| {
                     ResolvedListener {
+                        policies: policies
+                            .and_then(|all| all.by_listener.get(&key))
+                            .cloned()
+                            .unwrap_or_default(),
                         routes: routes
                             .map(|routes| routes.served.clone())
                             .unwrap_or_default(),
@@ -351,12 +402,15 @@ impl GatewayResolver {
                 }));
                 listener.status(routes.map_or(0, |routes| routes.accepted))
             });
-            let status = ObjectStatus {
+            let mut status = ObjectStatus {
                 attached_listener_sets: gateway
                     .filter(|_| index == 0)
                     .map(GatewayListeners::accepted_listener_sets),
                 ..owner.status(statuses.collect())
             };
+            status
+                .conditions
+                .extend(self.edge.affected(&owner.meta.key));
             set_status(&mut self.statuses, &owner.meta.key, Some(status));
         }
         let after = gateway
@@ -372,6 +426,9 @@ impl GatewayResolver {
                     client_certificate: gateway.client_certificate.clone(),
                     services: backends.services.clone(),
                     mesh_services: backends.mesh_services.clone(),
+                    challenges: policies
+                        .map(|all| all.challenges.answered.clone())
+                        .unwrap_or_default(),
                 })
             });
         let before = match &after {
@@ -382,6 +439,20 @@ impl GatewayResolver {
             }
         };
         (before.is_some() || after.is_some()).then_some(GatewayChange { before, after })
+    }
+}
+
+fn gateway_ancestor(gateway: &NamespacedName, conditions: Vec<ApiCondition>) -> ParentStatus {
+    ParentStatus {
+        parent_ref: ParentRef {
+            group: Some(api::GROUP.to_owned()),
+            kind: Some("Gateway".to_owned()),
+            namespace: Some(gateway.namespace.to_string()),
+            name: gateway.name.to_string(),
+            ..ParentRef::default()
+        },
+        gateway: gateway.to_string(),
+        conditions,
     }
 }
 

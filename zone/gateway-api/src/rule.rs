@@ -10,6 +10,7 @@ use torii_resource::duration::parse_nanos;
 use torii_resource::gateway_api as api;
 
 use crate::backend::RouteBackends;
+use crate::edge::PolicyLevel;
 use crate::model::{ResolvedBackend, ResolvedMatch, ResolvedRetry, ResolvedRule};
 use crate::route::RuleSpecs;
 
@@ -51,6 +52,10 @@ impl CheckedRules {
             }
             RuleSpecs::Stream(rules) => {
                 checked.add(Vec::new(), |resolved, field| {
+                    resolved.name = rules
+                        .first()
+                        .and_then(|rule| rule.name.as_deref())
+                        .map(Box::from);
                     let references = rules.iter().take(1).flat_map(|rule| &rule.backend_refs);
                     let mut references = references.enumerate();
                     resolved.backends = references
@@ -66,6 +71,17 @@ impl CheckedRules {
                         "spec.rules[1]: only the first rule is served: merge the rules".to_owned(),
                     );
                 }
+            }
+        }
+        for rule in &mut checked.rules {
+            let levels = [PolicyLevel::Route, PolicyLevel::Rule];
+            let mut attached =
+                backends
+                    .edge
+                    .attach(&backends.route.key, rule.name.as_deref(), levels, backends);
+            if !attached.is_empty() {
+                attached.extend(std::mem::take(&mut rule.policies));
+                rule.policies = attached.into();
             }
         }
         checked
@@ -110,6 +126,7 @@ impl CheckedRules {
         if let Err(cause) = fill(&mut rule, &format!("spec.rules[{}]", self.rules.len())) {
             self.errors.push(format!("{cause}; the rule answers 500"));
             rule = ResolvedRule {
+                name: rule.name,
                 matches: rule.matches,
                 is_invalid: true,
                 ..ResolvedRule::default()
@@ -169,7 +186,7 @@ fn forward(
 fn reject_persistence(is_set: bool, field: &str) -> Result<(), String> {
     if is_set {
         Err(format!(
-            "{field}.sessionPersistence: is not supported: use a MeshLoadBalancingStrategy"
+            "{field}.sessionPersistence: is not supported: use a SessionPersistencePolicy"
         ))
     } else {
         Ok(())

@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use imbl::OrdMap;
 
+use torii_gateway_api::edge::MeshEdgePolicies;
 use torii_gateway_api::{ListenerProtocol, ResolvedGateway, ResolvedListener};
 use torii_ir::Source;
 use torii_proto::kuma::mesh::v1alpha1::mesh_gateway::Listener;
@@ -52,6 +53,8 @@ pub struct GatewayGroupView {
     pub upstreams: UpstreamView,
     /// The selected MeshGateway. If `None`, the proxies have no listeners.
     pub gateway: Option<Arc<Gateway>>,
+    /// The edge policies of all MeshGateways and their routes in the mesh.
+    pub edge_policies: Arc<MeshEdgePolicies>,
     /// The Gateway that the proxies name in their tags. They then have no MeshGateway.
     pub api: Option<ApiGatewayView>,
     /// The listeners of the MeshGateway, in document order.

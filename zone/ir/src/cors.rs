@@ -32,12 +32,15 @@ pub struct CorsRules {
     pub credentials: bool,
     /// How long browsers may cache the response to a preflight, in seconds.
     pub max_age: u32,
+    /// The CORSPolicy, whose headers replace the backend's. `None` for a rule's own filter.
+    #[serde(skip_serializing_if = "is_default")]
+    pub source: Option<crate::Source>,
 }
 
 impl Route {
     /// Returns the CORS rules of the route, if it has any.
     pub fn cors(&self) -> Option<&CorsRules> {
-        self.rule.cors.as_deref()
+        self.rule.policies.cors.as_deref()
     }
 
     /// Returns a match for the preflights of this route's requests, if the route has CORS rules and

@@ -12,6 +12,8 @@ pub enum Category {
     Configuration,
     /// A route selects a gateway, but no listener of that gateway can serve it.
     NoEffect,
+    /// An edge policy has no effect on a listener or route that it targets.
+    NotApplied,
     /// A backend has no ready endpoint.
     Endpoints,
     /// A TCP listener has no route.

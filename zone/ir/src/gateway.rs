@@ -46,6 +46,9 @@ pub struct Gateway {
     /// Whether a listener or cluster presents the proxy's mesh identity.
     #[serde(skip_serializing_if = "is_default")]
     pub needs_identity: bool,
+    /// The edge policies that need the data plane agent.
+    #[serde(skip_serializing_if = "is_default")]
+    pub agent_users: std::collections::BTreeSet<Source>,
     /// Every rate limit that a route of this gateway could have, oldest first. Listing unused ones
     /// too lets a new route leave the token buckets of the others intact.
     #[serde(skip_serializing_if = "is_default")]
@@ -71,8 +74,6 @@ pub struct HttpSettings {
     pub server_header: Option<&'static str>,
     /// Whether responses are compressed with gzip for the clients that accept it.
     pub compression: bool,
-    /// Whether routes may have [CORS rules](crate::Rule::cors). If not, such rules have no effect.
-    pub cors: bool,
 }
 
 impl Gateway {
@@ -94,7 +95,7 @@ impl Gateway {
     pub fn backends(&self) -> impl Iterator<Item = &Backend> {
         let http = self.routes().flat_map(|route| match &route.rule.action {
             Action::Forward(forward) => &forward.backends[..],
-            Action::Redirect(_) | Action::Fail(_) => &[],
+            Action::Redirect(_) | Action::Respond(_) | Action::Fail(_) => &[],
         });
         let chains = self.listeners.iter().flat_map(|listener| &listener.chains);
         http.chain(chains.flat_map(|chain| match &chain.traffic {

@@ -19,6 +19,7 @@ mod balancing;
 mod cluster;
 pub mod cors;
 mod diagnostics;
+pub mod edge;
 mod endpoint;
 pub mod format;
 mod gateway;
@@ -52,6 +53,7 @@ pub use cluster::{
 };
 pub use cors::CorsRules;
 pub use diagnostics::{Category, Diagnostic, DiagnosticLocation, Diagnostics};
+pub use edge::HttpPolicies;
 pub use endpoint::{Endpoint, Endpoints, NoEndpointsReason};
 pub use gateway::{Gateway, HttpSettings, Proxy};
 pub use header::{HeaderAction, HeaderEdit, HeaderEdits};

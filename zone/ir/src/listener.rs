@@ -24,6 +24,11 @@ pub struct Listener {
 }
 
 impl Listener {
+    /// Returns the name of the Envoy listener that serves HTTP/3 on the same port.
+    pub fn quic_name(&self) -> String {
+        format!("{}:quic", self.name)
+    }
+
     /// Returns whether the port is a UDP port, which may have the same number as a TCP port.
     pub fn is_udp(&self) -> bool {
         let first = self.chains.first();
@@ -44,6 +49,9 @@ pub struct Chain {
     /// `None` if a chain that terminates TLS does not ask for a client certificate.
     #[serde(skip_serializing_if = "is_default")]
     pub client_validation: Option<ClientVerification>,
+    /// The treatment of clients.
+    #[serde(skip_serializing_if = "is_default")]
+    pub client: crate::edge::ClientSettings,
     /// `None` if new connections are not limited.
     #[serde(skip_serializing_if = "is_default")]
     pub connection_rate: Option<ConnectionRate>,
@@ -78,6 +86,9 @@ pub struct ClientVerification {
     /// Whether a client without a valid certificate is accepted too.
     #[serde(skip_serializing_if = "is_default")]
     pub insecure_fallback: bool,
+    /// Whether a client may have no certificate, although an invalid one is refused.
+    #[serde(skip_serializing_if = "is_default")]
+    pub is_optional: bool,
 }
 
 /// Timeouts of the HTTP connections of clients. Zero disables a timeout, and `None` selects
@@ -149,6 +160,9 @@ pub enum Traffic {
 pub struct TcpRoute {
     /// Sorted by cluster name. Never empty, and no weight is zero.
     pub backends: Vec<Backend>,
+    /// The connections of clients that fail one of these are closed before a backend is contacted.
+    #[serde(skip_serializing_if = "is_default")]
+    pub addresses: Vec<crate::edge::AddressRule>,
     /// Maximum number of connection attempts, at least 1. `None` means one attempt.
     #[serde(skip_serializing_if = "is_default")]
     pub max_connect_attempts: Option<Sourced<u32>>,

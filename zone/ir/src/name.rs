@@ -19,6 +19,18 @@ pub const LOG_COLLECTOR_PREFIX: &str = "meshaccesslog:opentelemetry:";
 /// Name prefix of the listeners that serve metrics, and of their cluster.
 pub const METRICS_PREFIX: &str = "_kuma:metrics:";
 
+/// Start of the name of an ECDS resource with policy filters of a chain. Its route table follows.
+pub const SLOT_PREFIX: &str = "policies:";
+
+/// Start of the names of the clusters that only edge policies use.
+pub const POLICY_PREFIX: &str = "policy:";
+
+/// The cluster of the data plane agent, which checks passwords and forwards rate limit requests.
+pub const AGENT_CLUSTER: &str = "policy:agent";
+
+/// Start of the names of the secrets of logins. Envoy requests them after it acknowledges their routes.
+pub const LOGIN_SECRET_PREFIX: &str = "login:";
+
 /// Returns the service of a cluster: the cluster name without its hash suffix.
 pub fn service_of_cluster(cluster: &str) -> &str {
     let is_hex_digit = |byte: u8| matches!(byte, b'0'..=b'9' | b'a'..=b'f');

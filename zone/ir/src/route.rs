@@ -12,9 +12,10 @@ use torii_core::hostname::specificity;
 use torii_core::http_match::{self, HttpMatch, MatchRank};
 use torii_core::{PolicyRank, Stamp};
 
+use crate::edge::{Challenges, DirectResponse};
 use crate::name::UNRESOLVED_CLUSTER;
 use crate::{
-    AllowedClients, CorsRules, HeaderEdits, Percentage, ResourceRef, Retry, RouteOrder, Source,
+    AllowedClients, HeaderEdits, HttpPolicies, Percentage, ResourceRef, Retry, RouteOrder, Source,
     TrafficPolicy, is_default, route_order,
 };
 
@@ -66,6 +67,15 @@ pub struct VirtualHost {
     /// Faults that apply in order to every request, even if no route matches it.
     #[serde(skip_serializing_if = "is_default")]
     pub faults: Vec<crate::FaultInjection>,
+    /// The edge policies of the listener. They also apply to requests that match no route.
+    #[serde(skip_serializing_if = "is_default")]
+    pub policies: Arc<HttpPolicies>,
+    /// The ACME challenges that are answered before any route, and without any policy.
+    #[serde(skip_serializing_if = "is_default")]
+    pub challenges: Challenges,
+    /// Edits of every request, which those of a route override.
+    #[serde(skip_serializing_if = "is_default")]
+    pub request: HeaderEdits,
     /// Edits of every response, which those of a route override.
     #[serde(skip_serializing_if = "is_default")]
     pub response: HeaderEdits,
@@ -202,7 +212,7 @@ impl Route {
     pub fn traffic(&self) -> Option<&TrafficPolicy> {
         match &self.rule.action {
             Action::Forward(forward) => Some(&forward.traffic),
-            Action::Redirect(_) | Action::Fail(_) => None,
+            Action::Redirect(_) | Action::Respond(_) | Action::Fail(_) => None,
         }
     }
 
@@ -281,6 +291,13 @@ pub enum PathRewrite {
     /// For a prefix match, replaces the matched prefix and has no trailing slash. For other
     /// matches, replaces the whole path unless it is empty.
     Prefix(String),
+    /// Replaces each match of an RE2 expression. `\1` in the substitution is the first group.
+    Regex {
+        /// The expression.
+        pattern: String,
+        /// The replacement.
+        substitution: String,
+    },
 }
 
 /// The header edits, the security settings and the action of a route.
@@ -292,9 +309,9 @@ pub struct Rule {
     /// Edits of the response.
     #[serde(skip_serializing_if = "is_default")]
     pub response: HeaderEdits,
-    /// `None` leaves cross-origin requests to the backends.
-    #[serde(skip_serializing_if = "is_default")]
-    pub cors: Option<Arc<CorsRules>>,
+    /// All edge policies that apply, including those of the virtual host.
+    #[serde(flatten)]
+    pub policies: Arc<HttpPolicies>,
     /// What happens to the request.
     pub action: Action,
 }
@@ -307,6 +324,8 @@ pub enum Action {
     Forward(Forward),
     /// Responds with a redirect.
     Redirect(Redirect),
+    /// Responds with a fixed status and body.
+    Respond(Arc<DirectResponse>),
     /// Responds with an error, so that the request does not fall through to a broader route.
     Fail(FailedRule),
 }

@@ -29,6 +29,8 @@ pub enum SecretContent {
     /// The CA certificates that the proxy trusts, in PEM format. Other blocks, such as a private
     /// key, may be among them.
     TrustBundle(SecretString),
+    /// A value that a filter reads.
+    Generic(SecretString),
 }
 
 /// A certificate chain and its private key.

@@ -243,6 +243,8 @@ pub struct AgentTelemetry {
     pub certificate: Option<CertificateFiles>,
     /// Path of the pipe from which the agent counts a gateway's requests.
     pub traffic_pipe: Option<Arc<str>>,
+    /// Path of the socket on which the agent checks passwords and forwards rate limit requests.
+    pub policy_socket: Option<Arc<str>>,
 }
 
 impl AgentTelemetry {
@@ -252,5 +254,6 @@ impl AgentTelemetry {
         host_ip: None,
         certificate: None,
         traffic_pipe: None,
+        policy_socket: None,
     };
 }

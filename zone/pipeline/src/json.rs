@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use torii_proto::descriptor::{self, DescriptorError};
-use torii_render::{TypeUrl, XdsSnapshot};
+use torii_render::{TypeUrl, XdsSnapshot, slot};
 use torii_resource::redact;
 
 pub use torii_resource::redact::RedactionMode;
@@ -41,7 +41,7 @@ pub struct ConfigDocument {
 }
 
 impl ConfigDocument {
-    /// Converts a snapshot to JSON. `redaction` controls whether private keys are masked.
+    /// Converts a snapshot to JSON. `redaction` controls whether private keys and credentials are masked.
     ///
     /// # Errors
     /// Returns an error if a resource contains a message type that this build has no descriptor
@@ -64,6 +64,17 @@ impl ConfigDocument {
         Ok(document)
     }
 
+    /// Moves the content of each [slot] into its listeners, so that the document needs no ECDS.
+    pub fn inline_slots(&mut self) {
+        let slots = self
+            .extension_configs
+            .extract_if(.., |name, _| slot::is_slot(name))
+            .collect();
+        for listener in self.listeners.values_mut() {
+            inline_filters(listener, &slots);
+        }
+    }
+
     fn of_type_mut(&mut self, type_url: TypeUrl) -> &mut BTreeMap<String, Value> {
         match type_url {
             TypeUrl::Cluster => &mut self.clusters,
@@ -75,6 +86,29 @@ impl ConfigDocument {
             TypeUrl::ScopedRoute => &mut self.scoped_routes,
             TypeUrl::ExtensionConfig => &mut self.extension_configs,
         }
+    }
+}
+
+/// Gives the filters below `node` that have the name of one of `extensions` its configuration.
+fn inline_filters(node: &mut Value, extensions: &BTreeMap<String, Value>) {
+    match node {
+        Value::Object(fields) => {
+            let extension = fields
+                .get("name")
+                .and_then(|name| extensions.get(name.as_str()?));
+            if let Some(extension) = extension
+                && fields.remove("configDiscovery").is_some()
+            {
+                fields.insert("typedConfig".to_owned(), extension["typedConfig"].clone());
+            }
+            fields
+                .values_mut()
+                .for_each(|child| inline_filters(child, extensions));
+        }
+        Value::Array(items) => items
+            .iter_mut()
+            .for_each(|child| inline_filters(child, extensions)),
+        _ => {}
     }
 }
 

@@ -13,6 +13,7 @@ mod references;
 mod removed;
 mod resource;
 pub(crate) mod sidecar;
+mod slots;
 mod virtual_host;
 
 use torii_ir::{DiagnosticLocation, Diagnostics, Patch, PatchTarget, Patches};
@@ -37,10 +38,12 @@ pub(crate) fn apply(
         let generated = std::mem::take(snapshot);
         snapshot.copy_type_from(TypeUrl::Runtime, &generated);
     }
+    let generated = snapshot.clone();
     let mut edit = SnapshotEditor::new(snapshot, origins);
     for patch in &patches.patches {
         apply_reported(&mut edit, patch, report);
     }
+    slots::keep_enforced(&generated, snapshot, origins, &patches.source, report);
 }
 
 fn apply_reported(edit: &mut SnapshotEditor<'_>, patch: &Patch, report: &mut Diagnostics) {

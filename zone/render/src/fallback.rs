@@ -9,7 +9,10 @@ use torii_proto::envoy::config::cluster::v3::Cluster;
 use torii_proto::envoy::config::core::v3::TypedExtensionConfig;
 use torii_proto::envoy::config::listener::v3::Listener;
 use torii_proto::envoy::config::listener::v3::filter::ConfigType;
-use torii_proto::envoy::extensions::filters::network::http_connection_manager::v3::HttpConnectionManager;
+use torii_proto::envoy::extensions::filters::network::http_connection_manager::v3::http_filter::ConfigType as HttpConfigType;
+use torii_proto::envoy::extensions::filters::network::http_connection_manager::v3::{
+    HttpConnectionManager, HttpFilter,
+};
 use torii_proto::envoy::extensions::filters::network::tcp_proxy::v3::TcpProxy;
 use torii_proto::envoy::google::protobuf::Any;
 
@@ -44,6 +47,45 @@ pub fn without_logs(type_url: TypeUrl, resource: &XdsResource) -> Option<XdsReso
         version: XdsResourceVersion::from_body(&body),
         body,
         ..resource.clone()
+    })
+}
+
+/// Returns a listener without the HTTP filters that use ECDS, or `None` if it has none. Envoy quotes an
+/// invalid filter chain before the reason and truncates the result, so a shorter one reveals the reason.
+///
+/// A filter that does not exist takes their place, so that Envoy can never accept the listener.
+pub fn for_error_detail(listener: &XdsResource) -> Option<XdsResource> {
+    let shorten = |manager: &mut HttpConnectionManager| {
+        let filters = &mut manager.http_filters;
+        let removed = filters.extract_if(.., |filter| {
+            matches!(filter.config_type, Some(HttpConfigType::ConfigDiscovery(_)))
+        });
+        let is_shorter = removed.count() > 0;
+        filters.insert(
+            0,
+            HttpFilter {
+                name: "unknown".to_owned(),
+                ..HttpFilter::default()
+            },
+        );
+        is_shorter
+    };
+    let mut message = Listener::decode(listener.body.clone()).ok()?;
+    let filters = message
+        .filter_chains
+        .iter_mut()
+        .flat_map(|chain| &mut chain.filters);
+    let mut is_shorter = false;
+    for filter in filters {
+        if let Some(ConfigType::TypedConfig(config)) = &mut filter.config_type {
+            is_shorter |= strip_typed(config, shorten);
+        }
+    }
+    let body = Bytes::from(is_shorter.then(|| message.encode_to_vec())?);
+    Some(XdsResource {
+        version: XdsResourceVersion::from_body(&body),
+        body,
+        ..listener.clone()
     })
 }
 

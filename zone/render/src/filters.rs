@@ -4,13 +4,16 @@
 //! matcher trees all read it, so none of them can omit a filter.
 //!
 //! A listener's filters do not depend on which policies exist, because adding or removing one would
-//! drain all connections on the port. The exception is a MeshFaultInjection with several entries.
+//! drain all connections on the port. The exception is a MeshFaultInjection with several entries. The filters of
+//! the edge policies are inside four of these, the [slots](crate::slot), which are filled without a drain.
 
-mod cors;
 pub mod fault_injection;
-mod gzip;
+pub(crate) mod gzip;
 pub mod permission;
+mod policies;
 pub mod rate_limit;
+
+use std::sync::Arc;
 
 use torii_ir as ir;
 use torii_proto::envoy::extensions::filters::http::router::v3::Router;
@@ -20,10 +23,12 @@ use torii_proto::envoy::google::protobuf::Any;
 
 use crate::{filter_config, wire};
 
+pub use policies::slot_filters;
+
 /// The filters, in the order in which they see a request. The router follows them.
 pub const FILTERS: &[FilterKind] = &[
-    // First, so that scripts can also read the responses of the other filters.
-    cors::KIND,
+    // First, so that the responses of the other filters get CORS headers and error pages too.
+    policies::KIND,
     // Before the rate limit, so that denied requests do not count against it.
     permission::KIND,
     rate_limit::KIND,
@@ -34,7 +39,7 @@ pub const FILTERS: &[FilterKind] = &[
 const ROUTER: &str = "envoy.filters.http.router";
 
 /// Entries of `typed_per_filter_config`: the name of a filter and its configuration.
-type Configs = Vec<(String, Any)>;
+pub(crate) type Configs = Vec<(String, Any)>;
 
 /// Everything that the renderer must know about one kind of HTTP filter. There is no default, so a
 /// new filter does not compile until it has set each field.
@@ -48,7 +53,8 @@ pub struct FilterKind {
     /// Returns the filters of this kind in a filter chain, which may be none.
     for_chain: fn(&ir::Gateway, &ir::Chain) -> Vec<HttpFilter>,
     for_host: fn(&ir::VirtualHost) -> Configs,
-    for_route: fn(&ir::Route) -> Configs,
+    /// Also gets the policies of the route's virtual host, which the route inherits.
+    for_route: fn(&ir::Route, &Arc<ir::HttpPolicies>) -> Configs,
     /// Whether a host's configuration also applies to the requests that match none of its routes.
     covers_unmatched_requests: bool,
     /// Whether copies of a route would each get their own state, as with a token bucket.
@@ -58,11 +64,9 @@ pub struct FilterKind {
 /// The requests that a filter acts on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Activation {
-    /// All requests. Routes do not configure the filter.
+    /// The filter runs for all requests. Their route or virtual host decides what it does, if anything.
     Always,
-    /// Those whose route or virtual host configures it. It runs for the others and does nothing.
-    IdleByDefault,
-    /// Like [`Self::IdleByDefault`], but the listener disables it, so other requests do not pay for it.
+    /// The listener disables it until a route configures it, so other requests do not pay for it.
     DisabledByDefault,
 }
 
@@ -96,10 +100,10 @@ pub(crate) fn for_host(host: &ir::VirtualHost) -> impl Iterator<Item = (String, 
 }
 
 /// Returns the filter configurations of a route, sorted by filter name.
-pub(crate) fn for_route(route: &ir::Route) -> Configs {
+pub(crate) fn for_route(route: &ir::Route, inherited: &Arc<ir::HttpPolicies>) -> Configs {
     let mut configs: Configs = FILTERS
         .iter()
-        .flat_map(|kind| (kind.for_route)(route))
+        .flat_map(|kind| (kind.for_route)(route, inherited))
         .collect();
     configs.sort_by(|(left, _), (right, _)| left.cmp(right));
     configs
@@ -118,10 +122,12 @@ pub(crate) fn is_builtin(name: &str) -> bool {
     name == ROUTER || find(name).is_some()
 }
 
-/// Returns whether a filter does nothing unless the route or virtual host configures it, so that it
-/// can be enabled for every request.
-pub(crate) fn is_configured_by_routes(name: &str) -> bool {
-    find(name).is_some_and(|kind| kind.activation != Activation::Always)
+/// Returns whether a route's configuration of a filter works although the filter is enabled for every
+/// request. Only a request's first route can disable one.
+pub(crate) fn is_configured_by_routes(name: &str, config: &Any) -> bool {
+    find(name).is_some_and(|kind| {
+        kind.activation != Activation::Always || *config != filter_config::disabled()
+    })
 }
 
 /// Enables the filters that are otherwise disabled until a route configures them.

@@ -3,9 +3,11 @@
 //! These modules read only the IR. They decide nothing about what is served, and they cannot fail.
 
 mod action;
+mod client;
 pub mod filter_chain;
 mod host_tables;
 mod listener;
+mod own_routes;
 pub mod redirect;
 pub(crate) mod route;
 mod route_table;
@@ -24,6 +26,7 @@ use torii_ir as ir;
 use crate::dp_features::DEFAULT_SYSTEM_CA;
 use crate::policy::{collector, metrics};
 use crate::resource::{TypeUrl, XdsResource, XdsSnapshot};
+use crate::slot::{self, SlotFilters};
 use crate::tls::secret;
 use crate::{cluster, endpoint};
 
@@ -55,7 +58,7 @@ impl GatewayRenderer {
         }
     }
 
-    /// Returns the gateway's route configurations, clusters, endpoints and secrets. Clusters that
+    /// Returns the gateway's route configurations, slots, clusters, endpoints and secrets. Clusters that
     /// need a trust store get [`DEFAULT_SYSTEM_CA`].
     pub fn render(&mut self, gateway: &ir::Gateway) -> XdsSnapshot {
         self.render_route_tables(gateway);
@@ -117,19 +120,37 @@ impl GatewayRenderer {
                 parts.remove_from(&name, snapshot);
             }
         }
+        for name in self
+            .last
+            .route_tables
+            .keys()
+            .filter(|name| !gateway.route_tables.contains_key(*name))
+        {
+            for slot in slot::names(name) {
+                snapshot.remove(TypeUrl::ExtensionConfig, &slot);
+            }
+        }
         for (name, table) in &gateway.route_tables {
+            let mut filters = None;
             if let (true, Some(split), Some(exact)) =
                 (can_split, &mut self.host_tables, &table.exact_hosts)
             {
                 let parts = split.entry(name.clone()).or_default();
                 parts.update(name, table, exact, snapshot);
+                filters = Some(parts.slot_filters());
             } else if let Some(resource) = self
                 .tables
                 .entry(name.clone())
                 .or_default()
                 .update(name, table)
             {
+                filters = Some(SlotFilters::named_in(&resource.body));
                 snapshot.upsert(TypeUrl::Route, resource);
+            }
+            if let Some(filters) = filters {
+                for slot in slot::names(name) {
+                    snapshot.upsert(TypeUrl::ExtensionConfig, slot::render(&slot, filters));
+                }
             }
         }
     }
@@ -149,7 +170,7 @@ pub fn render_listeners(gateway: &ir::Gateway, proxy: &ir::Proxy) -> XdsSnapshot
     for resource in gateway
         .listeners
         .iter()
-        .filter_map(|node| listener::render(gateway, proxy, node))
+        .flat_map(|node| listener::render(gateway, proxy, node))
     {
         snapshot.insert(TypeUrl::Listener, resource);
     }

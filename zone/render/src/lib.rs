@@ -26,6 +26,7 @@ mod resource;
 pub mod route_match;
 mod route_tree;
 mod scoped_routes;
+pub mod slot;
 pub mod stats;
 pub mod tls;
 pub mod traffic_log;
@@ -37,7 +38,7 @@ pub use torii_ir::{AdminAddress, AgentTelemetry, CertificateFiles};
 
 pub use dp_features::{DEFAULT_SYSTEM_CA, DNS_TABLE_ROUTE_CONFIG, DataplaneFeatures, DnsMode};
 pub use ecds::{EcdsRouteTables, split_sidecar_listeners};
-pub use fallback::without_logs;
+pub use fallback::{for_error_detail, without_logs};
 pub use gateway::{GatewayRenderer, render_listeners};
 pub use resource::{Rendered, TypeUrl, XdsMessage, XdsResource, XdsResourceVersion, XdsSnapshot};
 pub use route_tree::RouteTrees;

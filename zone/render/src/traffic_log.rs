@@ -33,11 +33,13 @@ pub fn add(listeners: &[ir::Listener], pipe: &str, snapshot: &mut XdsSnapshot) {
             }]
         };
         let (http, tcp) = (log(HTTP_RESULT, "%ROUTE_NAME%"), log(TCP_RESULT, "-"));
-        let rendered = snapshot.get(TypeUrl::Listener, &listener.name);
-        if let Some(logged) =
-            rendered.and_then(|listener| access_log::with_logs(listener, &http, &tcp))
-        {
-            snapshot.upsert(TypeUrl::Listener, logged);
+        for name in [listener.name.clone(), listener.quic_name()] {
+            let rendered = snapshot.get(TypeUrl::Listener, &name);
+            if let Some(logged) =
+                rendered.and_then(|listener| access_log::with_logs(listener, &http, &tcp))
+            {
+                snapshot.upsert(TypeUrl::Listener, logged);
+            }
         }
     }
 }

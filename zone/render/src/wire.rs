@@ -9,14 +9,17 @@ mod fields;
 
 use std::collections::BTreeMap;
 
+use ipnet::IpNet;
 use prost::encoding::{WireType, encode_key, encode_varint};
 use prost::{Message, Name};
+use torii_proto::envoy::config::core::v3::data_source::Specifier;
 
 use torii_proto::envoy::config::core::v3::address::Address as AddressKind;
 use torii_proto::envoy::config::core::v3::config_source::ConfigSourceSpecifier;
 use torii_proto::envoy::config::core::v3::socket_address::PortSpecifier;
 use torii_proto::envoy::config::core::v3::{
-    Address, AggregatedConfigSource, ApiVersion, ConfigSource, SocketAddress,
+    Address, AggregatedConfigSource, ApiVersion, CidrRange, ConfigSource, DataSource,
+    ExtensionConfigSource, SocketAddress, TypedExtensionConfig,
 };
 use torii_proto::envoy::google::protobuf::value::Kind;
 use torii_proto::envoy::google::protobuf::{Any, Duration, UInt32Value, Value};
@@ -86,6 +89,56 @@ pub fn ads() -> ConfigSource {
         ),
         ..ConfigSource::default()
     }
+}
+
+/// Returns a config source for ECDS resources of this type on the ADS stream.
+pub(crate) fn ecds_source(type_url: String) -> ExtensionConfigSource {
+    ExtensionConfigSource {
+        config_source: Some(ads()),
+        type_urls: vec![type_url],
+        ..ExtensionConfigSource::default()
+    }
+}
+
+/// Names a message as an extension.
+pub(crate) fn extension<M: Message + Name>(name: &str, message: &M) -> TypedExtensionConfig {
+    TypedExtensionConfig {
+        name: name.to_owned(),
+        typed_config: Some(any(message)),
+    }
+}
+
+/// Builds a data source that holds `text`.
+pub(crate) fn inline(text: &str) -> Option<DataSource> {
+    Some(DataSource {
+        specifier: Some(Specifier::InlineString(text.to_owned())),
+        ..DataSource::default()
+    })
+}
+
+/// Converts address ranges. Each IPv4 range is followed by its IPv4-mapped form, which a proxy can
+/// write into `X-Forwarded-For`.
+pub(crate) fn cidr_ranges<'a>(ranges: impl IntoIterator<Item = &'a IpNet>) -> Vec<CidrRange> {
+    let forms = ranges.into_iter().flat_map(|range| {
+        let mapped = match range {
+            IpNet::V4(range) => Some((
+                range.addr().to_ipv6_mapped().to_string(),
+                range.prefix_len() + 96,
+            )),
+            IpNet::V6(_) => None,
+        };
+        [(range.addr().to_string(), range.prefix_len())]
+            .into_iter()
+            .chain(mapped)
+    });
+    let unique: std::collections::BTreeSet<_> = forms.collect();
+    unique
+        .into_iter()
+        .map(|(address_prefix, length)| CidrRange {
+            address_prefix,
+            prefix_len: uint32(length.into()),
+        })
+        .collect()
 }
 
 /// Converts milliseconds to a protobuf `Duration`.

@@ -21,6 +21,7 @@ use torii_index::GatewayGroupView;
 use torii_ir::{self as ir, Diagnostic, Diagnostics, ResourceRef};
 use torii_resource::kinds;
 
+use crate::edge::{self, needs::PolicyNeeds};
 use crate::gateway_api::{ApiInput, GatewayApiTranslator};
 use crate::kuma::certificate::CertificateCache;
 use crate::kuma::listener::{self, ListenerPort};
@@ -71,6 +72,7 @@ pub struct Translator {
     secrets: BTreeMap<ir::SecretName, Arc<ir::Secret>>,
     proxies: Arc<ProxyTranslator>,
     api: GatewayApiTranslator,
+    needs: PolicyNeeds,
 }
 
 impl Translator {
@@ -107,10 +109,16 @@ impl Translator {
             }
             None => self.update_mesh_gateway(view, &mut report),
         };
+        self.needs.update(
+            self.routing.needed_policies(),
+            view,
+            &mut self.routing.clusters,
+        );
+        secrets.extend(self.needs.secrets.clone());
         self.routing.report(&mut report);
         secrets.extend(self.routing.clusters.trust_bundles());
         let mesh = &view.upstreams.mesh;
-        let own_ca = mesh.mtls().is_some() && sends_to_mesh;
+        let own_ca = mesh.mtls().is_some() && (sends_to_mesh || !self.needs.services.is_empty());
         let mut chains = listeners.iter().flat_map(|listener| &listener.chains);
         let all_cas = chains.any(|chain| chain.tls == ir::DownstreamTls::Mesh);
         let bundles = secrets::trust_bundles(view, own_ca, all_cas, &mut report).into_iter();
@@ -144,6 +152,7 @@ impl Translator {
             endpoints: self.routing.clusters.endpoints.clone(),
             secrets: self.secrets.clone(),
             needs_identity: own_ca || all_cas,
+            agent_users: self.needs.agent_users.clone(),
             rate_limits: rate_limit::for_gateway(view),
             collector: trace
                 .and_then(|backend| tracing::legacy::collector(backend, &mesh.name, &mut report)),
@@ -152,7 +161,9 @@ impl Translator {
                 .map(|template| proxy_patch::legacy::translate(template, &mut report)),
             service,
         };
-        self.routing.clusters.report_failures(&gateway, &mut report);
+        self.routing
+            .clusters
+            .report_failures(&gateway, &self.needs.services, &mut report);
         ineffective::report(view, &mut report);
         if let Some(source) = &gateway.source {
             let backends = |service: Option<&str>| self.routing.clusters.destinations(service);
@@ -195,6 +206,7 @@ impl Translator {
             route.report_unusable(name, clusters, report);
         }
         self.route_warnings.report(report);
+        edge::kuma::report_unselected(view, report);
         GatewayListeners {
             source: resource.map(|resource| resource.field("conf")),
             listeners: listeners.into(),

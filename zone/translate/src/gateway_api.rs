@@ -86,14 +86,18 @@ impl GatewayApiTranslator {
         self.ports.report(report);
         clusters::update(&mut routing.clusters, previous, input);
         let listeners = &input.gateway.listeners;
-        let chains = self
-            .ports
-            .http_chains
-            .iter()
-            .map(|(table, indexes)| HttpChain {
-                table: table.clone(),
+        let all = self.ports.listeners.iter().flat_map(|port| &port.chains);
+        let chains = all.filter_map(|chain| {
+            let ir::Traffic::Http { route_table } = &chain.traffic else {
+                return None;
+            };
+            let indexes = self.ports.http_chains.get(route_table)?;
+            Some(HttpChain {
+                table: route_table.clone(),
+                chain,
                 listeners: indexes.iter().map(|index| &listeners[*index]).collect(),
-            });
+            })
+        });
         let chains: Vec<_> = chains.collect();
         self.http.update(routing, input.view, &chains, report);
 

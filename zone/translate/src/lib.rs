@@ -14,6 +14,7 @@
 //! [`ir::Gateway`]: torii_ir::Gateway
 
 mod diagnostics;
+mod edge;
 mod gateway;
 mod gateway_api;
 mod kuma;

@@ -19,9 +19,11 @@ use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::sync::Arc;
 
+use torii_gateway_api::edge::AttachedPolicy;
 use torii_index::GatewayGroupView;
 use torii_ir::{self as ir, Diagnostics};
 
+use crate::edge::ListenerEdge;
 use crate::kuma::backend::{ClusterRef, RouteResource};
 
 use table::CachedTable;
@@ -44,6 +46,10 @@ pub(crate) trait RouteSource<R> {
         traffic: &mut Arc<ir::TrafficPolicy>,
         report: &mut Diagnostics,
     ) -> TranslatedRoute<'a>;
+
+    /// Returns the edge policies of a route's rule, whose index is that of its [`ir::RouteId`]. They must
+    /// change only with the route's `Arc` or with `listener`.
+    fn policies(&self, route: &R, rule: usize, listener: &ListenerEdge) -> Vec<AttachedPolicy>;
 
     /// Returns those of the translated `matches` of a route that the host `domain` gets.
     fn matches_on<'m>(
@@ -134,6 +140,16 @@ impl RoutingCache {
         self.tables
             .iter_mut()
             .map(|(name, table)| (name.clone(), table.ir(&tags_header)))
+            .collect()
+    }
+
+    /// Returns the edge policies in effect that need a cluster, a secret or the agent, possibly with
+    /// duplicates.
+    pub(crate) fn needed_policies(&self) -> Vec<AttachedPolicy> {
+        self.tables
+            .values()
+            .flat_map(CachedTable::needed_policies)
+            .cloned()
             .collect()
     }
 

@@ -7,11 +7,14 @@
 //!
 //! A rejected resource is then tried without its logs, because a log file that cannot be opened
 //! should not stop traffic. If Envoy truncated the error before the reason, a scoped listener is
-//! also tried in its shorter, unscoped form, and that error is reported instead.
+//! also tried in its shorter, unscoped form, any listener then without its ECDS filters, and that
+//! error is reported instead. A rejected route table
+//! is tried with its protected routes closed, because Envoy would keep the previous, less protected one.
 
 use std::sync::Arc;
 
-use torii_render::{TypeUrl, without_logs};
+use torii_render::slot::{SlotFilters, close_protected_routes};
+use torii_render::{TypeUrl, for_error_detail, without_logs};
 
 use crate::message::{Acknowledgement, ProxyEvent, SessionAction};
 
@@ -149,13 +152,23 @@ impl Session {
                 self.warming.cancel_wait(&name, &version);
                 let is_truncated = lacks_reason(message);
                 let shorter = resource.unscoped.as_ref().filter(|_| is_truncated);
-                let fallback = without_logs(type_url, shorter.unwrap_or(resource));
+                let fallback = match type_url {
+                    TypeUrl::Route => close_protected_routes(resource, SlotFilters::ALL),
+                    _ => without_logs(type_url, shorter.unwrap_or(resource)),
+                };
+                let fallback = fallback
+                    .map(Arc::new)
+                    .or_else(|| shorter.cloned())
+                    .or_else(|| {
+                        let lacks_reason = is_truncated && type_url == TypeUrl::Listener;
+                        for_error_detail(lacks_reason.then_some(resource)?).map(Arc::new)
+                    });
                 let earlier = earlier.filter(|earlier| is_truncated && earlier.version == version);
                 let rejected = Quarantined {
                     version,
                     message: earlier.map_or_else(|| message.to_owned(), |earlier| earlier.message),
                     revision: response.revision,
-                    fallback: fallback.map(Arc::new).or_else(|| shorter.cloned()),
+                    fallback,
                 };
                 state.reject(name, rejected);
             }

@@ -8,6 +8,9 @@ const MAX_ERROR_DETAIL_BYTES: usize = 2_048;
 /// Replaces a resource dump that no reason follows.
 const MISSING_REASON: &str = "(resource dump redacted because it may contain a key)";
 
+/// Precedes an API key in the only reason of Envoy that quotes a credential of a route.
+const BEFORE_API_KEY: &str = "credential key: ";
+
 /// Returns whether Envoy truncated a sanitized error detail before the reason.
 pub(super) fn lacks_reason(detail: &str) -> bool {
     detail.ends_with(MISSING_REASON)
@@ -21,6 +24,9 @@ pub(super) fn sanitize_error_detail(type_url: TypeUrl, message: &str) -> String 
             .to_owned();
     }
     let mut reason = strip_resource_dumps(message);
+    if let Some(start) = reason.find(BEFORE_API_KEY) {
+        reason.replace_range(start + BEFORE_API_KEY.len().., "(redacted)");
+    }
     reason.truncate(reason.floor_char_boundary(MAX_ERROR_DETAIL_BYTES));
     reason
 }

@@ -72,7 +72,10 @@ impl Session {
                 TypeUrl::Listener => {
                     self.gate_first_listeners(snapshot, &mut blocked, &mut blockers);
                 }
-                TypeUrl::Route => self.gate_dns_table(&mut blocked),
+                TypeUrl::Route => {
+                    self.gate_protected_routes(snapshot, &mut blocked);
+                    self.gate_dns_table(&mut blocked);
+                }
                 _ => {}
             }
             let removals = match type_url {

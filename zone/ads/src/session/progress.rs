@@ -7,6 +7,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use torii_core::Revision;
+use torii_render::slot::LOGIN_SECRET_PREFIX;
 use torii_render::{TypeUrl, XdsResource, XdsSnapshot};
 
 use crate::message::{ProxyEvent, ProxyProgress, Rejection, SessionAction};
@@ -112,9 +113,11 @@ impl Session {
                 resource: name.to_string(),
                 message: if state.has_fallback(name) {
                     let message = entry.message.trim_end();
-                    format!(
-                        "{message} (serving without access logs and traces until this is fixed)"
-                    )
+                    let effect = match type_url {
+                        TypeUrl::Route => "its protected routes answer 500",
+                        _ => "serving without access logs and traces",
+                    };
+                    format!("{message} ({effect} until this is fixed)")
                 } else {
                     entry.message.clone()
                 },
@@ -148,7 +151,12 @@ impl Session {
                 self.types[type_url as usize].subscription.has_requested()
                     || snapshot.of_type(type_url).len() == 0
             });
-        if !idle || !subscribed {
+        // Envoy acknowledges the table of a login first, and serves the previous one until it has
+        // requested and received the login's secrets.
+        let mut unrequested = self.types[TypeUrl::Secret as usize].unsubscribed.iter();
+        let lacks_secret =
+            !rejected && unrequested.any(|name| name.starts_with(LOGIN_SECRET_PREFIX));
+        if !idle || !subscribed || lacks_secret {
             return false;
         }
         self.listener_dependencies_sent(snapshot)

@@ -6,6 +6,7 @@ mod new_listeners;
 mod order;
 mod reject;
 mod scopes;
+mod slots;
 mod startup;
 mod status;
 mod subscribe;

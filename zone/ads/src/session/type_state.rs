@@ -262,6 +262,9 @@ impl TypeState {
         if let Some(previous) = rejected_fallback {
             previous.fallback = None;
             if lacks_reason(&previous.message) {
+                previous.fallback = rejected
+                    .fallback
+                    .filter(|_| lacks_reason(&rejected.message));
                 previous.message = rejected.message;
             }
             return;

@@ -12,6 +12,7 @@ use torii_resource::gateway_api::{NamespacedName, SourceMeta};
 use super::rivals::common_hostname;
 use super::{GatewayResolver, set_status};
 use crate::backend::{MeshServiceLookup, RouteBackends};
+use crate::edge::PolicyLevel;
 use crate::model::{BackendTarget, BackendUse, ResolvedRoute, RouteKind};
 use crate::reference::{ApiFailure, ObjectReader, resolved_refs};
 use crate::route::{ListenerKey, ParentAttachment, attach};
@@ -20,11 +21,11 @@ use crate::rule::CheckedRules;
 /// A route and everything that it adds to Gateways.
 #[derive(Debug, PartialEq)]
 pub(super) struct AttachedRoute {
-    route: Arc<ResolvedRoute>,
+    pub(super) route: Arc<ResolvedRoute>,
     is_accepted: bool,
     /// Each with the form of the route that it serves.
     listeners: Box<[(ListenerKey, Arc<ResolvedRoute>)]>,
-    gateways: Box<[NamespacedName]>,
+    pub(super) gateways: Box<[NamespacedName]>,
     backends: Box<[BackendTarget]>,
 }
 
@@ -58,6 +59,7 @@ impl GatewayResolver {
             if self.routes.get(&key) == new.as_ref() {
                 continue;
             }
+            self.dirty_statuses.extend(self.edge.keys_for(&key));
             let old = self.routes.remove(&key);
             for version in old.iter().chain(&new) {
                 let rivals = self.rivals_of(version.route.kind, &version.route.hostnames);
@@ -119,6 +121,7 @@ impl GatewayResolver {
         let mut backends = RouteBackends {
             reader: &mut reader,
             policies: &self.policies,
+            edge: &self.edge,
             mesh: (mesh, &mut self.mesh_lookups),
             route: &route.meta,
             parents: &parents,
@@ -151,7 +154,12 @@ impl GatewayResolver {
             observed_generation: route.meta.generation,
             parents: attachments
                 .iter()
-                .map(|attachment| parent_status(attachment, &rules.errors, is_accepted, &failures))
+                .map(|attachment| {
+                    let mut status =
+                        parent_status(attachment, &rules.errors, is_accepted, &failures);
+                    status.conditions.extend(self.edge.affected(key));
+                    status
+                })
                 .collect(),
             ..ObjectStatus::default()
         };
@@ -200,28 +208,51 @@ impl GatewayResolver {
         }
         for gateway in &attached.gateways {
             self.dirty_outputs.insert(gateway.clone());
-            for backend in &attached.backends {
-                match backend {
-                    BackendTarget::Service(used) => {
-                        let user = (used.clone(), gateway.clone());
-                        let count = self.service_users.entry(user).or_default();
-                        *count = step(*count);
-                        self.dirty_services.insert(used.service.clone());
-                    }
-                    BackendTarget::Mesh(service, usage) => {
-                        let counts = &mut self
-                            .backends
-                            .entry(gateway.clone())
-                            .or_default()
-                            .mesh_services;
-                        let key = (service.clone(), *usage);
-                        match step(counts.get(&key).copied().unwrap_or_default()) {
-                            0 => counts.remove(&key),
-                            count => counts.insert(key, count),
-                        };
-                    }
-                    BackendTarget::Invalid => {}
+            self.count_backends(gateway, &attached.backends, is_added);
+            let policies = attached.route.rules.iter().flat_map(|rule| &rule.policies);
+            for own in policies.filter(|own| {
+                own.level == PolicyLevel::Filter
+                    && own.policy.source.resource != attached.route.resource
+            }) {
+                let user = (own.policy.source.resource.key(), gateway.clone());
+                self.dirty_statuses.insert(user.0.clone());
+                match step(self.filter_users.get(&user).copied().unwrap_or_default()) {
+                    0 => self.filter_users.remove(&user),
+                    count => self.filter_users.insert(user, count),
+                };
+            }
+        }
+    }
+
+    /// Adds one reference to each backend from a Gateway, or removes one.
+    pub(super) fn count_backends(
+        &mut self,
+        gateway: &NamespacedName,
+        backends: &[BackendTarget],
+        is_added: bool,
+    ) {
+        let step = |count: usize| if is_added { count + 1 } else { count - 1 };
+        for backend in backends {
+            match backend {
+                BackendTarget::Service(used) => {
+                    let user = (used.clone(), gateway.clone());
+                    let count = self.service_users.entry(user).or_default();
+                    *count = step(*count);
+                    self.dirty_services.insert(used.service.clone());
                 }
+                BackendTarget::Mesh(service, usage) => {
+                    let counts = &mut self
+                        .backends
+                        .entry(gateway.clone())
+                        .or_default()
+                        .mesh_services;
+                    let key = (service.clone(), *usage);
+                    match step(counts.get(&key).copied().unwrap_or_default()) {
+                        0 => counts.remove(&key),
+                        count => counts.insert(key, count),
+                    };
+                }
+                BackendTarget::Invalid => {}
             }
         }
     }

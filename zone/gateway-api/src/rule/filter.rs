@@ -1,13 +1,21 @@
 //! Converts the filters of rules and backends. A filter that cannot be applied makes its rule
 //! invalid, because skipping it could bypass a check.
 
+use std::sync::Arc;
+
 use torii_ir::header::{validate_name, validate_text};
-use torii_ir::{HeaderAction, HeaderEdit, HeaderEdits, PathMatch, PathRewrite, RedirectStatus};
-use torii_resource::{gateway_api as api, hostname};
+use torii_ir::{
+    HeaderAction, HeaderEdit, HeaderEdits, PathMatch, PathRewrite, RedirectStatus, ResourceRef,
+};
+use torii_resource::{ResourceKey, edge, gateway_api as api, hostname};
 
 use crate::backend::RouteBackends;
+use crate::dependencies::ResolverInput;
+use crate::edge::table::{CheckedEdgePolicy, stored_key};
+use crate::edge::{PolicyLevel, compile};
 use crate::model::{
     BackendTarget, BackendUse, ResolvedBackend, ResolvedMirror, ResolvedRedirect, ResolvedRule,
+    RouteKind,
 };
 use crate::reference::ApiFailure;
 use crate::rule::matches::literal_path;
@@ -20,6 +28,7 @@ pub(super) fn add_to_rule(
     field: &str,
     backends: &mut RouteBackends<'_, '_>,
 ) -> Result<(), String> {
+    let (mut policies, mut set_host) = (Vec::new(), None);
     for (index, filter) in filters.iter().enumerate() {
         let field = format!("{field}.filters[{index}]");
         let is_first_of = |types: &[&str]| {
@@ -78,16 +87,74 @@ pub(super) fn add_to_rule(
                 }
                 rule.cors = Some(spec.clone());
             }
-            _ => edit_headers(
-                &mut rule.request,
-                &mut rule.response,
-                filter,
-                &field,
-                backends,
-            )?,
+            "ExternalAuth" => {
+                let (spec, field) = required(&filter.external_auth, &field, "externalAuth")?;
+                let service = spec
+                    .to_service()
+                    .map_err(|cause| format!("{field}.{cause}"))?;
+                let route = backends.route;
+                let kind = RouteKind::of(&route.key).map_or("", RouteKind::name);
+                let resource = ResourceRef {
+                    kind,
+                    mesh: Arc::default(),
+                    name: route.key.name.as_str().into(),
+                };
+                let policy = compile::filter(&service, resource.field(field), route);
+                policies.push(backends.attach(&policy, route, PolicyLevel::Filter));
+            }
+            "ExtensionRef" => {
+                let (spec, field) = required(&filter.extension_ref, &field, "extensionRef")?;
+                let policy = find_policy(spec, backends).map_err(|failure| {
+                    let failure = failure.at(&field);
+                    backends.failures.push(failure.clone());
+                    failure.message
+                })?;
+                policies.push(backends.attach(&policy.resolved, &policy.meta, PolicyLevel::Filter));
+            }
+            _ => {
+                let host = edit_headers(
+                    &mut rule.request,
+                    &mut rule.response,
+                    filter,
+                    &field,
+                    backends,
+                )?;
+                set_host = host.or(set_host);
+            }
         }
     }
+    rule.host = rule.host.take().or(set_host);
+    rule.policies = policies.into();
     Ok(())
+}
+
+/// Returns the edge policy that a filter names. The rule is never served without it.
+fn find_policy<'a>(
+    reference: &api::ObjectRef,
+    backends: &mut RouteBackends<'a, '_>,
+) -> Result<&'a CheckedEdgePolicy, ApiFailure> {
+    let kind = reference.kind.as_deref().and_then(edge::policy_kind);
+    let kind =
+        kind.filter(|kind| reference.group == api::EDGE_GROUP && *kind != "ClientTrafficPolicy");
+    let kind = kind.ok_or_else(|| {
+        ApiFailure::new(
+            "InvalidKind",
+            "must be an HTTPRouteFilter or a policy for routes in the group torii.io",
+        )
+    })?;
+    let name = api::NamespacedName::new(&backends.route.name.namespace, &reference.name);
+    let key = stored_key(
+        ResourceKey::new(kind, "", &name.resource_name()),
+        backends.route,
+    );
+    let found = backends.edge.get(&key);
+    backends.reader.inputs.insert(ResolverInput::Policy(key));
+    found.ok_or_else(|| {
+        ApiFailure::new(
+            "BackendNotFound",
+            format!("{kind} {name} not found: create it where the route was written"),
+        )
+    })
 }
 
 pub(super) fn add_to_backend(
@@ -98,24 +165,22 @@ pub(super) fn add_to_backend(
 ) -> Result<(), String> {
     filters.iter().enumerate().try_for_each(|(index, filter)| {
         let field = format!("{field}.filters[{index}]");
-        edit_headers(
-            &mut backend.request,
-            &mut backend.response,
-            filter,
-            &field,
-            backends,
-        )
+        match edit_headers(&mut backend.request, &mut backend.response, filter, &field, backends)? {
+            Some(_) => Err(format!("{field}: a backend's filter cannot set the Host header: set it in a filter of the rule")),
+            None => Ok(()),
+        }
     })
 }
 
-/// Adds a header filter, and rejects any other.
+/// Adds a header filter, and rejects any other. Returns the Host header if the filter sets it, which Envoy
+/// allows only as a rewrite.
 fn edit_headers(
     request: &mut HeaderEdits,
     response: &mut HeaderEdits,
     filter: &api::Filter,
     field: &str,
-    backends: &mut RouteBackends<'_, '_>,
-) -> Result<(), String> {
+    backends: &RouteBackends<'_, '_>,
+) -> Result<Option<String>, String> {
     if let Some((path, cause)) =
         api::acceptance::host_edit(filter, backends.usage == BackendUse::Grpc)
     {
@@ -138,18 +203,12 @@ fn edit_headers(
                 "responseHeaderModifier",
             )?,
         ),
-        "ExtensionRef" => {
-            let message = format!("{field}.extensionRef: Torii has no extension filters");
-            backends
-                .failures
-                .push(ApiFailure::new("InvalidKind", &message));
-            return Err(message);
-        }
         other => return Err(format!("{field}.type: {other:?} is not supported here")),
     };
     let check_name = |name: &str, field: String| {
         validate_name(name).map_err(|cause| format!("{field}: {cause}"))
     };
+    let mut host = None;
     for (list, headers, action) in [
         ("set", &spec.set, HeaderAction::Set),
         ("add", &spec.add, HeaderAction::Add),
@@ -160,6 +219,17 @@ fn edit_headers(
                 .iter()
                 .any(|earlier| earlier.name.eq_ignore_ascii_case(&header.name))
             {
+                continue;
+            }
+            if api::acceptance::is_host(&header.name) {
+                let is_valid = !header.value.is_empty()
+                    && header
+                        .value
+                        .bytes()
+                        .all(|byte| byte.is_ascii_alphanumeric() || b".-_:[]".contains(&byte));
+                host = Some(is_valid.then(|| header.value.clone()).ok_or_else(|| {
+                    format!("{field}.{list}[{index}].value: must be HOST or HOST:PORT")
+                })?);
                 continue;
             }
             check_name(&header.name, format!("{field}.{list}[{index}].name"))?;
@@ -174,7 +244,7 @@ fn edit_headers(
         check_name(name, format!("{field}.remove[{index}]"))?;
         edits.remove.push(name.clone());
     }
-    Ok(())
+    Ok(host)
 }
 
 /// Returns the settings of a filter, and their path.

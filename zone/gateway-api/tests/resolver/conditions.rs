@@ -38,7 +38,7 @@ fn rule_that_envoy_would_reject_fails_alone_and_is_named() {
         )
     };
     for (rule, field) in [
-        (header("{set: [{name: Host, value: a}]}"), "set[0].name"),
+        (header("{set: [{name: Host, value: a/b}]}"), "set[0].value"),
         (
             header(r#"{add: [{name: a, value: "b\nc"}]}"#),
             "add[0].value",
@@ -52,7 +52,7 @@ fn rule_that_envoy_would_reject_fails_alone_and_is_named() {
         ),
         (
             "filters: [{type: ExternalAuth}]".to_owned(),
-            "filters[0].type",
+            "filters[0].externalAuth",
         ),
         ("timeouts: {request: soon}".to_owned(), "timeouts.request"),
     ] {
@@ -80,7 +80,6 @@ fn error_for_host_header_names_fix() {
     let request = "RequestHeaderModifier, requestHeaderModifier";
     let response = "ResponseHeaderModifier, responseHeaderModifier";
     for (filter, edit, fix) in [
-        (request, "set: [{name: host, value: a}]", "URLRewrite"),
         (request, "add: [{name: Host, value: a}]", "URLRewrite"),
         (request, "remove: [Host]", "URLRewrite"),
         (response, "set: [{name: Host, value: a}]", "remove this"),
@@ -97,17 +96,17 @@ fn error_for_host_header_names_fix() {
 }
 
 #[test]
-fn error_for_host_header_of_grpc_route_names_kind_that_has_url_rewrite() {
-    let route = "GRPCRoute sales/calls";
+fn host_header_that_rule_sets_is_rewrite() {
     let filter =
         "{type: RequestHeaderModifier, requestHeaderModifier: {set: [{name: host, value: a}]}}";
-    let mut zone = zone();
-    zone.put(
-        route,
-        &format!("{PARENT}\nrules: [{{filters: [{filter}]}}, {{}}]"),
-    );
-    let message = &zone.condition(route, PARTIALLY_INVALID).message;
-    assert!(message.contains("use an HTTPRoute"), "{message}");
+    for route in [ROUTE, "GRPCRoute sales/calls"] {
+        let mut zone = zone();
+        zone.put(
+            route,
+            &format!("{PARENT}\nrules: [{{filters: [{filter}]}}]"),
+        );
+        assert_eq!(zone.route().rules[0].host.as_deref(), Some("a"));
+    }
 }
 
 #[test]
@@ -220,7 +219,7 @@ fn broken_secret_keeps_its_certificate_but_deleted_one_does_not() {
     zone.0
         .put(&broken.key, Some(&broken), Some(&valid.spec))
         .unwrap();
-    zone.0.flush(&lookup);
+    zone.0.flush(&lookup, &|_| None);
     assert_eq!(zone.edge().listeners.len(), 1);
     let conditions = &zone.status("Gateway infra/edge").listeners[0].conditions;
     assert!(!status::find(conditions, RESOLVED_REFS).unwrap().holds());

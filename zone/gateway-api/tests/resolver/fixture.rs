@@ -10,8 +10,8 @@ use torii_resource::{Resource, ResourceKey, Stamp};
 /// The only service of the mesh.
 pub(crate) const MESH_SERVICE: &str = "cart_sales_svc_80";
 
-/// Creates a resource. `id` is `KIND NAMESPACE/NAME`, optionally followed by `global` and by the
-/// creation time.
+/// Creates a resource. `id` is `KIND NAMESPACE/NAME`, optionally followed by `global`, by `tenant` and by
+/// the creation time.
 pub(crate) fn object(id: &str, spec: &str) -> Resource {
     let words: Vec<_> = id.split(' ').collect();
     let (namespace, name) = words[1].split_once('/').unwrap_or(("", words[1]));
@@ -31,6 +31,7 @@ pub(crate) fn object(id: &str, spec: &str) -> Resource {
             (label::CREATED, created.copied().unwrap_or("0")),
         ]
         .into_iter()
+        .chain(words.contains(&"tenant").then_some((label::TENANT, "true")))
         .collect(),
         spec: spec.to_string().into(),
         created: Stamp::default(),
@@ -45,11 +46,8 @@ fn key(id: &str) -> ResourceKey {
     } else {
         ""
     };
-    ResourceKey::new(
-        words[0],
-        "",
-        &format!("{}{suffix}", words[1].replace('/', "-")),
-    )
+    let name = Vec::from_iter(words[1].rsplit('/')).join(".");
+    ResourceKey::new(words[0], "", &format!("{name}{suffix}"))
 }
 
 pub(crate) fn lookup(_: &str, backend: &MeshBackend) -> Option<FoundService> {
@@ -59,19 +57,24 @@ pub(crate) fn lookup(_: &str, backend: &MeshBackend) -> Option<FoundService> {
     })
 }
 
+/// The only Kuma target is the zone's MeshGateway `gw`.
+pub(crate) fn origin(key: &ResourceKey) -> Option<bool> {
+    (*key == ResourceKey::new("MeshGateway", "default", "gw")).then_some(false)
+}
+
 #[derive(Default)]
 pub(crate) struct Zone(pub(crate) GatewayResolver);
 
 impl Zone {
     pub(crate) fn put(&mut self, id: &str, spec: &str) -> &mut Self {
         self.0.put(&key(id), Some(&object(id, spec)), None).unwrap();
-        self.0.flush(&lookup);
+        self.0.flush(&lookup, &origin);
         self
     }
 
     pub(crate) fn remove(&mut self, id: &str) {
         self.0.put(&key(id), None, None).unwrap();
-        self.0.flush(&lookup);
+        self.0.flush(&lookup, &origin);
     }
 
     pub(crate) fn status(&self, id: &str) -> &ObjectStatus {

@@ -9,7 +9,8 @@ use torii_gateway_api::GatewayResolver;
 use torii_resource::Resource;
 use torii_resource::gateway_api::NamespacedName;
 
-use crate::fixture::{lookup, object};
+use crate::edge::order;
+use crate::fixture::{lookup, object, origin};
 
 /// Returns several versions of a few objects that refer to each other.
 fn versions() -> Vec<Resource> {
@@ -99,17 +100,77 @@ fn versions() -> Vec<Resource> {
     all
 }
 
+/// Returns versions of edge policies, of their targets, and of what they refer to.
+fn edge_versions() -> Vec<Resource> {
+    let service = "external: {backendRef: {name: web, namespace: z, port: 80}}";
+    let mut all = Vec::new();
+    for target in [
+        "kind: Gateway, name: one",
+        "kind: Gateway, name: one, sectionName: l80",
+        "kind: HTTPRoute, name: a",
+        "kind: HTTPRoute, name: a, sectionName: named",
+        "kind: TCPRoute, name: d",
+        "kind: MeshGateway, name: gw",
+    ] {
+        for (id, spec) in [
+            (
+                "AuthenticationPolicy x/old 1",
+                "apiKey: {secretRef: {name: keys}}",
+            ),
+            ("AuthenticationPolicy x/new 2", "none: {}"),
+            ("AuthenticationPolicy x/old 1 global", "none: {}"),
+            ("AuthorizationPolicy x/service", service),
+            (
+                "ErrorPagePolicy x/pages",
+                "pages: [{statuses: [500], body: {configMapRef: {name: pages}}}]",
+            ),
+            ("ErrorPagePolicy x/pages", "pages: []"),
+        ] {
+            all.push(object(id, &format!("targetRefs: [{{{target}}}]\n{spec}")));
+        }
+    }
+    let extension = "{type: ExtensionRef, extensionRef: {group: torii.io, kind: AuthenticationPolicy, name: old}}";
+    let external = "{type: ExternalAuth, externalAuth: {protocol: HTTP, backendRef: {name: web, namespace: z, port: 80}}}";
+    for filter in ["", extension, external] {
+        let spec =
+            format!("parentRefs: [{{name: one}}]\nrules: [{{name: named, filters: [{filter}]}}]");
+        all.push(object("HTTPRoute x/a 1", &spec));
+    }
+    let https = "{name: l443, port: 443, protocol: HTTPS, tls: {certificateRefs: [{name: tls}]}}";
+    let (certificate, state) = order("a.example.com", "tls", "thumbprint: a");
+    let grant =
+        "from: [{group: torii.io, kind: AuthorizationPolicy, namespace: x}]\nto: [{kind: Service}]";
+    all.extend([
+        object("Gateway x/one", &format!("listeners: [{https}]")),
+        object(
+            "Gateway x/one",
+            &format!("listeners: [{https}, {{name: l80, port: 80, protocol: HTTP}}]"),
+        ),
+        object("ACMECertificate x/tls", &certificate),
+        object(
+            "ACMECertificate x/tls",
+            &order("b.example.com", "other", "").0,
+        ),
+        object("ACMEStatus x/tls", &state),
+        object("ReferenceGrant z/services", grant),
+        object("OpaqueSecret x/keys", "data: {a: b}"),
+        object("OpaqueSecret x/keys", "data: {}"),
+        object("ConfigMapData x/pages", "data: {a: b}"),
+    ]);
+    all
+}
+
 /// A version, whether its object is stored or removed, and whether the batch ends.
 fn step() -> impl Strategy<Value = (Resource, bool, bool)> {
     (
-        select(versions()),
+        prop_oneof![select(versions()), select(edge_versions())],
         proptest::bool::weighted(0.8),
         any::<bool>(),
     )
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(128))]
+    #![proptest_config(ProptestConfig::with_cases(256))]
 
     #[test]
     fn result_does_not_depend_on_history(steps in proptest::collection::vec(step(), 1..60)) {
@@ -121,13 +182,14 @@ proptest! {
             if !ends_batch {
                 continue;
             }
-            resolver.flush(&lookup);
+            resolver.flush(&lookup, &origin);
             let mut fresh = GatewayResolver::default();
             for resource in stored.values().flatten() {
                 fresh.put(&resource.key, Some(resource), None).unwrap();
             }
-            fresh.flush(&lookup);
+            fresh.flush(&lookup, &origin);
             prop_assert_eq!(resolver.statuses(), fresh.statuses());
+            prop_assert_eq!(resolver.mesh_policies("default"), fresh.mesh_policies("default"));
             for name in ["one", "two"].map(|name| NamespacedName::new("x", name)) {
                 prop_assert_eq!(resolver.gateway(&name), fresh.gateway(&name));
             }

@@ -3,5 +3,6 @@
 #![allow(clippy::unwrap_used, clippy::panic, reason = "tests")]
 
 mod conditions;
+mod edge;
 mod fixture;
 mod incremental;

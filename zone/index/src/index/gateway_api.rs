@@ -7,6 +7,7 @@ use torii_gateway_api::{
     FoundService, GatewayChange, MeshBackend, ObjectStatuses, ResolvedGateway,
 };
 use torii_resource::gateway_api::NamespacedName;
+use torii_resource::labels::ORIGIN_GLOBAL;
 use torii_resource::meta::label;
 use torii_resource::tags::SERVICE;
 use torii_resource::targetref::{BackendRef, ResourceIdentity, TargetRef};
@@ -54,7 +55,10 @@ impl Index {
     /// Resolves the changes of a batch, after the meshes have finished it.
     pub(super) fn refresh_gateway_api(&mut self, affected: &mut AffectedProxies) {
         let (meshes, context) = (&self.meshes, &self.context);
-        let changes = self.gateway_api.flush(&|mesh, backend| {
+        let origin = |key: &_| {
+            Some(self.egress_inputs.get(key)?.label(label::ORIGIN) == Some(ORIGIN_GLOBAL))
+        };
+        let service = |mesh: &str, backend: &MeshBackend| {
             let tables = meshes.get(mesh)?.tables();
             let name = find_service(tables, context, backend)?;
             let stored = tables.mesh_services.backends().get(&name);
@@ -65,8 +69,17 @@ impl Index {
                 key_namespaces: key_namespaces.collect(),
                 name,
             })
-        });
-        for GatewayChange { before, after } in changes {
+        };
+        let changes = self.gateway_api.flush(&service, &origin);
+        for name in changes.meshes {
+            let policies = self.gateway_api.mesh_policies(&name).cloned();
+            let mesh = self.mesh_or_insert(&name);
+            mesh.put_edge_policies(policies.unwrap_or_default(), affected);
+            if mesh.is_empty() {
+                self.meshes.remove(&*name);
+            }
+        }
+        for GatewayChange { before, after } in changes.gateways {
             let moved = before.filter(|old| after.as_ref().is_none_or(|new| new.mesh != old.mesh));
             if let Some(old) = moved
                 && let Some(mesh) = self.meshes.get_mut(&*old.mesh)

@@ -8,6 +8,7 @@ use std::sync::{Arc, OnceLock};
 
 use imbl::OrdMap;
 use torii_gateway_api::ResolvedGateway;
+use torii_gateway_api::edge::MeshEdgePolicies;
 use torii_proto::torii::status::v1::{ServedGateway, ServedListener};
 use torii_resource::gateway_api::{NamespacedName, claimed_gateway};
 use torii_resource::kinds::TrafficPermission;
@@ -56,6 +57,8 @@ pub(super) struct GatewayGroup {
     api_name: Option<NamespacedName>,
     api_gateway: Option<Arc<ResolvedGateway>>,
     route_policies: RoutePolicies,
+    /// Those of the whole mesh, if the group serves a MeshGateway.
+    edge_policies: Arc<MeshEdgePolicies>,
     listeners: Vec<BoundListener>,
     /// Policies by merged listener tags. Listeners with the same tags share them.
     policies: BTreeMap<Arc<Tags>, Arc<ListenerPolicies>>,
@@ -90,6 +93,7 @@ impl GatewayGroup {
             api_name: claimed_gateway(&proxy.tags),
             api_gateway: None,
             route_policies: RoutePolicies::default(),
+            edge_policies: Arc::default(),
             listeners: Vec::new(),
             policies: BTreeMap::new(),
             services: BTreeMap::new(),
@@ -221,6 +225,11 @@ impl GatewayGroup {
             .iter()
             .flat_map(|listener| listener.target_ref_routes.iter());
         let mut now = tables.backend_services(routes);
+        if self.gateway.is_some() {
+            change.affected |= self.edge_policies != tables.edge_policies;
+            self.edge_policies = tables.edge_policies.clone();
+            now.extend(self.edge_policies.services.iter().cloned());
+        }
         let api_gateway = self
             .api_name
             .as_ref()
@@ -535,6 +544,7 @@ impl GatewayGroup {
             tags: self.tags.clone(),
             upstreams,
             gateway: self.gateway.clone(),
+            edge_policies: self.edge_policies.clone(),
             api: self.api_gateway.clone().map(|gateway| {
                 let policies = self.policies.get(&self.tags).cloned().unwrap_or_default();
                 ApiGatewayView::new(gateway, policies, self.route_policies.clone())

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use torii_gateway_api::ResolvedGateway;
+use torii_gateway_api::edge::MeshEdgePolicies;
 use torii_resource::gateway_api::NamespacedName;
 use torii_resource::tags::{SERVICE, Tags};
 use torii_resource::targetref::{PolicyTable, TargetRefPolicy};
@@ -35,6 +36,7 @@ pub(super) struct Tables {
     pub(super) dataplanes: Dataplanes,
     pub(super) gateways: Gateways,
     pub(super) api_gateways: BTreeMap<NamespacedName, Arc<ResolvedGateway>>,
+    pub(super) edge_policies: Arc<MeshEdgePolicies>,
     pub(super) routes: Routes,
     pub(super) services: Services,
     pub(super) last_protocols: LastKnownProtocols,
@@ -59,6 +61,7 @@ impl Tables {
             dataplanes: Dataplanes::default(),
             gateways: Gateways::default(),
             api_gateways: BTreeMap::new(),
+            edge_policies: Arc::default(),
             routes: Routes::default(),
             services: Services::default(),
             last_protocols: LastKnownProtocols::default(),
@@ -212,6 +215,7 @@ impl Tables {
             && self.dataplanes.is_empty()
             && self.gateways.is_empty()
             && self.api_gateways.is_empty()
+            && *self.edge_policies == MeshEdgePolicies::default()
             && self.routes.is_empty()
             && self.services.is_empty()
             && self.externals.is_empty()

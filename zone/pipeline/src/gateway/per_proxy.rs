@@ -5,7 +5,8 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use torii_index::{GatewayProxy, MissingSecretPolicy};
-use torii_ir::{AgentTelemetry, Diagnostic, Diagnostics};
+use torii_ir::name::AGENT_CLUSTER;
+use torii_ir::{AgentTelemetry, Diagnostic, DiagnosticLocation, Diagnostics};
 use torii_translate::policy::telemetry::ProxyHost;
 use torii_translate::{ProxyTranslator, Translation};
 
@@ -16,6 +17,7 @@ use torii_render::DEFAULT_SYSTEM_CA;
 use torii_render::ProxyIdentity;
 use torii_render::ecds::{EcdsListeners, EcdsRouteTables};
 use torii_render::render_listeners;
+use torii_render::slot;
 use torii_render::tls::secret;
 use torii_render::traffic_log;
 use torii_render::{Rendered, TypeUrl, XdsResource, XdsSnapshot};
@@ -110,6 +112,8 @@ impl PerProxyRenderer {
                 }
             }
         }
+        add_agent_cluster(shared, input, &mut snapshot, &mut report);
+
         let mut origins = patch::ResourceOrigins::default();
         for patches in gateway.all_patches() {
             let generated = snapshot.clone();
@@ -149,6 +153,32 @@ impl PerProxyRenderer {
         tables: &mut ScopedRouteTables,
     ) -> XdsSnapshot {
         tables.convert(snapshot, &mut self.scoped)
+    }
+}
+
+/// Adds the cluster of the data plane agent if a policy needs it, or reports that the proxy has none.
+fn add_agent_cluster(
+    shared: &SharedResources,
+    input: &PerProxyInput,
+    snapshot: &mut XdsSnapshot,
+    report: &mut Diagnostics,
+) {
+    let users = &shared.translation.gateway.agent_users;
+    match &input.telemetry.policy_socket {
+        Some(socket) if !users.is_empty() => {
+            snapshot.upsert(TypeUrl::Cluster, slot::agent_cluster(socket))
+        }
+        None if shared.view.upstreams.missing_secrets != MissingSecretPolicy::Placeholder => {
+            for policy in users {
+                let location = DiagnosticLocation {
+                    xds_name: AGENT_CLUSTER,
+                    resource: &policy.resource.key(),
+                };
+                let reason = "needs the data plane agent, so passwords get 503 and rate limits follow onError: run the proxy with `torii dp run`";
+                report.error(location, &*policy.field, reason);
+            }
+        }
+        _ => {}
     }
 }
 

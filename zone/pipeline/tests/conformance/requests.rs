@@ -56,6 +56,7 @@ pub(crate) fn request(rng: &mut SeededRng, gateway: &Gateway) -> GatewayRequest 
         method: method(rng).to_owned(),
         target: path(rng) + &query(rng),
         headers: headers(rng),
+        client_ip: None,
     }
 }
 

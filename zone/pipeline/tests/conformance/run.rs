@@ -111,7 +111,7 @@ fn outcome_label(request: &GatewayRequest, outcome: &RequestOutcome) -> String {
             ResponseSource::Route => "redirected",
             ResponseSource::Gateway => "page",
             ResponseSource::Envoy => "rejected",
-            ResponseSource::Unknown => "unknown",
+            ResponseSource::Policy | ResponseSource::Unknown => "unknown",
         },
     };
     format!("{} {outcome}", request.scheme())

@@ -63,3 +63,27 @@
 - kinds: [GRPCRoute, HTTPRoute, TCPRoute, TLSRoute, UDPRoute]
   fields: ['spec.rules[].name']
   describes: The rule, for people.
+
+# The edge policies. The zone's pipeline sees only the result of fetching keys and ordering certificates.
+- kinds: [AuthenticationPolicy]
+  fields: ['spec.jwt.providers[].caRef', 'spec.jwt.providers[].jwks.url']
+  read_by: {common/resource/src/edge/authentication.rs: "key_set_url,\n            ..IssuerRequest::new(&self.issuer, self.ca_ref.as_ref(), policy)"}
+- kinds: [IssuerMetadata]
+  fields: [spec]
+  read_by: {zone/gateway-api/src/edge/authentication.rs: 'self.reader.depend_on("IssuerMetadata", &name)'}
+- kinds: [ACMECertificate, ACMEStatus]
+  fields: [spec]
+  read_by: {zone/gateway-api/src/edge/acme.rs: state.request_id == certificate.spec}
+- kinds: [RateLimitPolicy]
+  fields: ['spec.key[].client', 'spec.key[].clientAddress']
+  read_by: {zone/gateway-api/src/edge/compile.rs: 'part.client_address.then_some(ir::LimitKey::ClientAddress)'}
+- kinds: [AuthenticationPolicy]
+  fields: [spec.none]
+  describes: The absence of authentication. It has no fields.
+- kinds: [AuthenticationPolicy, AuthorizationPolicy, BodyLimitPolicy, CORSPolicy, ClientTrafficPolicy, CompressionPolicy, ErrorPagePolicy,
+    HTTPRouteFilter, RateLimitPolicy, SessionPersistencePolicy]
+  fields: ['spec.targetRefs[].group']
+  describes: The group of `kind`, which is the only value that is accepted.
+- kinds: [HTTPRoute]
+  fields: ['spec.rules[].filters[].externalAuth.protocol']
+  read_by: {common/resource/src/edge/authorization.rs: match self.protocol.as_str()}

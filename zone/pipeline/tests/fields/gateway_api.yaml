@@ -17,7 +17,13 @@ anchors:
     - &redirect {type: RequestRedirect, requestRedirect: {scheme: https, hostname: b.example, path: *path, port: 8443, statusCode: 301}}
     - type: CORS
       cors: {allowOrigins: ['https://a.example'], allowCredentials: true, allowMethods: [GET], allowHeaders: [a], exposeHeaders: [a], maxAge: 1}
-    - {type: ExtensionRef, extensionRef: {group: a.example, kind: A, name: a}}
+    - type: ExternalAuth
+      externalAuth:
+        oneOf:
+        - {protocol: HTTP, backendRef: *api, forwardBody: {maxSize: 1}, http: {path: /a, allowedHeaders: [a], allowedResponseHeaders: [a]}}
+        - {protocol: GRPC, backendRef: *api, grpc: {allowedHeaders: [a]}}
+        - {protocol: HTTP, backendRef: {<<: *api, weight: 3}}
+    - {type: ExtensionRef, extensionRef: {group: torii.io, kind: BodyLimitPolicy, name: a}}
     - {type: ExtensionRef, extensionRef: {group: a.example, kind: A, name: a, namespace: a}}
 - &headers [{type: RegularExpression, name: a, value: b}]
 - &secret {group: '', kind: Secret, name: pair, namespace: infra}
@@ -41,6 +47,7 @@ anchors:
 - &route {type: HTTPRoute, name: a.shop, spec: {parentRefs: [{namespace: infra, name: edge, sectionName: own}], rules: [{backendRefs: [*api]}]}}
 - &https {type: Gateway, name: edge.infra, spec: {gatewayClassName: torii, listeners: [*listener], tls: {frontend: {default: *validation}}}}
 - &listener_set {type: ListenerSet, name: a.shop, spec: {parentRef: {namespace: infra, name: edge}, listeners: [{name: a, port: 8001, protocol: HTTP}]}}
+- &limit {type: BodyLimitPolicy, name: a.shop, spec: {maxRequestSize: 1}}
 - &backend_tls
   type: BackendTLSPolicy
   name: a.shop
@@ -143,6 +150,7 @@ cases:
         - {matches: [{path: {type: PathPrefix, value: /a}}], filters: [*redirect]}
         - {matches: [{path: {type: Exact, value: /a}}], backendRefs: [*api]}
         - {backendRefs: [*api], sessionPersistence: {}}
+  - *limit
 - - type: GRPCRoute
     name: a.shop
     spec:
@@ -154,6 +162,7 @@ cases:
           filters: *filters
           backendRefs: [{<<: *api, weight: 3, filters: *filters}, *other]
         - {backendRefs: [*api], sessionPersistence: {}}
+  - *limit
 - - {type: TLSRoute, name: a.shop, spec: {parentRefs: *parents, hostnames: [a.example], rules: [{backendRefs: *backends}]}}
   - {type: Gateway, name: edge.infra, spec: {gatewayClassName: torii, listeners: [{name: own, port: 8000, protocol: TLS, tls: {mode: Passthrough}, allowedRoutes: *all}]}}
 - - {type: TCPRoute, name: a.shop, spec: {parentRefs: *parents, rules: [{backendRefs: *backends}]}}

@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use serde_json::{Value, json};
 
-use torii_render::TypeUrl;
+use torii_render::{TypeUrl, slot};
 use torii_resource::defaults::default_policies;
 use torii_resource::{Resource, Stamp};
 
@@ -38,6 +38,21 @@ fn rename_routes(expected: &mut Value) {
         for filter in chain["filters"].as_array_mut().unwrap() {
             if let Some(rds) = filter["typedConfig"].get_mut("rds") {
                 rds["routeConfigName"] = json!(renamed(&rds["routeConfigName"]));
+            }
+        }
+    }
+}
+
+/// Removes what Torii adds for the edge policies (decision 041): the slot, and the removal of forwarded
+/// headers.
+fn without_edge_policies(actual: &mut Value) {
+    let listeners = actual["listeners"].as_object_mut().unwrap().values_mut();
+    for chain in listeners.flat_map(|item| item["filterChains"].as_array_mut().unwrap()) {
+        for filter in chain["filters"].as_array_mut().unwrap() {
+            let config = filter["typedConfig"].as_object_mut().unwrap();
+            config.remove("earlyHeaderMutationExtensions");
+            if let Some(Value::Array(filters)) = config.get_mut("httpFilters") {
+                filters.retain(|own| !slot::is_slot(own["name"].as_str().unwrap()));
             }
         }
     }
@@ -121,6 +136,7 @@ fn kuma_golden_cases_match_except_for_documented_differences() {
         rename_routes(&mut kuma);
         mask_secrets(&mut kuma);
         mask_secrets(&mut actual);
+        without_edge_policies(&mut actual);
         let route_configs = actual["routes"].as_object_mut().unwrap();
         route_configs.values_mut().for_each(to_kuma_form);
         failures.extend(difference(&name, kuma, actual));

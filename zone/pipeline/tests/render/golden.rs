@@ -26,6 +26,7 @@ fn snapshot_sections(rendered: &Rendered, shows: &str) -> Value {
             "routes" => json!(document.routes),
             "secrets" => json!(document.secrets),
             "runtimes" => json!(document.runtimes),
+            "extensions" => json!(document.extension_configs),
             "errors" => json!(problem_lines(&rendered.errors)),
             "notes" => json!(problem_lines(&rendered.notes)),
             "uses" => dependencies(rendered),

@@ -12,6 +12,7 @@ mod addresses;
 mod client;
 mod conformance;
 mod ecds;
+mod edge_policies;
 mod egress;
 mod envoy;
 mod fields;

@@ -90,6 +90,7 @@ fn served(translation: &Translation) -> Vec<String> {
             let target = match &route.rule.action {
                 Action::Forward(forward) => forward.backends[0].target.cluster(),
                 Action::Redirect(_) => "redirect",
+                Action::Respond(_) => "respond",
                 Action::Fail(_) => "fail",
             };
             let (id, service) = (&route.id, target.split('-').next().unwrap());

@@ -2,6 +2,7 @@
 //! index equals a rebuilt one, and every proxy whose configuration changes is reported as affected.
 
 mod dependencies;
+mod edge_policies;
 mod policy_routes;
 mod sidecars;
 mod zone_proxies;
@@ -155,6 +156,7 @@ fn step() -> impl Strategy<Value = (String, u64, bool)> {
         4 => route(),
         6 => policy_routes::for_gateways(),
         8 => dependencies::document(),
+        8 => edge_policies::document(),
     ];
     (document, 1..4u64, prop::bool::weighted(0.25))
 }

@@ -11,7 +11,7 @@ use bytes::Bytes;
 use prost::{Message as _, Name as _};
 
 use torii_ir::name::ANY_HOST;
-use torii_proto::envoy::config::core::v3::{ExtensionConfigSource, TypedExtensionConfig};
+use torii_proto::envoy::config::core::v3::TypedExtensionConfig;
 use torii_proto::envoy::config::listener::v3::filter::ConfigType;
 use torii_proto::envoy::config::listener::v3::{Filter, FilterChainMatch};
 use torii_proto::envoy::extensions::filters::http::local_ratelimit::v3::LocalRateLimit;
@@ -25,7 +25,7 @@ use torii_proto::envoy::google::protobuf::Any;
 
 use crate::filters::rate_limit::{FILTER, ecds_filter_names};
 use crate::resource::{XdsResource, XdsResourceVersion};
-use crate::wire;
+use crate::wire::{self, ecds_source};
 
 /// Field numbers of `Listener.filter_chains` and `Listener.default_filter_chain`.
 const CHAIN_FIELDS: [u32; 2] = [3, 25];
@@ -202,13 +202,4 @@ pub(super) fn tcp_proxy_resource(name: &str, config: Any, clusters: &[Arc<str>])
         typed_config: Some(config),
     };
     XdsResource::new(name, &target).with_clusters(clusters.cloned())
-}
-
-/// Returns a config source for ECDS resources of this type on the ADS stream.
-pub(super) fn ecds_source(type_url: String) -> ExtensionConfigSource {
-    ExtensionConfigSource {
-        config_source: Some(wire::ads()),
-        type_urls: vec![type_url],
-        ..ExtensionConfigSource::default()
-    }
 }

@@ -21,13 +21,11 @@ use torii_proto::envoy::extensions::filters::network::http_connection_manager::v
 use torii_proto::envoy::extensions::filters::network::tcp_proxy::v3::TcpProxy;
 use torii_proto::envoy::google::protobuf::Any;
 
-use crate::ecds::listener::{
-    HTTP_FILTERS_FIELD, ecds_source, rewrite_filters, tcp_proxy_resource, with_body,
-};
+use crate::ecds::listener::{HTTP_FILTERS_FIELD, rewrite_filters, tcp_proxy_resource, with_body};
 use crate::filters::permission;
 use crate::gateway::route::decode_config_head;
 use crate::resource::{TypeUrl, XdsResource, XdsSnapshot};
-use crate::wire;
+use crate::wire::{self, ecds_source};
 
 /// Field number of `HttpConnectionManager.rds`.
 const RDS_FIELD: u32 = 3;

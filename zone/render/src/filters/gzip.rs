@@ -3,11 +3,14 @@
 use torii_ir as ir;
 use torii_proto::envoy::config::core::v3::TypedExtensionConfig;
 use torii_proto::envoy::extensions::compression::gzip::compressor::v3::Gzip;
-use torii_proto::envoy::extensions::filters::http::compressor::v3::Compressor;
 use torii_proto::envoy::extensions::filters::http::compressor::v3::compressor::ResponseDirectionConfig;
+use torii_proto::envoy::extensions::filters::http::compressor::v3::compressor_per_route::Override;
+use torii_proto::envoy::extensions::filters::http::compressor::v3::{
+    Compressor, CompressorPerRoute,
+};
 use torii_proto::envoy::extensions::filters::network::http_connection_manager::v3::HttpFilter;
 
-use crate::filters::{Activation, FilterKind, enabled_filter};
+use crate::filters::{Activation, Configs, FilterKind, enabled_filter};
 use crate::wire;
 
 const FILTER: &str = "gzip-compress";
@@ -17,11 +20,22 @@ pub(super) const KIND: FilterKind = FilterKind {
     is_extra_name: |_| false,
     activation: Activation::Always,
     for_chain,
-    for_host: |_| Vec::new(),
-    for_route: |_| Vec::new(),
+    for_host: |host| replaced_by(&host.policies, &ir::HttpPolicies::none()),
+    for_route: |route, inherited| replaced_by(&route.rule.policies, inherited),
     covers_unmatched_requests: false,
     keeps_state: false,
 };
+
+/// Turns the filter off where a CompressionPolicy starts to apply.
+fn replaced_by(own: &ir::HttpPolicies, inherited: &ir::HttpPolicies) -> Configs {
+    if own.compression.is_none() || inherited.compression.is_some() {
+        return Vec::new();
+    }
+    let off = CompressorPerRoute {
+        r#override: Some(Override::Disabled(true)),
+    };
+    vec![(FILTER.to_owned(), wire::any(&off))]
+}
 
 fn for_chain(gateway: &ir::Gateway, _: &ir::Chain) -> Vec<HttpFilter> {
     if !gateway.http.compression {

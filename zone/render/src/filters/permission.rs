@@ -26,10 +26,10 @@ const RBAC_FIELD: u32 = 2;
 pub(super) const KIND: FilterKind = FilterKind {
     name: FILTER,
     is_extra_name: |_| false,
-    activation: Activation::IdleByDefault,
+    activation: Activation::Always,
     for_chain,
     for_host,
-    for_route: |_| Vec::new(),
+    for_route: |_, _| Vec::new(),
     covers_unmatched_requests: false,
     keeps_state: false,
 };

@@ -125,6 +125,10 @@ pub(super) fn set_path_rewrite(rewrite: Option<&PathRewrite>, action: &mut Route
     (action.regex_rewrite, action.prefix_rewrite) = match rewrite {
         Some(PathRewrite::Full(path)) => (Some(full_path_rewrite(path)), String::new()),
         Some(PathRewrite::Prefix(path)) => (None, path.clone()),
+        Some(PathRewrite::Regex {
+            pattern,
+            substitution,
+        }) => (Some(regex_rewrite(pattern, substitution)), String::new()),
         None => (None, String::new()),
     };
 }
@@ -132,9 +136,13 @@ pub(super) fn set_path_rewrite(rewrite: Option<&PathRewrite>, action: &mut Route
 /// Returns a rewrite that replaces the whole path and keeps the query. Backslashes are escaped
 /// because they would refer to capture groups.
 pub(super) fn full_path_rewrite(path: &str) -> RegexMatchAndSubstitute {
+    regex_rewrite(".*", &path.replace('\\', "\\\\"))
+}
+
+pub(super) fn regex_rewrite(pattern: &str, substitution: &str) -> RegexMatchAndSubstitute {
     RegexMatchAndSubstitute {
-        pattern: Some(route_match::regex(".*")),
-        substitution: path.replace('\\', "\\\\"),
+        pattern: Some(route_match::regex(pattern)),
+        substitution: substitution.to_owned(),
     }
 }
 
@@ -145,4 +153,6 @@ pub(super) struct HostContext<'a> {
     pub(super) tags: &'a str,
     /// Retry policy of the virtual host. A route carries its own policy only if it differs.
     pub(super) retry: Option<&'a RetryPolicy>,
+    /// The edge policies of the virtual host. A route configures only the filters in which it differs.
+    pub(super) policies: &'a std::sync::Arc<torii_ir::HttpPolicies>,
 }

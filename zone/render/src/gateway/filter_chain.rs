@@ -8,12 +8,12 @@
 use torii_ir as ir;
 use torii_proto::envoy::config::core::v3::http_protocol_options::HeadersWithUnderscoresAction;
 use torii_proto::envoy::config::core::v3::{
-    Http2ProtocolOptions, HttpProtocolOptions,
+    Http2ProtocolOptions, Http3ProtocolOptions, HttpProtocolOptions,
 };
 use torii_proto::envoy::config::listener::v3::filter::ConfigType as FilterConfig;
 use torii_proto::envoy::config::listener::v3::Filter;
 use torii_proto::envoy::extensions::filters::network::http_connection_manager::v3::http_connection_manager::{
-    PathWithEscapedSlashesAction, RouteSpecifier, ServerHeaderTransformation, UpgradeConfig,
+    CodecType, PathWithEscapedSlashesAction, RouteSpecifier, ServerHeaderTransformation, UpgradeConfig,
 };
 use torii_proto::envoy::extensions::filters::network::http_connection_manager::v3::{
     HttpConnectionManager, Rds,
@@ -26,6 +26,7 @@ use torii_proto::envoy::extensions::filters::network::tcp_proxy::v3::tcp_proxy::
 use torii_proto::envoy::google::protobuf::BoolValue;
 
 use crate::cluster::STREAM_WINDOW;
+use crate::gateway::client;
 use crate::policy::{access_log, tracing};
 use crate::{filters, http, stats, wire};
 
@@ -34,6 +35,8 @@ use crate::{filters, http, stats, wire};
 pub(super) enum DownstreamKind {
     /// Any client, including browsers.
     Any,
+    /// Only proxies that may describe their clients, of which this many append to `X-Forwarded-For`.
+    TrustedProxies(u32),
     /// Only other Envoy proxies.
     EnvoyOnly,
 }
@@ -61,6 +64,8 @@ pub(super) struct ChainContext<'a> {
     pub(super) address: &'a str,
     /// The access logs of the chain.
     pub(super) logs: &'a [ir::AccessLog],
+    /// Whether the chain is that of the listener for HTTP/3.
+    pub(super) is_quic: bool,
 }
 
 /// Builds the HTTP connection manager filter of a chain, for the route configuration `routes`.
@@ -74,6 +79,11 @@ pub(super) fn http(
     match context.gateway.http.server_header {
         Some(name) => name.clone_into(&mut manager.server_name),
         None => manager.set_server_header_transformation(ServerHeaderTransformation::PassThrough),
+    }
+    client::apply(&chain.client, downstream, &mut manager);
+    if context.is_quic {
+        manager.set_codec_type(CodecType::Http3);
+        manager.http3_protocol_options = Some(Http3ProtocolOptions::default());
     }
     if let Some(timeouts) = &chain.timeouts {
         let options = manager.common_http_protocol_options.get_or_insert_default();

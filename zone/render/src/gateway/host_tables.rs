@@ -4,6 +4,7 @@
 //! The result is what `scoped_routes` would split the whole table into, without ever encoding the
 //! whole table.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use imbl::ordmap::DiffItem;
@@ -13,6 +14,7 @@ use torii_ir as ir;
 use crate::gateway::route_table::EncodedTable;
 use crate::resource::XdsSnapshot;
 use crate::scoped_routes;
+use crate::slot::SlotFilters;
 
 /// The most recently encoded version of one route table.
 #[derive(Debug, Default)]
@@ -21,6 +23,8 @@ pub(super) struct HostTables {
     exact: ir::ExactHosts,
     wildcards: Option<Arc<ir::RouteTable>>,
     encoded_wildcards: EncodedTable,
+    /// The filters of the slot that each part configures, by domain. Has no empty sets.
+    slot_filters: BTreeMap<Arc<str>, SlotFilters>,
 }
 
 impl HostTables {
@@ -43,15 +47,23 @@ impl HostTables {
                 exact_hosts: None,
             })
         };
+        let mut set_filters = |domain: &str, encoded: &[u8]| match SlotFilters::named_in(encoded) {
+            SlotFilters::NONE => self.slot_filters.remove(domain),
+            filters => self.slot_filters.insert(domain.into(), filters),
+        };
         for change in self.exact.diff(exact) {
             match change {
                 DiffItem::Add(_, host) | DiffItem::Update { new: (_, host), .. } => {
                     let encoded = EncodedTable::default().update(name, &part(vec![host.clone()]));
                     if let Some(encoded) = encoded {
+                        set_filters(&host.domain, &encoded.body);
                         scoped_routes::insert_host(&encoded, snapshot);
                     }
                 }
-                DiffItem::Remove(domain, _) => scoped_routes::remove_part(name, domain, snapshot),
+                DiffItem::Remove(domain, _) => {
+                    set_filters(domain, &[]);
+                    scoped_routes::remove_part(name, domain, snapshot);
+                }
             }
         }
         self.exact = exact.clone();
@@ -62,9 +74,17 @@ impl HostTables {
         let wildcards = self.wildcards.take().filter(is_current);
         let wildcards = wildcards.unwrap_or_else(|| part(table.hosts.clone()));
         if let Some(encoded) = self.encoded_wildcards.update(name, &wildcards) {
+            set_filters(ir::name::ANY_HOST, &encoded.body);
             scoped_routes::insert_common(&encoded, snapshot);
         }
         self.wildcards = Some(wildcards);
+    }
+
+    /// Returns the filters of the slot that any part configures.
+    pub(super) fn slot_filters(&self) -> SlotFilters {
+        self.slot_filters
+            .values()
+            .fold(SlotFilters::NONE, |all, own| all | *own)
     }
 
     /// Removes all parts of the table `name` from `snapshot`.

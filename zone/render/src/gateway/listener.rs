@@ -5,54 +5,81 @@ use std::net::IpAddr;
 use torii_ir::name::ANY_HOST;
 use torii_ir::{self as ir, DownstreamTls, Traffic};
 use torii_proto::envoy::config::core::v3::TrafficDirection;
+use torii_proto::envoy::config::core::v3::address::Address as AddressKind;
+use torii_proto::envoy::config::core::v3::socket_address::Protocol;
 use torii_proto::envoy::config::listener::v3::{
-    AdditionalAddress, FilterChain, FilterChainMatch, Listener,
+    AdditionalAddress, FilterChain, FilterChainMatch, Listener, QuicProtocolOptions,
+    UdpListenerConfig,
 };
 use torii_proto::envoy::google::protobuf::BoolValue;
 
 use crate::cluster::BUFFER_LIMIT;
 use crate::gateway::filter_chain::{self, ChainContext, DownstreamKind};
-use crate::gateway::udp;
+use crate::gateway::{client, udp};
 use crate::policy::access_log;
 use crate::resource::XdsResource;
 use crate::tls::inspector::tls_inspector;
 use crate::tls::{TlsSocket, context};
-use crate::wire;
+use crate::{slot, wire};
 
-/// Renders a listener. Returns `None` if it has no filter chains or the proxy has no address.
+/// Renders a listener, and a second one if any of its chains serves HTTP/3. Returns none if it has no
+/// filter chains or the proxy has no address.
 pub(super) fn render(
     gateway: &ir::Gateway,
     proxy: &ir::Proxy,
     listener: &ir::Listener,
+) -> Vec<XdsResource> {
+    match listener.chains.first().map(|chain| &chain.traffic) {
+        _ if proxy.addresses.is_empty() => Vec::new(),
+        Some(Traffic::Udp(backend)) => vec![udp::render(gateway, proxy, listener, backend)],
+        _ => [false, true]
+            .into_iter()
+            .filter_map(|is_quic| render_socket(gateway, proxy, listener, is_quic))
+            .collect(),
+    }
+}
+
+fn render_socket(
+    gateway: &ir::Gateway,
+    proxy: &ir::Proxy,
+    listener: &ir::Listener,
+    is_quic: bool,
 ) -> Option<XdsResource> {
     let (primary, others) = proxy.addresses.split_first()?;
-    let first = listener.chains.first()?;
-    if let Traffic::Udp(backend) = &first.traffic {
-        return Some(udp::render(gateway, proxy, listener, backend));
-    }
-    let chain_context = ChainContext {
-        gateway,
-        proxy,
-        address: &primary.to_string(),
-        logs: &[],
+    let served = listener
+        .chains
+        .iter()
+        .filter(|chain| !is_quic || chain.client.http3_port.is_some());
+    served.clone().next()?;
+    let address = |ip: &IpAddr| {
+        let mut address = wire::address(&ip.to_string(), listener.port);
+        if let Some(AddressKind::SocketAddress(socket)) =
+            address.address.as_mut().filter(|_| is_quic)
+        {
+            socket.set_protocol(Protocol::Udp);
+        }
+        Some(address)
     };
-    let address = |ip: &IpAddr| Some(wire::address(&ip.to_string(), listener.port));
     let additional = others.iter().map(|ip| AdditionalAddress {
         address: address(ip),
         ..AdditionalAddress::default()
     });
+
     let (mut chains, mut routes, mut clusters, mut secrets) =
         (Vec::new(), Vec::new(), Vec::new(), Vec::new());
-    for chain in &listener.chains {
-        let tls = tls_socket(chain, &gateway.mesh);
+    for chain in served {
+        let tls = tls_socket(chain, &gateway.mesh, is_quic);
         secrets.extend(tls.iter().flat_map(|tls| &tls.secrets).cloned());
         let logs = &proxy.logs(chain);
         clusters.extend(access_log::clusters(logs));
-        let chain_context = ChainContext {
+        let context = ChainContext {
+            gateway,
+            proxy,
+            address: &primary.to_string(),
             logs,
-            ..chain_context
+            is_quic,
         };
-        chains.push(build_chain(chain, tls, chain_context));
+        chains.extend(build_chains(chain, tls.as_ref(), context));
         match &chain.traffic {
             Traffic::Http { route_table } => {
                 routes.push(route_table.clone());
@@ -65,26 +92,51 @@ pub(super) fn render(
             Traffic::Udp(_) | Traffic::Closed(_) => {}
         }
     }
+
     // The inspector waits for the client's first bytes, so plaintext ports must not have it. It
     // would stall server-first protocols such as MySQL and SMTP.
     let uses_tls = listener
         .chains
         .iter()
         .any(|chain| chain.tls != DownstreamTls::None);
+    let mut trusted = listener
+        .chains
+        .iter()
+        .flat_map(|chain| &chain.client.trusted_proxies);
+    let proxy_protocol = trusted
+        .any(|proxies| proxies.proxy_protocol)
+        .then(client::proxy_protocol);
+    let listener_filters = proxy_protocol
+        .into_iter()
+        .chain(uses_tls.then(tls_inspector));
+    let name = if is_quic {
+        listener.quic_name()
+    } else {
+        listener.name.clone()
+    };
     let message = Listener {
-        name: listener.name.clone(),
+        name: name.clone(),
         address: address(primary),
         additional_addresses: additional.collect(),
         traffic_direction: TrafficDirection::Inbound as i32,
         per_connection_buffer_limit_bytes: wire::uint32(BUFFER_LIMIT),
         enable_reuse_port: Some(BoolValue { value: true }),
-        listener_filters: uses_tls.then(tls_inspector).into_iter().collect(),
+        listener_filters: listener_filters.filter(|_| !is_quic).collect(),
+        udp_listener_config: is_quic.then(|| UdpListenerConfig {
+            quic_options: Some(QuicProtocolOptions::default()),
+            ..UdpListenerConfig::default()
+        }),
         filter_chains: chains,
         ..Listener::default()
     };
-    let resource = XdsResource::new(&listener.name, &message);
+    let slots: Vec<_> = routes
+        .iter()
+        .flat_map(|table| slot::names(table).map(Into::into))
+        .collect();
+    let resource = XdsResource::new(name, &message);
     Some(
         resource
+            .with_extensions(slots)
             .with_routes(routes)
             .with_clusters(clusters)
             .with_secrets(secrets),
@@ -92,30 +144,75 @@ pub(super) fn render(
 }
 
 /// Returns the transport socket of a chain that terminates TLS.
-fn tls_socket(chain: &ir::Chain, mesh: &str) -> Option<TlsSocket> {
+fn tls_socket(chain: &ir::Chain, mesh: &str, is_quic: bool) -> Option<TlsSocket> {
     match &chain.tls {
         DownstreamTls::None | DownstreamTls::Passthrough => None,
         DownstreamTls::Terminate(certificates) => {
-            let http = matches!(chain.traffic, Traffic::Http { .. });
-            Some(match &chain.client_validation {
-                Some(validation) => context::downstream_validating(certificates, http, validation),
-                None => context::downstream(certificates, http),
-            })
+            Some(context::for_chain(chain, certificates, is_quic))
         }
         DownstreamTls::Mesh => Some(context::cross_mesh(mesh)),
     }
 }
 
+/// Builds the Envoy chains of one server name. Trusted proxies have their own, and so do the clients
+/// that an address rule refuses.
+fn build_chains(
+    chain: &ir::Chain,
+    tls: Option<&TlsSocket>,
+    context: ChainContext<'_>,
+) -> Vec<FilterChain> {
+    let build = |downstream| build_chain(chain, tls.cloned(), downstream, context);
+    let untrusted = if chain.tls == DownstreamTls::Mesh {
+        DownstreamKind::EnvoyOnly
+    } else {
+        DownstreamKind::Any
+    };
+    let is_http = matches!(chain.traffic, Traffic::Http { .. });
+    let mut chains = Vec::new();
+    let trusted = chain.client.trusted_proxies.as_ref();
+    if let Some(proxies) = trusted.filter(|proxies| is_http || proxies.proxy_protocol) {
+        let mut own = build(DownstreamKind::TrustedProxies(proxies.hops));
+        own.filter_chain_match
+            .get_or_insert_default()
+            .direct_source_prefix_ranges = wire::cidr_ranges(&proxies.sources);
+        chains.push(own);
+    }
+    if trusted.is_none_or(|proxies| !proxies.proxy_protocol) {
+        chains.push(build(untrusted));
+    }
+    if let Traffic::Tcp(route) = &chain.traffic
+        && !route.addresses.is_empty()
+        && let Some(open) = chains.pop()
+    {
+        let closed = FilterChain {
+            filter_chain_match: open.filter_chain_match.clone(),
+            ..FilterChain::default()
+        };
+        let (allowed, denied) = client::partition(&route.addresses);
+        for (mut own, ranges) in [(open, allowed), (closed, denied)]
+            .into_iter()
+            .filter(|(_, ranges)| !ranges.is_empty())
+        {
+            own.filter_chain_match
+                .get_or_insert_default()
+                .source_prefix_ranges = wire::cidr_ranges(&ranges);
+            chains.push(own);
+        }
+    }
+    chains
+}
+
 fn build_chain(
     chain: &ir::Chain,
     tls: Option<TlsSocket>,
+    downstream: DownstreamKind,
     chain_context: ChainContext<'_>,
 ) -> FilterChain {
     let is_mesh = chain.tls == DownstreamTls::Mesh;
     let server_name = Some(&chain.server_name).filter(|name| *name != ANY_HOST);
     let chain_match = (chain.tls != DownstreamTls::None).then(|| FilterChainMatch {
         server_names: server_name.cloned().into_iter().collect(),
-        transport_protocol: "tls".to_owned(),
+        transport_protocol: if chain_context.is_quic { "quic" } else { "tls" }.to_owned(),
         application_protocols: is_mesh
             .then(|| context::MESH_ALPN.to_owned())
             .into_iter()
@@ -123,19 +220,12 @@ fn build_chain(
         ..FilterChainMatch::default()
     });
     let filter = match &chain.traffic {
-        Traffic::Http { route_table } => {
-            let downstream = if is_mesh {
-                DownstreamKind::EnvoyOnly
-            } else {
-                DownstreamKind::Any
-            };
-            Some(filter_chain::http(
-                route_table,
-                chain,
-                downstream,
-                chain_context,
-            ))
-        }
+        Traffic::Http { route_table } => Some(filter_chain::http(
+            route_table,
+            chain,
+            downstream,
+            chain_context,
+        )),
         Traffic::Tcp(route) => Some(filter_chain::tcp(route, chain_context)),
         // Envoy closes the connections of a chain without filters.
         Traffic::Udp(_) | Traffic::Closed(_) => None,
@@ -144,11 +234,14 @@ fn build_chain(
         filter_chain_match: chain_match,
         transport_socket_connect_timeout: tls
             .as_ref()
+            .filter(|_| !chain_context.is_quic)
             .and_then(|_| wire::millis(context::HANDSHAKE_TIMEOUT_MILLIS)),
         transport_socket: tls.map(|tls| tls.socket),
         filters: chain
             .connection_rate
             .iter()
+            // QUIC takes no network filter besides the connection manager.
+            .filter(|_| !chain_context.is_quic)
             .map(crate::filters::rate_limit::connection_filter)
             .chain(filter)
             .collect(),

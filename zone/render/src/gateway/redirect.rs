@@ -49,6 +49,12 @@ pub(super) fn set_path_rewrite(rewrite: Option<&PathRewrite>, action: &mut Redir
     action.path_rewrite_specifier = rewrite.map(|rewrite| match rewrite {
         PathRewrite::Full(path) => PathRewriteSpecifier::RegexRewrite(full_path_rewrite(path)),
         PathRewrite::Prefix(path) => PathRewriteSpecifier::PrefixRewrite(path.clone()),
+        PathRewrite::Regex {
+            pattern,
+            substitution,
+        } => {
+            PathRewriteSpecifier::RegexRewrite(super::action::regex_rewrite(pattern, substitution))
+        }
     });
 }
 

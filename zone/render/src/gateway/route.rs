@@ -6,22 +6,24 @@
 use prost::Message as _;
 
 use torii_ir::{self as ir, Action, Fallback};
-use torii_proto::envoy::config::core::v3::DataSource;
-use torii_proto::envoy::config::core::v3::data_source::Specifier;
+use torii_proto::envoy::config::core::v3::header_value_option::HeaderAppendAction;
 use torii_proto::envoy::config::route::v3::route::Action as EnvoyAction;
+use torii_proto::envoy::config::route::v3::route_action::ClusterSpecifier;
 use torii_proto::envoy::config::route::v3::route_match::PathSpecifier;
 use torii_proto::envoy::config::route::v3::virtual_host::TlsRequirementType;
+use torii_proto::envoy::config::route::v3::weighted_cluster::ClusterWeight;
 use torii_proto::envoy::config::route::v3::{
-    DirectResponseAction, RetryPolicy, Route, RouteConfiguration, RouteMatch, VirtualHost,
+    CookieMatcher, DirectResponseAction, RetryPolicy, Route, RouteConfiguration, RouteMatch,
+    VirtualHost,
 };
 use torii_proto::envoy::google::protobuf::{BoolValue, UInt64Value};
 
 use crate::filters::{self, rate_limit};
 use crate::gateway::action::HostContext;
-use crate::gateway::{action, redirect, tags};
+use crate::gateway::{action, own_routes, redirect, tags};
 use crate::policy::retry;
 use crate::route_match;
-use crate::{header, unsent, wire};
+use crate::{header, slot, unsent, wire};
 
 /// Field number of `RouteConfiguration.virtual_hosts`.
 pub(crate) const VIRTUAL_HOSTS: u32 = 2;
@@ -75,7 +77,10 @@ pub(super) fn encode_host_head(host: &ir::VirtualHost, retry: Option<&RetryPolic
         typed_per_filter_config: filters::for_host(host).collect(),
         name: host.domain.clone(),
         domains: vec![host.domain.clone()],
-        routes: host.fallback.map(fallback_route).into_iter().collect(),
+        routes: own_routes::for_host(host)
+            .chain(host.fallback.map(fallback_route))
+            .collect(),
+        request_headers_to_add: header::options(&host.request.values),
         require_tls: require_tls as i32,
         response_headers_to_add: header::options(&host.response.values),
         response_headers_to_remove: host.response.remove.clone(),
@@ -139,6 +144,21 @@ pub(super) fn write(route: &ir::Route, context: HostContext<'_>, virtual_host: &
                 .splice(..0, redirect::location_header(spec));
             message.action = Some(EnvoyAction::Redirect(redirect::action(spec)));
         }
+        Action::Respond(response) => {
+            let body = wire::inline(&response.body).filter(|_| !response.body.is_empty());
+            let content_type = ir::format::escape_literal(&response.content_type);
+            let content_type = header::option(
+                "content-type",
+                &content_type,
+                HeaderAppendAction::OverwriteIfExistsOrAdd,
+            );
+            message.response_headers_to_add.insert(0, content_type);
+            message.action = Some(EnvoyAction::DirectResponse(DirectResponseAction {
+                status: response.status.into(),
+                body,
+                ..DirectResponseAction::default()
+            }));
+        }
         Action::Fail(failed) => {
             message.action = Some(EnvoyAction::DirectResponse(DirectResponseAction {
                 status: failed.status.into(),
@@ -146,7 +166,64 @@ pub(super) fn write(route: &ir::Route, context: HostContext<'_>, virtual_host: &
             }));
         }
     }
-    let filter_configs = encode_filter_configs(route);
+    let filter_configs = encode_filter_configs(route, context);
+    for (mut pinned, cookie) in pin_backends(rule, &mut message) {
+        write_matches(
+            route,
+            &mut pinned,
+            Some(&cookie),
+            &filter_configs,
+            virtual_host,
+        );
+    }
+    write_matches(route, &mut message, None, &filter_configs, virtual_host);
+}
+
+/// Makes each weighted backend of a rule with sessions set a cookie. Returns a route for each, which
+/// takes the requests that have its cookie.
+fn pin_backends(rule: &ir::Rule, message: &mut Route) -> Vec<(Route, CookieMatcher)> {
+    let (Some(session), Action::Forward(forward)) =
+        (&rule.policies.session_persistence, &rule.action)
+    else {
+        return Vec::new();
+    };
+    let original = message.clone();
+    let Some(clusters) = weighted_clusters(message).filter(|clusters| clusters.len() > 1) else {
+        return Vec::new();
+    };
+    let pinned = clusters
+        .iter_mut()
+        .zip(&forward.backends)
+        .map(|(cluster, backend)| {
+            let mut pinned = original.clone();
+            if let Some(only) = weighted_clusters(&mut pinned) {
+                *only = vec![cluster.clone()];
+            }
+            let (set_cookie, has_cookie) = slot::backend_cookie(session, backend);
+            cluster.response_headers_to_add.push(set_cookie);
+            (pinned, has_cookie)
+        });
+    pinned.collect()
+}
+
+fn weighted_clusters(route: &mut Route) -> Option<&mut Vec<ClusterWeight>> {
+    match &mut route.action {
+        Some(EnvoyAction::Route(action)) => match &mut action.cluster_specifier {
+            Some(ClusterSpecifier::WeightedClusters(weighted)) => Some(&mut weighted.clusters),
+            _ => None,
+        },
+        _ => None,
+    }
+}
+
+/// Appends `message` once for each Envoy match that the route needs.
+fn write_matches(
+    route: &ir::Route,
+    message: &mut Route,
+    cookie: Option<&CookieMatcher>,
+    filter_configs: &[u8],
+    virtual_host: &mut Vec<u8>,
+) {
     // The CORS filter answers the requests that the preflight match selects.
     let preflight = route.preflight_match();
     let matchers = preflight.iter().chain([&route.matcher]);
@@ -155,7 +232,8 @@ pub(super) fn write(route: &ir::Route, context: HostContext<'_>, virtual_host: &
             .into_iter()
             .map(move |(path, rewrite)| (route_match::route_match(matcher, path), rewrite))
     });
-    for (route_match, rewrite) in variants {
+    for (mut route_match, rewrite) in variants {
+        route_match.cookies.extend(cookie.cloned());
         message.r#match = Some(route_match);
         match &mut message.action {
             Some(EnvoyAction::Route(action)) => action::set_path_rewrite(rewrite.as_ref(), action),
@@ -165,14 +243,14 @@ pub(super) fn write(route: &ir::Route, context: HostContext<'_>, virtual_host: &
             _ => {}
         }
         let mut encoded = message.encode_to_vec();
-        encoded.extend_from_slice(&filter_configs);
+        encoded.extend_from_slice(filter_configs);
         wire::append(virtual_host, ROUTES, &encoded);
     }
 }
 
 /// Encodes the per-route configuration of the HTTP filters, as `Route.typed_per_filter_config`.
-fn encode_filter_configs(route: &ir::Route) -> Vec<u8> {
-    let configs = filters::for_route(route);
+fn encode_filter_configs(route: &ir::Route, context: HostContext<'_>) -> Vec<u8> {
+    let configs = filters::for_route(route, context.policies);
     wire::encode_map(
         TYPED_PER_FILTER_CONFIG,
         configs
@@ -190,7 +268,7 @@ fn fallback_route(fallback: Fallback) -> Route {
     catch_all_route(name, status, body)
 }
 
-fn catch_all_route(name: &str, status: u32, body: Option<&str>) -> Route {
+pub(crate) fn catch_all_route(name: &str, status: u32, body: Option<&str>) -> Route {
     Route {
         name: name.to_owned(),
         r#match: Some(RouteMatch {
@@ -199,10 +277,7 @@ fn catch_all_route(name: &str, status: u32, body: Option<&str>) -> Route {
         }),
         action: Some(EnvoyAction::DirectResponse(DirectResponseAction {
             status,
-            body: body.map(|text| DataSource {
-                specifier: Some(Specifier::InlineString(text.to_owned())),
-                ..DataSource::default()
-            }),
+            body: body.and_then(wire::inline),
             ..DirectResponseAction::default()
         })),
         ..Route::default()

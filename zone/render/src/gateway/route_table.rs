@@ -96,13 +96,19 @@ impl EncodedTable {
         let context = HostContext {
             tags,
             retry: retry.as_ref(),
+            policies: &host.policies,
         };
         let (old_routes, old_offsets, old_message) = match old {
-            Some(old) if old.host.common_retry == host.common_retry => (
-                &*old.host.routes,
-                &*old.offsets,
-                self.body.slice(old.range.clone()),
-            ),
+            Some(old)
+                if old.host.common_retry == host.common_retry
+                    && old.host.policies == host.policies =>
+            {
+                (
+                    &*old.host.routes,
+                    &*old.offsets,
+                    self.body.slice(old.range.clone()),
+                )
+            }
             _ => {
                 self.release(old.map_or(&[], |old| &old.host.routes));
                 (&[][..], &[][..], Bytes::new())
@@ -157,15 +163,17 @@ impl EncodedTable {
     }
 }
 
-/// Returns the clusters of a route's backends and mirrors.
+/// Returns the clusters of a route's backends, mirrors and policies.
 fn clusters(route: &ir::Route) -> impl Iterator<Item = &Arc<str>> {
     let forward = match &route.rule.action {
         Action::Forward(forward) => Some(forward),
-        Action::Redirect(_) | Action::Fail(_) => None,
+        Action::Redirect(_) | Action::Respond(_) | Action::Fail(_) => None,
     };
     let targets = forward.into_iter().flat_map(|forward| {
         let backends = forward.backends.iter().map(|backend| &backend.target);
         backends.chain(forward.mirrors.iter().map(|mirror| &mirror.target))
     });
-    targets.filter_map(Target::valid_cluster)
+    targets
+        .filter_map(Target::valid_cluster)
+        .chain(route.rule.policies.clusters())
 }

@@ -132,10 +132,8 @@ fn use_scoped_routes(manager: &mut HttpConnectionManager, table: &str) {
             ..ScopedRds::default()
         })),
     }));
-    for filter in &mut manager.http_filters {
-        // Envoy decides whether a filter is enabled before the fallback filter finds the route.
-        filter.disabled &= !filters::is_configured_by_routes(&filter.name);
-    }
+    // Envoy decides whether a filter is enabled before the fallback filter finds the route.
+    filters::enable_for_all_routes(&mut manager.http_filters);
     let fallback = fallback_filter(table, &manager.upgrade_configs);
     manager.http_filters.insert(0, fallback);
 }

@@ -23,6 +23,7 @@ use crate::filters::{is_configured_by_routes, rate_limit};
 use crate::gateway::route::{self, VIRTUAL_HOSTS};
 use crate::resource::{TypeUrl, XdsResource, XdsSnapshot};
 use crate::scoped_routes::{ANY_HOST, FALLBACK_FILTER, SCOPE_KEY_HEADER, scope_key};
+use crate::slot::SlotFilters;
 use crate::{filter_config, wire};
 
 /// Number of virtual hosts with exact domains from which a listener uses the split form.
@@ -138,7 +139,15 @@ impl Host {
             .iter()
             .map(|name| name.to_ascii_lowercase())
             .collect();
-        let clusters = referenced_clusters(&host);
+        let mut clusters = referenced_clusters(&host);
+        if SlotFilters::named_in(encoded).restricts() {
+            // Finding these in the filters' configuration would be slow, and a superset only waits longer.
+            let of_policies = original
+                .clusters
+                .iter()
+                .filter(|cluster| cluster.starts_with(name::POLICY_PREFIX));
+            clusters.extend(of_policies.cloned());
+        }
         let is_exact = |domain: &String| !domain.contains(['*', ':', '[']);
         let table = (!domains.is_empty() && domains.iter().all(is_exact)).then(|| {
             let mut fields = head.to_vec();
@@ -225,7 +234,13 @@ pub(crate) fn insert_host(part: &XdsResource, output: &mut XdsSnapshot) {
     let tables = hosts
         .iter()
         .filter_map(|host| Host::new(part, &head, host).table);
-    tables.for_each(|table| table.insert_into(output));
+    for mut table in tables {
+        // Includes the Services that policies call.
+        Arc::make_mut(&mut table.resource)
+            .clusters
+            .clone_from(&part.clusters);
+        table.insert_into(output);
+    }
 }
 
 /// Like [`insert_host`], for a `part` with all hosts that have a wildcard.
@@ -314,10 +329,10 @@ fn can_split_host(host: &VirtualHost) -> bool {
     let filters = host
         .routes
         .iter()
-        .flat_map(|route| route.typed_per_filter_config.keys());
-    let mut filters = filters.chain(host.typed_per_filter_config.keys());
+        .flat_map(|route| &route.typed_per_filter_config);
+    let mut filters = filters.chain(&host.typed_per_filter_config);
     host.matcher.is_none()
-        && filters.all(|name| is_configured_by_routes(name))
+        && filters.all(|(name, config)| is_configured_by_routes(name, config))
         && actions(host).all(|action| {
             action.internal_redirect_policy.is_none() && action.upgrade_configs.is_empty()
         })

@@ -12,6 +12,7 @@ use torii_ir::{self as ir, MeshTlsVersion, MeshTlsVersions, SecretName};
 use torii_proto::envoy::config::core::v3::TransportSocket;
 use torii_proto::envoy::config::core::v3::data_source::Specifier;
 use torii_proto::envoy::config::core::v3::transport_socket::ConfigType;
+use torii_proto::envoy::extensions::transport_sockets::quic::v3::QuicDownstreamTransport;
 use torii_proto::envoy::extensions::transport_sockets::tls::v3::certificate_validation_context::TrustChainVerification;
 use torii_proto::envoy::extensions::transport_sockets::tls::v3::common_tls_context::{
     CombinedCertificateValidationContext, ValidationContextType,
@@ -54,28 +55,61 @@ pub fn downstream(certificates: &[SecretName], http: bool) -> TlsSocket {
     socket(&context, certificates.iter().cloned())
 }
 
-/// Like [`downstream`], but asks clients for a certificate and validates it.
-pub(crate) fn downstream_validating(
+/// Builds the socket of a gateway's chain that terminates TLS, over TCP or as QUIC.
+pub(crate) fn for_chain(
+    chain: &ir::Chain,
     certificates: &[SecretName],
-    http: bool,
-    validation: &ir::ClientVerification,
+    is_quic: bool,
 ) -> TlsSocket {
-    let verification = if validation.insecure_fallback {
-        TrustChainVerification::AcceptUntrusted
-    } else {
-        TrustChainVerification::VerifyTrustChain
-    };
-    let rules = CertificateValidationContext {
-        trust_chain_verification: verification as i32,
-        ..CertificateValidationContext::default()
-    };
-    let mut context = downstream_context(certificates, http);
+    let mut context = downstream_context(
+        certificates,
+        matches!(chain.traffic, ir::Traffic::Http { .. }),
+    );
     let common = context.common_tls_context.get_or_insert_default();
-    common.validation_context_type = Some(validation_with_sds(rules, &validation.ca));
-    context.require_client_certificate = Some(BoolValue {
-        value: !validation.insecure_fallback,
-    });
-    let secrets = certificates.iter().chain([&validation.ca]);
+    if let Some(validation) = &chain.client_validation {
+        let verification = if validation.insecure_fallback {
+            TrustChainVerification::AcceptUntrusted
+        } else {
+            TrustChainVerification::VerifyTrustChain
+        };
+        let rules = CertificateValidationContext {
+            trust_chain_verification: verification as i32,
+            ..CertificateValidationContext::default()
+        };
+        common.validation_context_type = Some(validation_with_sds(rules, &validation.ca));
+        context.require_client_certificate = Some(BoolValue {
+            value: !validation.insecure_fallback && !validation.is_optional,
+        });
+    }
+    let secrets = certificates.iter().chain(
+        chain
+            .client_validation
+            .iter()
+            .map(|validation| &validation.ca),
+    );
+    if is_quic {
+        common.alpn_protocols = vec!["h3".to_owned()];
+        let transport = QuicDownstreamTransport {
+            downstream_tls_context: Some(context),
+            // An attacker can replay early data.
+            enable_early_data: Some(BoolValue { value: false }),
+            ..QuicDownstreamTransport::default()
+        };
+        let mut quic = socket(&transport, secrets.cloned());
+        "envoy.transport_sockets.quic".clone_into(&mut quic.socket.name);
+        return quic;
+    }
+    let version = |version| match version {
+        ir::edge::TlsVersion::Tls12 => TlsProtocol::TlSv12 as i32,
+        ir::edge::TlsVersion::Tls13 => TlsProtocol::TlSv13 as i32,
+    };
+    let versions = common.tls_params.get_or_insert_default();
+    if let Some(min) = chain.client.min_tls {
+        versions.tls_minimum_protocol_version = version(min);
+    }
+    if let Some(max) = chain.client.max_tls {
+        versions.tls_maximum_protocol_version = version(max);
+    }
     socket(&context, secrets.cloned())
 }
 
@@ -344,7 +378,7 @@ pub(super) fn san_matcher(san_type: SanType, pattern: MatchPattern) -> SubjectAl
     }
 }
 
-pub(super) fn sds_secret_config(name: &SecretName) -> SdsSecretConfig {
+pub(crate) fn sds_secret_config(name: &SecretName) -> SdsSecretConfig {
     SdsSecretConfig {
         name: name.as_str().to_owned(),
         sds_config: Some(wire::ads()),

@@ -5,18 +5,25 @@ use torii_proto::envoy::config::core::v3::DataSource;
 use torii_proto::envoy::config::core::v3::data_source::Specifier;
 use torii_proto::envoy::extensions::transport_sockets::tls::v3::secret::Type;
 use torii_proto::envoy::extensions::transport_sockets::tls::v3::{
-    CertificateValidationContext, Secret, TlsCertificate,
+    CertificateValidationContext, GenericSecret, Secret, TlsCertificate,
 };
 
 use crate::resource::XdsResource;
 
-/// Builds a listener certificate or a CA bundle.
+/// Builds a listener certificate, a CA bundle or the secret of a filter.
 pub fn render(name: &SecretName, content: &SecretContent) -> XdsResource {
     match content {
         SecretContent::Certificate(certificate) => {
             to_resource(name, Type::TlsCertificate(inline_certificate(certificate)))
         }
         SecretContent::TrustBundle(pem) => trust_bundle(name, pem.expose()),
+        SecretContent::Generic(value) => {
+            let secret = GenericSecret {
+                secret: crate::wire::inline(value.expose()),
+                ..GenericSecret::default()
+            };
+            to_resource(name, Type::GenericSecret(secret))
+        }
     }
 }
 

@@ -8,14 +8,12 @@ use torii_ir::HttpSettings;
 const MESH_GATEWAY: HttpSettings = HttpSettings {
     server_header: Some("Kuma Gateway"),
     compression: true,
-    cors: false,
 };
 
 /// Responses change only as routes specify, which includes their Server header.
 const GATEWAY_API: HttpSettings = HttpSettings {
     server_header: None,
     compression: false,
-    cors: true,
 };
 
 pub(super) fn translate(view: &GatewayGroupView) -> HttpSettings {

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use torii_index::GatewayGroupView;
+use torii_ir::edge::ClientSettings;
 use torii_ir::{
     self as ir, Category, DiagnosticLocation, Diagnostics, DownstreamTls, ResourceRef,
     SecretContent, SecretName, Traffic,
@@ -14,6 +15,7 @@ use torii_proto::kuma::mesh::v1alpha1::mesh_gateway::tls::Mode;
 use torii_proto::torii::status::v1::Severity;
 use torii_resource::kinds::MeshTimeout;
 
+use crate::edge::{self, client::PortClients};
 use crate::gateway::Translator;
 use crate::gateway::route_table::{self, GroupContext};
 use crate::kuma::listener::{self, ListenerGroup, ListenerPort};
@@ -41,7 +43,17 @@ impl Translator {
         secrets: &mut BTreeMap<SecretName, ir::Secret>,
         report: &mut Diagnostics,
     ) -> Option<ir::Listener> {
-        let PortContext { gateway, port, .. } = context;
+        let PortContext {
+            view,
+            gateway,
+            port,
+        } = context;
+        let policies_of = |group: &ListenerGroup<'_>| {
+            let listeners = group.listeners.iter();
+            Vec::from_iter(listeners.map(|(_, listener)| edge::kuma::of_listener(view, listener)))
+        };
+        let all: Vec<_> = port.groups.iter().flat_map(policies_of).collect();
+        let clients = PortClients::new(port.number, false, all.iter().map(Vec::as_slice));
         let groups: Vec<_> = port
             .groups
             .iter()
@@ -70,7 +82,7 @@ impl Translator {
                     fault_injection::mesh::listener(matched, &group.routes, report)
                 });
             let most_faults = faults.map(|faults| faults.len()).max().unwrap_or_default();
-            Some(ir::Chain {
+            let mut chain = ir::Chain {
                 connection_rate: matched
                     .clone()
                     .find_map(|matched| rate_limit::mesh::listener(matched, &port.name, report)),
@@ -79,12 +91,26 @@ impl Translator {
                 server_name: group.hostname.clone(),
                 tls,
                 client_validation: None,
-                traffic: self.update_traffic(context, group, &served, report)?,
+                client: ClientSettings::default(),
+                traffic: if port.is_http() {
+                    Traffic::Http {
+                        route_table: group.routes.as_str().into(),
+                    }
+                } else {
+                    self.update_tcp_route(context, group, report)?
+                },
                 timeouts: port
                     .is_http()
                     .then(|| client_timeouts(context.view, group))
                     .flatten(),
-            })
+            };
+            let policies = policies_of(group);
+            let policies: Vec<_> = policies.iter().map(Vec::as_slice).collect();
+            secrets.extend(clients.apply(&mut chain, &policies, &port.name, report));
+            if port.is_http() {
+                self.update_route_table(context, group, &chain, &served, report);
+            }
+            Some(chain)
         });
         let listeners = port.groups.iter().flat_map(|group| &group.listeners);
         let (_, first) = listeners.min_by_key(|(_, listener)| listener.index)?;
@@ -97,9 +123,9 @@ impl Translator {
         })
     }
 
-    /// Updates the route table or TCP route of a listener group. `served` contains the hostnames of
-    /// all served groups on the port. Returns `None` if the group cannot be served.
-    fn update_traffic(
+    /// Updates the route table of a listener group, which `chain` serves. `served` contains the hostnames
+    /// of all served groups on the port.
+    fn update_route_table(
         &mut self,
         PortContext {
             view,
@@ -107,29 +133,40 @@ impl Translator {
             port,
         }: PortContext<'_>,
         group: &ListenerGroup<'_>,
+        chain: &ir::Chain,
         served: &BTreeSet<&str>,
         report: &mut Diagnostics,
-    ) -> Option<Traffic> {
+    ) {
+        let cached = &self.listener_routes;
+        let replaced = RoutesByHostname::default();
+        let routes = |listener: usize| match self.policy_routes.http(listener) {
+            Some(_) => &replaced,
+            None => &cached[listener].by_hostname,
+        };
+        let hosts = virtual_hosts::hosts(group, routes, served, report);
+        let hosts = mesh_routes::hosts::add(hosts, group, &self.policy_routes, served);
+        let context = GroupContext {
+            view,
+            gateway,
+            group,
+            chain,
+            secure: port.is_secure(),
+        };
         let name: Arc<str> = group.routes.as_str().into();
-        if port.is_http() {
-            let cached = &self.listener_routes;
-            let replaced = RoutesByHostname::default();
-            let routes = |listener: usize| match self.policy_routes.http(listener) {
-                Some(_) => &replaced,
-                None => &cached[listener].by_hostname,
-            };
-            let hosts = virtual_hosts::hosts(group, routes, served, report);
-            let hosts = mesh_routes::hosts::add(hosts, group, &self.policy_routes, served);
-            let context = GroupContext {
-                view,
-                gateway,
-                group,
-                secure: port.is_secure(),
-            };
-            route_table::update(&mut self.routing.table(&name, view), context, &hosts);
-            return Some(Traffic::Http { route_table: name });
-        }
-        let cached = self.tcp_routes.entry(name).or_default();
+        route_table::update(&mut self.routing.table(&name, view), context, &hosts);
+    }
+
+    /// Updates the TCP route of a listener group. Returns `None` if the group cannot be served.
+    fn update_tcp_route(
+        &mut self,
+        PortContext { view, port, .. }: PortContext<'_>,
+        group: &ListenerGroup<'_>,
+        report: &mut Diagnostics,
+    ) -> Option<Traffic> {
+        let cached = self
+            .tcp_routes
+            .entry(group.routes.as_str().into())
+            .or_default();
         let route = cached.update(
             group,
             view,
@@ -142,7 +179,23 @@ impl Translator {
         if route.is_none() {
             report_no_route(view, port, group, report);
         }
-        route.map(Traffic::Tcp)
+        let listeners = group.listeners.iter().map(|(_, listener)| *listener);
+        let mut attached: Vec<_> = listeners
+            .clone()
+            .flat_map(|listener| edge::kuma::of_listener(view, listener))
+            .collect();
+        let routes = listeners.flat_map(|listener| &listener.routes);
+        attached.extend(
+            routes
+                .flat_map(|route| edge::kuma::of_route(&view.edge_policies, &route.key))
+                .cloned(),
+        );
+        route.map(
+            |route| match edge::for_stream(&attached, &port.name, report) {
+                Ok(addresses) => Traffic::Tcp(ir::TcpRoute { addresses, ..route }),
+                Err(reason) => Traffic::Closed(reason),
+            },
+        )
     }
 
     /// Returns the TLS settings of a listener group, or `None` if the group cannot be served.

@@ -3,9 +3,12 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use torii_gateway_api::edge::AttachedPolicy;
 use torii_index::{GatewayGroupView, IndexedRoute, ListenerView};
 use torii_ir::{self as ir, Diagnostics, Fallback, HeaderAction, HeaderEdit, ResourceRef};
+use torii_resource::ResourceKey;
 
+use crate::edge::{self, ListenerEdge};
 use crate::kuma::backend::RouteResource;
 use crate::kuma::listener::{self, ListenerGroup};
 use crate::kuma::policies;
@@ -23,6 +26,8 @@ pub(super) struct GroupContext<'a> {
     /// The MeshGateway.
     pub(super) gateway: &'a ResourceRef,
     pub(super) group: &'a ListenerGroup<'a>,
+    /// The filter chain of the group.
+    pub(super) chain: &'a ir::Chain,
     /// Whether the listeners terminate TLS.
     pub(super) secure: bool,
 }
@@ -90,6 +95,7 @@ fn settings(context: GroupContext<'_>, listener: &ListenerView) -> TableListener
         },
         common_retry: policies::common_retry(&listener.policies, zone_failover).map(Arc::new),
         fallback: Some(Fallback::NotFound),
+        edge: edge::kuma::listener_edge(context.view, context.group, listener, context.chain),
     }
 }
 
@@ -107,6 +113,21 @@ impl RouteSource<IndexedRoute> for RouteContext<'_> {
             .map(|reference| (RouteResource::Legacy(route.clone()), reference))
             .collect();
         TranslatedRoute { matches, clusters }
+    }
+
+    fn policies(
+        &self,
+        route: &IndexedRoute,
+        _: usize,
+        listener: &ListenerEdge,
+    ) -> Vec<AttachedPolicy> {
+        let is_own = || {
+            self.listener
+                .routes
+                .binary_search_by(|own| own.name.cmp(&route.name))
+                .is_ok()
+        };
+        policies_of([&route.key], is_own, listener)
     }
 
     fn redirect_loop_warning(&self) -> String {
@@ -130,9 +151,45 @@ impl RouteSource<HostRule> for RouteContext<'_> {
         TranslatedRoute { matches, clusters }
     }
 
+    fn policies(&self, rule: &HostRule, _: usize, listener: &ListenerEdge) -> Vec<AttachedPolicy> {
+        let origin = &rule.merged.origin.policy;
+        let is_own = || {
+            self.listener
+                .target_ref_routes
+                .iter()
+                .any(|own| own.key == origin.key)
+        };
+        policies_of(
+            rule.merged.routes.iter().map(|route| &route.key),
+            is_own,
+            listener,
+        )
+    }
+
     fn redirect_loop_warning(&self) -> String {
         redirect_loop_warning(self.secure)
     }
+}
+
+/// Returns the edge policies of the routes that a rule is made of. A rule of the `*` listener keeps that
+/// listener's policies on the hosts of others.
+fn policies_of<'a>(
+    routes: impl IntoIterator<Item = &'a ResourceKey>,
+    is_own: impl Fn() -> bool,
+    listener: &ListenerEdge,
+) -> Vec<AttachedPolicy> {
+    let of_routes = routes.into_iter().flat_map(|route| {
+        listener
+            .of_mesh
+            .iter()
+            .flat_map(|all| edge::kuma::of_route(all, route))
+    });
+    let of_wildcard = if listener.of_wildcard.is_empty() || is_own() {
+        &[][..]
+    } else {
+        &listener.of_wildcard
+    };
+    of_routes.chain(of_wildcard).cloned().collect()
 }
 
 fn redirect_loop_warning(secure: bool) -> String {

@@ -38,7 +38,7 @@ pub(crate) fn destination(backend: &BackendTarget) -> Option<Tags> {
 
 /// Returns the name of a backend's cluster: `NAME_NAMESPACE_svc_PORT` for HTTP to a Service, and
 /// otherwise the service name with a hash.
-pub(super) fn cluster_name(backend: &BackendTarget) -> Option<Arc<str>> {
+pub(crate) fn cluster_name(backend: &BackendTarget) -> Option<Arc<str>> {
     let (kind, usage) = match backend {
         BackendTarget::Service(port) => ("Service", port.usage),
         BackendTarget::Mesh(_, usage) => ("MeshService", *usage),

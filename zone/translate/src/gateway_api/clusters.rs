@@ -154,7 +154,7 @@ fn translate(input: ApiInput<'_>, name: &str, backend: &BackendTarget) -> Option
             input.gateway.mesh_services.get(&key)?;
             let info = destination_info(&input.view.upstreams, destination);
             let spec = spec(input, name, destination, info, *usage)?;
-            Some(translate_mesh_service(input, spec, service))
+            Some(ClusterParts::translate(input.view, spec).without_leases(service))
         }
         BackendTarget::Invalid => None,
     }
@@ -211,20 +211,6 @@ fn translate_service(
         failure,
         report,
     }
-}
-
-fn translate_mesh_service(
-    input: ApiInput<'_>,
-    spec: ClusterSpec<'_>,
-    service: &str,
-) -> ClusterParts {
-    let mut parts = ClusterParts::translate(input.view, spec);
-    if let Some(unusable) = parts.unusable.take() {
-        let (category, cause) = unusable.cause();
-        let reason = format!("service '{service}': {cause}; traffic to it fails");
-        parts.failure = Some((category, reason));
-    }
-    parts
 }
 
 fn outcome(spec: ClusterSpec<'_>) -> &'static str {

@@ -1,7 +1,6 @@
 //! Translates HTTPRoutes and GRPCRoutes into route tables, in time proportional to the routes that
 //! changed and the hosts that they serve.
 
-mod cors;
 mod listener;
 mod rule;
 mod table;
@@ -14,7 +13,7 @@ use torii_gateway_api::ResolvedListener;
 use torii_index::{
     ApiGatewayView, Egress, ExternalServiceView, GatewayGroupView, ListenerPolicies, MeshSettings,
 };
-use torii_ir::{Diagnostics, Source};
+use torii_ir::{self as ir, Diagnostics, Source};
 use torii_resource::hostname::covers;
 use torii_resource::targetref::RoutePolicies;
 
@@ -32,6 +31,7 @@ const MAX_LISTED_HOSTNAMES: usize = 64 * 64;
 pub(crate) struct HttpChain<'a> {
     /// Name of the chain's route table.
     pub(crate) table: Arc<str>,
+    pub(crate) chain: &'a ir::Chain,
     /// Not empty.
     pub(crate) listeners: Vec<&'a ResolvedListener>,
 }
@@ -116,13 +116,7 @@ impl HttpTables {
             // A chain with one exact hostname has nothing to split.
             table.set_split(secure.is_none_or(|own| own.hostname.starts_with('*')));
             let mut hosts = previous.remove(&chain.table).unwrap_or_default();
-            hosts.update(
-                &mut table,
-                &chain.listeners,
-                misdirected,
-                &outdated,
-                context,
-            );
+            hosts.update(&mut table, chain, misdirected, &outdated, context);
             hosts.report(report);
             self.chains.insert(chain.table.clone(), hosts);
         }

@@ -13,6 +13,7 @@ use torii_resource::hostname::specificity;
 
 use super::port::{is_http, is_udp, port_name};
 use super::{ApiInput, Secrets, certificate, report_tls_options, stream, trust_bundle};
+use crate::edge::{self, client::PortClients};
 use crate::policy::{fault_injection, rate_limit, timeout};
 use crate::tls::listener_mismatch;
 
@@ -22,7 +23,7 @@ pub(super) struct TranslatedPorts {
     pub(super) listeners: Arc<[ir::Listener]>,
     pub(super) secrets: Secrets,
     /// The route table of each HTTP chain, with its indexes in the Gateway's listeners.
-    pub(super) http_chains: Vec<(Arc<str>, Vec<usize>)>,
+    pub(super) http_chains: BTreeMap<Arc<str>, Vec<usize>>,
     errors: Vec<Diagnostic>,
     notes: Vec<Diagnostic>,
 }
@@ -40,12 +41,14 @@ pub(super) fn have_changed(before: ApiInput<'_>, after: ApiInput<'_>) -> bool {
             certificates,
             client_validation,
             tls_options,
+            policies,
             routes,
         } = before;
         (source, name) == (&after.source, &after.name)
             && (port, protocol) == (&after.port, &after.protocol)
             && (hostname, certificates) == (&after.hostname, &after.certificates)
             && (client_validation, tls_options) == (&after.client_validation, &after.tls_options)
+            && *policies == after.policies
             && (is_http(after) || routes.diff(&after.routes).next().is_none())
     };
     let (old, new) = (&before.gateway.listeners, &after.gateway.listeners);
@@ -107,6 +110,33 @@ impl TranslatedPorts {
             | ListenerProtocol::TlsClosed => self.tls_chains(input, &name, listeners, report),
         };
         apply_policies(input, &name, listeners, &mut chains, report);
+        if is_udp(first) {
+            edge::report_udp(&first.policies, &name, report);
+        } else if listeners.iter().any(|(_, own)| !own.policies.is_empty()) {
+            let has_udp = input
+                .gateway
+                .listeners
+                .iter()
+                .any(|other| other.port == first.port && is_udp(other));
+            let clients = PortClients::new(
+                first.port,
+                has_udp,
+                listeners.iter().map(|(_, own)| &*own.policies),
+            );
+            let by_source: BTreeMap<_, _> = listeners
+                .iter()
+                .map(|(_, own)| (&own.source, &*own.policies))
+                .collect();
+            for chain in &mut chains {
+                let served: Vec<_> = match first.protocol {
+                    ListenerProtocol::Http => by_source.values().copied().collect(),
+                    _ => Vec::from_iter(by_source.get(&chain.source).copied()),
+                };
+                let secret = clients.apply(chain, &served, &name, report);
+                self.secrets
+                    .extend(secret.map(|(name, secret)| (name, Arc::new(secret))));
+            }
+        }
         Some(ir::Listener {
             source: first.source.clone(),
             name,
@@ -118,7 +148,7 @@ impl TranslatedPorts {
 
     fn add_http_chain(&mut self, port: &str, hostname: &str, listeners: Vec<usize>) -> Traffic {
         let route_table: Arc<str> = format!("{port}:{hostname}").into();
-        self.http_chains.push((route_table.clone(), listeners));
+        self.http_chains.insert(route_table.clone(), listeners);
         Traffic::Http { route_table }
     }
 
@@ -194,6 +224,7 @@ impl TranslatedPorts {
         Some(ir::ClientVerification {
             ca: name,
             insecure_fallback: validation.allows_insecure,
+            is_optional: false,
         })
     }
 }
@@ -205,6 +236,7 @@ fn chain(listener: &ResolvedListener, server_name: &str, traffic: Traffic) -> ir
         server_name: server_name.to_owned(),
         tls: DownstreamTls::None,
         client_validation: None,
+        client: ir::edge::ClientSettings::default(),
         connection_rate: None,
         extra_fault_filters: 0,
         traffic,

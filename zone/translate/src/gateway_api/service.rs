@@ -4,13 +4,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use torii_gateway_api::{BackendTarget, ResolvedBackendTls, ResolvedListener, ResolvedService};
-use torii_index::Protocol;
 use torii_ir::{self as ir, Diagnostics, NoEndpointsReason, SecretName, Upstream};
 use torii_resource::CompactMap;
 
 use super::{ApiInput, certificate_name, stream};
-use crate::policy::circuit_breaker;
-use crate::policy::timeout::legacy::Timeouts;
 use crate::upstream::cluster::{self, ClusterSpec};
 use crate::upstream::resolve::EndpointValidator;
 
@@ -104,21 +101,11 @@ fn sorted(mut endpoints: Vec<ir::Endpoint>, reason: &'static str) -> ir::Endpoin
 
 /// Returns the cluster of a UDP listener. No policy applies to UDP.
 pub(super) fn udp_cluster(name: &str) -> ir::Cluster {
-    ir::Cluster {
-        service: name.to_owned(),
-        tags: CompactMap::default(),
-        protocol: ir::Protocol::Udp,
-        upstream: Upstream::Service {
-            tls: None,
-            sidecar_tls: None,
-        },
-        timeouts: Timeouts::for_gateway(&[], Protocol::Tcp).upstream,
-        circuit_breaker: circuit_breaker::legacy::translate(&[]),
-        health_check: None,
-        balancer: None,
-        weighs_localities: false,
-        balancer_sources: Vec::new(),
-    }
+    let upstream = Upstream::Service {
+        tls: None,
+        sidecar_tls: None,
+    };
+    cluster::without_policies(name, ir::Protocol::Udp, upstream)
 }
 
 /// Returns the endpoints of all backends of a UDP listener. The weight of each backend is divided

@@ -9,8 +9,8 @@ use torii_resource::hostname::specificity;
 
 use super::{ApiInput, backends, port};
 use crate::kuma::{backend, policies};
-use crate::routing;
 use crate::wildcard::best_match;
+use crate::{edge, routing};
 
 /// Returns the route that gets the traffic of a TCP or UDP listener.
 pub(super) fn oldest_route(listener: &ResolvedListener) -> Option<&ResolvedRoute> {
@@ -144,6 +144,15 @@ fn forward(
     if resolved.is_empty() {
         return Traffic::Closed("the route has no backend with a weight above zero");
     }
+    let attached = listener
+        .policies
+        .iter()
+        .chain(route.rules.iter().flat_map(|rule| &rule.policies));
+    let addresses =
+        match edge::for_stream(attached, &port::port_name(input.gateway, listener), report) {
+            Ok(addresses) => addresses,
+            Err(reason) => return Traffic::Closed(reason),
+        };
     let weighted = resolved.iter().map(|own| {
         let field = format!("spec.rules[0].backendRefs[{}]", own.index);
         let target = backends::target(input.view, &own.target);
@@ -158,6 +167,7 @@ fn forward(
         policies::tcp(destinations.iter().map(|tags| (tags, &*own)));
     Traffic::Tcp(ir::TcpRoute {
         backends: backend::merge(weighted),
+        addresses,
         max_connect_attempts,
         idle_timeout,
     })

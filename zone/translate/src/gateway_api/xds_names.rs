@@ -5,8 +5,11 @@ use torii_gateway_api::{ResolvedGateway, ResolvedListener, ResolvedRoute};
 use super::{backends, port};
 
 /// Returns whether `name` is the Envoy listener of this listener's port, one of that port's route
-/// configurations, or the cluster of a UDP port.
+/// configurations or slots, or the cluster of a UDP port.
 pub fn listener_uses(gateway: &ResolvedGateway, listener: &ResolvedListener, name: &str) -> bool {
+    let name = name
+        .strip_prefix(torii_ir::name::SLOT_PREFIX)
+        .unwrap_or(name);
     let rest = name.strip_prefix(&port::port_name(gateway, listener));
     rest.is_some_and(|rest| rest.is_empty() || rest.starts_with(':'))
 }

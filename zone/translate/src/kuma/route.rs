@@ -146,7 +146,7 @@ pub(crate) fn translate<'a>(
         let rule = Arc::new(ir::Rule {
             request: parsed.request,
             response: parsed.response,
-            cors: None,
+            policies: ir::HttpPolicies::none(),
             action,
         });
         routes.extend(parsed.matches.into_iter().map(|(j, matcher)| {

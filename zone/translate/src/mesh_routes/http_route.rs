@@ -72,13 +72,13 @@ pub(crate) fn translate<'a>(
     let rule = Arc::new(ir::Rule {
         request: filters.request.clone(),
         response: filters.response.clone(),
-        cors: None,
+        policies: ir::HttpPolicies::none(),
         action,
     });
     // As in Kuma, only sidecars keep the final slash when the path equals the prefix.
     let rewrite = filters.path.clone().map(|rewrite| match rewrite {
         PathRewrite::Prefix(prefix) => PathRewrite::Prefix(prefix.trim_end_matches('/').to_owned()),
-        full @ PathRewrite::Full(_) => full,
+        other => other,
     });
     let matches = merged.matches().iter().enumerate();
     let routes = matches.map(|(index, criteria)| {

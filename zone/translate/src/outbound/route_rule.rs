@@ -104,6 +104,16 @@ fn paths(
             };
             (Some(full.clone()), Some(full))
         }
+        Some(PathRewrite::Regex {
+            pattern,
+            substitution,
+        }) => {
+            let regex = OutboundPathRewrite::Regex {
+                pattern: pattern.clone(),
+                substitution: substitution.clone(),
+            };
+            (Some(regex.clone()), Some(regex))
+        }
         Some(PathRewrite::Prefix(prefix)) => {
             let below = format!("{}/", prefix.trim_end_matches('/'));
             (

@@ -69,6 +69,18 @@ impl ClusterParts {
             report,
         }
     }
+
+    /// Prepares the parts for [`ClusterCache::set`]. No lease would report that they are unusable.
+    pub(crate) fn without_leases(mut self, service: &str) -> Self {
+        if let Some(unusable) = self.unusable.take() {
+            let (category, cause) = unusable.cause();
+            self.failure = Some((
+                category,
+                format!("service '{service}': {cause}; traffic to it fails"),
+            ));
+        }
+        self
+    }
 }
 
 /// A route's reference to a cluster. It must be passed to [`ClusterCache::release`] when the route
@@ -296,17 +308,28 @@ impl ClusterCache {
         }
     }
 
-    /// Reports each backend of `gateway` whose cluster has a [failure](ClusterParts::failure). One
-    /// that only mirrors use is a warning about the gateway.
-    pub(crate) fn report_failures(&self, gateway: &ir::Gateway, report: &mut Diagnostics) {
+    /// Reports each backend of `gateway`, and each of the authorization `services`, whose cluster has a
+    /// [failure](ClusterParts::failure). One that only mirrors use is a warning about the gateway.
+    pub(crate) fn report_failures(
+        &self,
+        gateway: &ir::Gateway,
+        services: &BTreeSet<(Arc<str>, ir::Source)>,
+        report: &mut Diagnostics,
+    ) {
         if self.failures.is_empty() {
             return;
         }
         let mut users: BTreeMap<&str, BTreeSet<&ir::Source>> = BTreeMap::new();
-        for backend in gateway.backends() {
-            let cluster = backend.target.cluster();
+        let backends = gateway
+            .backends()
+            .map(|backend| (backend.target.cluster(), &backend.source));
+        for (cluster, source) in backends.chain(
+            services
+                .iter()
+                .map(|(cluster, source)| (&**cluster, source)),
+        ) {
             if self.failures.contains_key(cluster) {
-                users.entry(cluster).or_default().insert(&backend.source);
+                users.entry(cluster).or_default().insert(source);
             }
         }
         for (name, (category, reason)) in &self.failures {

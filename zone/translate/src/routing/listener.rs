@@ -4,14 +4,17 @@ use std::any::Any;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use torii_index::{GatewayGroupView, ListenerPolicies};
+use torii_gateway_api::edge::AttachedPolicy;
+use torii_index::{GatewayGroupView, ListenerPolicies, Protocol};
 use torii_ir::{self as ir, Diagnostics, Fallback, Source};
 use torii_resource::tags::Tags;
 
 use super::clusters::{ClusterCache, ClusterLease, ClusterUse};
 use super::{RouteSource, warnings};
 use crate::diagnostics::CachedDiagnostics;
+use crate::edge::{ListenerCombination, ListenerEdge};
 use crate::policy::fault_injection;
+use crate::upstream::backend::destination_info;
 
 /// What the hosts and routes of a listener depend on. If it changes, all are translated again.
 #[derive(Debug, PartialEq)]
@@ -31,6 +34,7 @@ pub(crate) struct TableListener {
     pub(crate) common_retry: Option<Arc<ir::Retry>>,
     /// The response of a host without routes. `None` leaves it to Envoy.
     pub(crate) fallback: Option<Fallback>,
+    pub(crate) edge: ListenerEdge,
 }
 
 /// Identifies a version of a route by the address of its `Arc`. The cache holds that `Arc`, so the
@@ -49,7 +53,10 @@ impl RouteVersion {
 pub(super) struct CachedListener {
     pub(super) settings: TableListener,
     faults: Vec<ir::FaultInjection>,
+    edge: ListenerCombination,
     routes: BTreeMap<RouteVersion, CachedRoute>,
+    /// The edge policies of routes that need more than the listener's do.
+    needed: BTreeMap<RouteVersion, Vec<AttachedPolicy>>,
     /// The cluster references of the routes that have any.
     leases: BTreeMap<RouteVersion, Box<[ClusterLease]>>,
     diagnostics: CachedDiagnostics<RouteVersion>,
@@ -73,6 +80,8 @@ impl CachedListener {
         let ignored = &mut Diagnostics::default();
         let faults = fault_injection::mesh::listener(&settings.policies.matched, table, ignored);
         Self {
+            edge: settings.edge.combine(settings.secure),
+            needed: BTreeMap::new(),
             settings,
             faults: faults.unwrap_or_default(),
             routes: BTreeMap::new(),
@@ -84,7 +93,7 @@ impl CachedListener {
 
     /// Returns a virtual host without routes that has the listener's policies.
     pub(super) fn host(&self, domain: &str) -> ir::VirtualHost {
-        ir::VirtualHost {
+        let mut host = ir::VirtualHost {
             source: self.settings.source.clone(),
             domain: domain.to_owned(),
             require_tls: self.settings.secure,
@@ -94,7 +103,14 @@ impl CachedListener {
             common_retry: None,
             routes: Vec::new(),
             fallback: self.settings.fallback,
-        }
+            policies: ir::HttpPolicies::none(),
+            challenges: BTreeMap::new(),
+            request: ir::HeaderEdits::default(),
+        };
+        self.settings
+            .edge
+            .apply_to_host(&self.edge, self.settings.port, &mut host);
+        host
     }
 
     /// Records that one more host serves a route, and returns the route's matches. Translates the
@@ -110,7 +126,28 @@ impl CachedListener {
         let version = RouteVersion::of(route);
         let cached = self.routes.entry(version).or_insert_with(|| {
             let mut report = Diagnostics::default();
-            let translated = source.translate(route, &mut self.traffic, &mut report);
+            let mut translated = source.translate(route, &mut self.traffic, &mut report);
+            let edge = &self.settings.edge;
+            let own = |rule| source.policies(route, rule, edge);
+            let is_grpc = |cluster: &str| {
+                let mut references = translated.clusters.iter().map(|(_, reference)| reference);
+                references.any(|own| {
+                    *own.cluster == *cluster
+                        && destination_info(&view.upstreams, own.destination).protocol
+                            == Protocol::Grpc
+                })
+            };
+            let needed = edge.apply_to_route(
+                &self.edge,
+                &mut translated.matches,
+                own,
+                is_grpc,
+                table,
+                &mut report,
+            );
+            if !needed.is_empty() {
+                self.needed.insert(version, needed);
+            }
             warnings::report_unsatisfiable(&translated.matches, table, &mut report);
             self.diagnostics.set(version, report);
             if !translated.clusters.is_empty() {
@@ -144,6 +181,7 @@ impl CachedListener {
         cached.hosts -= 1;
         if cached.hosts == 0 {
             self.routes.remove(&version);
+            self.needed.remove(&version);
             self.diagnostics.remove(&version);
             clusters.release(self.leases.remove(&version).unwrap_or_default());
         }
@@ -163,9 +201,18 @@ impl CachedListener {
             .collect()
     }
 
+    /// Returns the edge policies in effect that need a cluster, a secret or the agent.
+    pub(super) fn needed_policies(&self) -> impl Iterator<Item = &AttachedPolicy> {
+        self.edge
+            .needed()
+            .iter()
+            .chain(self.needed.values().flatten())
+    }
+
     /// Copies the diagnostics of all routes into `report`, and reports their unusable backends.
     pub(super) fn report(&self, table: &str, clusters: &ClusterCache, report: &mut Diagnostics) {
         self.diagnostics.report(report);
+        self.edge.report(table, report);
         clusters.report_unusable(table, self.leases.values().flatten(), report);
     }
 }

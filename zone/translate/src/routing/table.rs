@@ -4,6 +4,7 @@ use std::any::Any;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use torii_gateway_api::edge::AttachedPolicy;
 use torii_index::GatewayGroupView;
 use torii_ir::{self as ir, Diagnostics, Fallback, Source};
 
@@ -12,6 +13,7 @@ use super::diff::list_changes;
 use super::listener::{CachedListener, RouteVersion, TableListener};
 use super::{RouteSource, warnings};
 use crate::diagnostics::CachedDiagnostics;
+use crate::edge;
 
 /// Maximum number of new routes that are inserted one at a time, which avoids a sort that would
 /// compare all routes.
@@ -147,7 +149,8 @@ impl TableBuilder<'_> {
         let (settings, has_routes) = (&listener.settings, !node.routes.is_empty());
         node.fallback = settings.fallback.filter(|_| !has_routes);
         node.common_retry = settings.common_retry.clone().filter(|_| has_routes);
-        let found = warnings::find(node, settings.secure, settings.port, self.name, source);
+        let mut found = warnings::find(node, settings.secure, settings.port, self.name, source);
+        edge::report_login_conflicts(node, self.name, &mut found);
         table.warnings.set(domain.into(), found);
     }
 
@@ -186,6 +189,9 @@ impl TableBuilder<'_> {
             common_retry: None,
             routes: Vec::new(),
             fallback: Some(Fallback::Misdirected),
+            policies: ir::HttpPolicies::none(),
+            challenges: BTreeMap::new(),
+            request: ir::HeaderEdits::default(),
         };
         let nodes = &mut self.table.nodes;
         if nodes.map(domain).get(domain).map(Arc::as_ref) != Some(&node) {
@@ -262,6 +268,12 @@ impl CachedTable {
         for listener in self.listeners.into_values() {
             listener.release_clusters(clusters);
         }
+    }
+
+    pub(super) fn needed_policies(&self) -> impl Iterator<Item = &AttachedPolicy> {
+        self.listeners
+            .values()
+            .flat_map(CachedListener::needed_policies)
     }
 
     /// Copies the cached diagnostics into `report`. `name` is the name of the table.

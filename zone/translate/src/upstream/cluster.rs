@@ -221,6 +221,35 @@ fn dns_name(host: &str) -> Option<&str> {
         .then(|| trim_trailing_dot(host))
 }
 
+/// Returns a cluster that no policy applies to.
+pub(crate) fn without_policies(
+    name: &str,
+    protocol: ir::Protocol,
+    upstream: Upstream,
+) -> ir::Cluster {
+    let is_http = matches!(protocol, ir::Protocol::Http1 | ir::Protocol::Http2);
+    ir::Cluster {
+        service: name.to_owned(),
+        tags: torii_resource::CompactMap::default(),
+        protocol,
+        upstream,
+        timeouts: timeout::legacy::Timeouts::for_gateway(
+            &[],
+            if is_http {
+                Protocol::Http
+            } else {
+                Protocol::Tcp
+            },
+        )
+        .upstream,
+        circuit_breaker: circuit_breaker::legacy::translate(&[]),
+        health_check: None,
+        balancer: None,
+        weighs_localities: false,
+        balancer_sources: Vec::new(),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use torii_index::ListenerPolicies;

@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use torii_gateway_api::edge::MeshEdgePolicies;
 use torii_resource::kinds::MeshHTTPRoute;
 use torii_resource::targetref::{MatchedPolicies, TargetKind, TargetRefPolicy};
 use torii_resource::{KindEntry, Resource, ResourceKey};
@@ -106,6 +107,16 @@ impl MeshIndex {
             self.target_refs.routed_services = self.tables.backend_services(routes);
         }
         self.match_sidecars(&changed, affected);
+    }
+
+    /// Replaces the edge policies of the mesh's MeshGateways.
+    pub(in crate::index) fn put_edge_policies(
+        &mut self,
+        policies: Arc<MeshEdgePolicies>,
+        affected: &mut AffectedProxies,
+    ) {
+        self.tables.edge_policies = policies;
+        self.match_groups(false, affected);
     }
 
     fn match_groups(&mut self, catalog_changed: bool, affected: &mut AffectedProxies) {

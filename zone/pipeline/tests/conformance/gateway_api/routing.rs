@@ -323,7 +323,7 @@ fn unusual_input_that_api_server_accepts_breaks_no_route_table() {
             "500",
         ),
         (format!("{}, {v1}", set("x-a", "5% %REQ(")), "v1"),
-        (format!("{}, {v1}", set("HOST", "a")), "500"),
+        (format!("{}, {v1}", set("HOST", "a/b")), "500"),
         (
             format!(
                 "backendRefs: [{{name: v1, port: 80, {}}}, {{name: v1, port: 80}}]",

@@ -79,7 +79,7 @@ pub(super) fn cases() -> Vec<Case> {
         admit(document).unwrap_or_else(|violations| panic!("{document}: {violations}"))
     };
     let mut cases = Vec::new();
-    for name in ["kuma", "target_ref", "gateway_api", "access"] {
+    for name in ["kuma", "target_ref", "gateway_api", "edge", "access"] {
         let file: File = read(name);
         let zone: Vec<_> = file.zone.iter().map(accepted).collect();
         let of_zone = file.zone.iter().map(std::slice::from_ref);

@@ -6,8 +6,9 @@
 use std::collections::BTreeSet;
 
 use serde_json::Value;
+use torii_ir::name::AGENT_CLUSTER;
 use torii_proto::descriptor;
-use torii_render::XdsSnapshot;
+use torii_render::{XdsSnapshot, slot};
 
 /// The tenant's namespace, which the names of its services and hosts contain.
 pub(super) const TENANT: &str = "tenant";
@@ -20,7 +21,9 @@ const PARTS: [&str; 3] = ["filterChains", "virtualHosts", "records"];
 
 pub(super) fn check_snapshots(before: &XdsSnapshot, after: &XdsSnapshot) -> Result<(), String> {
     let all = before.iter().chain(after.iter());
+    // The filters of a slot do nothing unless a route configures them.
     let names: BTreeSet<_> = all
+        .filter(|(_, resource)| !slot::is_slot(&resource.name) && resource.name != AGENT_CLUSTER)
         .map(|(type_url, resource)| (type_url, &resource.name))
         .collect();
     for (type_url, name) in names {
@@ -106,6 +109,8 @@ fn check_confined(field: &str, value: &Value) -> Result<(), String> {
                     ("clusters", "name") | ("envoyGrpc", "clusterName") => {
                         check_confined("cluster", value)
                     }
+                    // Envoy expands no operators in a body.
+                    ("body", "inlineString") => Ok(()),
                     (_, "path") if is_file_log => check_confined("eventLogPath", value),
                     _ => check_confined(name, value),
                 });
@@ -115,7 +120,10 @@ fn check_confined(field: &str, value: &Value) -> Result<(), String> {
     };
     let is_allowed = match field {
         "cluster" => {
-            text.contains(TENANT) || text.contains("unresolved") || text.contains("invalid")
+            text.contains(TENANT)
+                || text == AGENT_CLUSTER
+                || text.contains("unresolved")
+                || text.contains("invalid")
         }
         "address" => !text.starts_with(OTHER_ADDRESSES),
         "eventLogPath" => text.starts_with("/dev/std"),

@@ -133,9 +133,34 @@ listeners:
   - {name: d, port: 8445, protocol: HTTPS, tls: {certificateRefs: [{name: shared, namespace: infra}]}}
 clientCertificateRef: [{name: app}, {name: pay, namespace: bank}]
 caCertificateRefs: [{group: '', kind: ConfigMap, name: app}]
-targetRefs: [{group: '', kind: Service, name: app}, {group: '', kind: Service, name: pay}]
+BackendTLSPolicy/targetRefs: [{group: '', kind: Service, name: app}, {group: '', kind: Service, name: pay}]
 ReferenceGrant/from:
   - {group: gateway.networking.k8s.io, kind: HTTPRoute, namespace: infra}
   - {group: gateway.networking.k8s.io, kind: HTTPRoute, namespace: tenant}
   - {group: gateway.networking.k8s.io, kind: Gateway, namespace: tenant}
 ReferenceGrant/to: [{group: '', kind: Service}, {group: '', kind: Secret}, {group: kuma.io, kind: MeshExternalService}]
+
+targetRefs:
+  - {kind: HTTPRoute, name: app}
+  - {kind: HTTPRoute, name: app}
+  - {kind: HTTPRoute, name: app}
+  - {kind: HTTPRoute, name: pay}
+  - {kind: Gateway, name: own}
+  - {kind: Gateway, name: shared}
+  - {kind: MeshGateway, name: edge}
+  - {kind: MeshHTTPRoute, name: shared}
+sourceIPs.allow: &ranges [192.0.2.0/24, 0.0.0.0/0]
+sourceIPs.deny: *ranges
+trustedSources: *ranges
+exceptSourceIPs: *ranges
+issuer: ['https://id.tenant.example']
+secretRef: &data [{name: app}, {name: pay}]
+clientSecretRef: *data
+configMapRef: *data
+caRef: *data
+allowOrigins: ['https://app.tenant.example']
+ACMECertificate.spec:
+  - {dnsNames: [app.tenant.example], secretName: app, acceptTerms: true}
+  - {dnsNames: [pay.bank.example], secretName: app, acceptTerms: true}
+  - {dnsNames: [pay.bank.example], secretName: pay, acceptTerms: true}
+  - {dnsNames: [pay.bank.example], secretName: shared, acceptTerms: true}

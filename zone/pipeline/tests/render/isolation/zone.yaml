@@ -229,3 +229,29 @@ spec:
   parentRefs: [{name: own}]
   hostnames: [outside.tenant.example]
   rules: [{backendRefs: [{group: kuma.io, kind: MeshExternalService, name: psp}, {group: kuma.io, kind: ExternalService, name: partner}]}]
+---
+type: OpaqueSecret
+name: pay.bank
+spec: {data: {shop: api-key-of-bank}}
+---
+type: AuthenticationPolicy
+name: pay.bank
+spec: {targetRefs: [{kind: HTTPRoute, name: pay}], apiKey: {secretRef: {name: pay}}}
+---
+# They wait for a Secret and a ConfigMap of the tenant.
+type: AuthenticationPolicy
+name: outside.tenant
+spec: {targetRefs: [{kind: HTTPRoute, name: outside}], apiKey: {secretRef: {name: app}}}
+---
+type: ErrorPagePolicy
+name: outside.tenant
+spec: {targetRefs: [{kind: HTTPRoute, name: outside}], pages: [{statuses: [404], body: {configMapRef: {name: app}}}]}
+---
+# The accounts of the tenant's ACMECertificates for app.tenant.example and pay.bank.example.
+type: ACMEStatus
+name: app.tenant
+spec: {requestId: '7085ffb7a9f63998a3b12937bf3db4d5', thumbprint: tenant}
+---
+type: ACMEStatus
+name: new.tenant
+spec: {requestId: 'e12aca888d8f2185a00b6a55a1131a55', thumbprint: tenant}

@@ -24,6 +24,8 @@ const ZONES: [&str; 2] = ["east", "west"];
 const KEY_OWNERS: [&str; 6] = [TENANT, "BANK", "SHARED", "EDGE", "PSP", "PARTNER"];
 /// Text from a MeshProxyPatch of another namespace.
 const PATCH_SECRET: &str = "password-of-shop";
+/// The API key of another namespace.
+const API_KEY: &str = "api-key-of-bank";
 /// Only one zone has an egress, because sidecars then get no client keys.
 const EGRESS: &str = "{type: ZoneEgress, name: out, networking: {address: 10.9.0.1, port: 10002}}";
 
@@ -131,6 +133,9 @@ impl TenantObject {
             ]);
             resource
         });
+        if gateway_api::is_kind(self.kind.descriptor.name) {
+            resource.labels.insert(gateway_api::label::TENANT, "true");
+        }
         if claims_producer {
             resource.labels.insert(label::POLICY_ROLE, "producer");
         }
@@ -172,7 +177,10 @@ pub(super) struct Fixture {
 impl Fixture {
     pub(super) fn new() -> Self {
         let mut text = read_data("zone.yaml");
-        let mut secrets = BTreeMap::from([("SHOP", PATCH_SECRET.to_owned())]);
+        let mut secrets = BTreeMap::from([
+            ("SHOP", PATCH_SECRET.to_owned()),
+            ("CLIENT", API_KEY.to_owned()),
+        ]);
         for owner in KEY_OWNERS {
             let pair = rcgen::generate_simple_self_signed(["*.example".to_owned()]).unwrap();
             let key = pair.signing_key.serialize_pem();

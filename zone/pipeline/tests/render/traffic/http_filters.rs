@@ -24,6 +24,11 @@ conf:
           defaultSourceCode:
             inlineString: "function envoy_on_request(r) local h = r:headers() h:replace(':path', h:get(':path'):sub(5)) end""#;
 
+/// An edge policy of one route.
+const API_KEY: &str = "type: OpaqueSecret\nname: keys.ns\nspec: {data: {a: b}}\n---
+type: AuthenticationPolicy\nname: keys.ns
+spec: {targetRefs: [{kind: MeshGatewayRoute, name: paths}], apiKey: {secretRef: {name: keys}}}";
+
 /// A configuration that uses a filter, and a check that the filter acts.
 struct Case {
     documents: Vec<String>,
@@ -78,15 +83,20 @@ fn cases(filter: &str) -> Vec<Case> {
         check,
     };
     match filter {
-        "envoy.filters.http.cors" => vec![case(
-            vec![api_gateway(
-                "{type: CORS, cors: {allowOrigins: ['https://a.test']}}",
-            )],
-            |request| {
-                let allowed = "access-control-allow-origin: https://a.test";
-                request.expect(8080, &["origin: https://a.test"], allowed);
-            },
-        )],
+        "policies" => vec![
+            case(
+                vec![api_gateway(
+                    "{type: CORS, cors: {allowOrigins: ['https://a.test']}}",
+                )],
+                |request| {
+                    let allowed = "access-control-allow-origin: https://a.test";
+                    request.expect(8080, &["origin: https://a.test"], allowed);
+                },
+            ),
+            case(vec![mesh_gateway(""), API_KEY.to_owned()], |request| {
+                request.expect(8080, &[], "HTTP/1.1 401")
+            }),
+        ],
         "envoy.filters.http.rbac" => {
             let outbound = "kuma.io/service: gw, kuma.io/mesh: default";
             let permission = "type: TrafficPermission\nname: gw

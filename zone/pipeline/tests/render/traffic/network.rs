@@ -173,10 +173,12 @@ impl Network {
 pub(super) fn exchange(mut stream: impl Read + Write, request: &str, headers: &[&str]) -> String {
     let has_host = headers.iter().any(|header| header.starts_with("host:"));
     let host = (!has_host).then_some("host: example.com");
+    let has_length = headers
+        .iter()
+        .any(|header| header.starts_with("content-length:"));
+    let length = (!has_length).then_some("content-length: 0");
     let headers = headers.iter().copied().chain(host);
-    let headers: Vec<_> = headers
-        .chain(["connection: close", "content-length: 0"])
-        .collect();
+    let headers: Vec<_> = headers.chain(["connection: close"]).chain(length).collect();
     let version = if request.contains(" HTTP/") {
         ""
     } else {

@@ -219,9 +219,10 @@ pub(super) fn render(zone: &Index, form: Form) -> Rendered {
 pub(super) fn assert_form(config: &Value, form: Form) {
     let text = config.to_string();
     assert_eq!(text.contains("scopedRoutes"), form.scoped, "{form:?}");
-    // One for the exact host and one for the wildcard.
+    // One for the exact host and one for the wildcard. The chain of trusted proxies has copies.
+    let copies = 1 + text.matches("directSourcePrefixRanges").count();
     let trees = text.matches("matcherTree").count();
-    assert_eq!(trees, if form.tree { 2 } else { 0 }, "{form:?}");
+    assert_eq!(trees, if form.tree { 2 * copies } else { 0 }, "{form:?}");
 }
 
 /// Starts the gateway `gw` in this form.

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use imbl::OrdMap;
 use imbl::ordmap::DiffItem;
 
+use torii_gateway_api::edge::AttachedPolicy;
 use torii_gateway_api::{ListenerProtocol, ResolvedListener, ResolvedRoute, RouteKind};
 use torii_index::ListenerPolicies;
 use torii_ir::{self as ir, DiagnosticLocation, Diagnostics, ResourceRef};
@@ -15,6 +16,7 @@ use torii_resource::hostname::{covers, specificity};
 
 use super::TableContext;
 use super::rule::{self, ListenerAddress};
+use crate::edge::ListenerEdge;
 use crate::routing::{RouteSource, TranslatedRoute};
 use crate::tls::{certified_hosts, route_mismatch};
 use crate::wildcard::covering;
@@ -192,6 +194,16 @@ impl RouteSource<ResolvedRoute> for ListenerSource<'_> {
                 .collect(),
             clusters: Vec::new(),
         }
+    }
+
+    fn policies(
+        &self,
+        route: &ResolvedRoute,
+        rule: usize,
+        _: &ListenerEdge,
+    ) -> Vec<AttachedPolicy> {
+        let rule = route.rules.get(rule).filter(|rule| !rule.is_invalid);
+        rule.map(|rule| rule.policies.to_vec()).unwrap_or_default()
     }
 
     /// Selects the matches for the narrowest of the route's hostnames that covers `domain`.

@@ -9,7 +9,8 @@ use torii_ir::{
     self as ir, Action, BackendEdits, DiagnosticLocation, Diagnostics, HeaderEdits, RedirectPort,
 };
 
-use super::{TableContext, cors, traffic};
+use super::{TableContext, traffic};
+use crate::edge::cors;
 use crate::gateway_api::backends;
 use crate::routing;
 
@@ -58,7 +59,7 @@ pub(super) fn translate(
         return ir::Rule {
             request: rule.request.clone(),
             response: rule.response.clone(),
-            cors: None,
+            policies: ir::HttpPolicies::none(),
             action: match &rule.redirect {
                 Some(spec) => Action::Redirect(redirect(spec, listener)),
                 None => Action::Fail(failure(rule, grpc)),
@@ -87,7 +88,15 @@ pub(super) fn translate(
     ir::Rule {
         request: common.request,
         response: common.response,
-        cors: rule.cors.as_ref().map(cors::translate).map(Arc::new),
+        policies: rule
+            .cors
+            .as_ref()
+            .map_or_else(ir::HttpPolicies::none, |filter| {
+                Arc::new(ir::HttpPolicies {
+                    cors: Some(Arc::new(cors::translate(filter, None))),
+                    ..ir::HttpPolicies::default()
+                })
+            }),
         action: Action::Forward(ir::Forward {
             backends: merge(backends),
             mirrors: mirrors.collect(),

@@ -7,13 +7,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use torii_gateway_api::ResolvedListener;
 use torii_ir::{self as ir, Diagnostics, Source};
 use torii_resource::gateway_api::NamespacedName;
 
 use super::listener::{ListenerRoutes, ListenerSource, address};
-use super::{TableContext, traffic};
+use super::{HttpChain, TableContext, traffic};
 use crate::diagnostics::CachedDiagnostics;
+use crate::edge::ListenerEdge;
 use crate::routing::{TableBuilder, TableListener};
 use crate::wildcard::covering;
 
@@ -34,7 +34,9 @@ impl ChainHosts {
     pub(super) fn update(
         &mut self,
         table: &mut TableBuilder<'_>,
-        listeners: &[&ResolvedListener],
+        HttpChain {
+            chain, listeners, ..
+        }: &HttpChain<'_>,
         misdirected: BTreeMap<Arc<str>, Source>,
         outdated: &BTreeSet<NamespacedName>,
         context: TableContext<'_>,
@@ -55,6 +57,17 @@ impl ChainHosts {
                 response: ir::HeaderEdits::default(),
                 common_retry: common_retry.map(Arc::new),
                 fallback: None,
+                edge: ListenerEdge {
+                    attached: listener.policies.clone(),
+                    client: chain.client.clone(),
+                    verification: chain.client_validation.clone(),
+                    challenges: if address(listener).secure {
+                        BTreeMap::new()
+                    } else {
+                        context.api.gateway.challenges.clone()
+                    },
+                    ..ListenerEdge::default()
+                },
             };
             (listener.hostname.clone(), settings)
         }));

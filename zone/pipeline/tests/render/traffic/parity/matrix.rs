@@ -1,5 +1,6 @@
 //! Checks that the table is complete, and generates the feature matrix from it.
 
+use torii_resource::edge::policy_kind;
 use torii_resource::registry::KINDS;
 use torii_testing::reference_page;
 
@@ -73,7 +74,11 @@ fn table_has_every_policy() {
     used.extend(["MeshHTTPRoute", "MeshTCPRoute"]);
     let missing: Vec<_> = KINDS
         .iter()
-        .filter(|kind| kind.policy.is_some() || kind.is_target_ref_policy())
+        .filter(|kind| {
+            kind.policy.is_some()
+                || kind.is_target_ref_policy()
+                || policy_kind(kind.descriptor.name).is_some()
+        })
         .map(|kind| kind.descriptor.name)
         .filter(|kind| !used.contains(kind))
         .collect();

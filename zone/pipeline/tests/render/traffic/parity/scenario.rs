@@ -174,8 +174,14 @@ impl Input {
             Api::MeshGatewayRoute | Api::MeshHTTPRoute => ("gw", "gw"),
             Api::HTTPRoute => ("edge_ns_gateway", "edge.ns"),
         };
+        let target = match self.api {
+            Api::MeshGatewayRoute | Api::MeshHTTPRoute => r#"{"kind":"MeshGateway","name":"gw"}"#,
+            Api::HTTPRoute => r#"{"kind":"Gateway","name":"edge"}"#,
+        };
         documents
             .join("\n---\n")
+            .replace(r#""$EDGE_TARGET""#, target)
+            .replace("$ROUTE_KIND", &format!("{:?}", self.api))
             .replace("$APP_PORT", &self.app_port().to_string())
             .replace("$APP_NAME", &app)
             .replace("$APP", &format!("{app}_ns_svc_80"))
@@ -300,6 +306,14 @@ impl Input {
 fn resource(name: &str, mut fields: Map<String, Value>) -> String {
     let kind = fields.remove("type").unwrap();
     let kind = torii_resource::registry::by_name(kind.as_str().unwrap()).unwrap();
+    let route = json!({"kind": "$ROUTE_KIND", "name": "route-0"});
+    for (field, target) in [("on_gateway", json!("$EDGE_TARGET")), ("on_route", route)] {
+        if let Some(mut spec) = fields.remove(field) {
+            spec["targetRefs"] = json!([target]);
+            fields.insert("spec".to_owned(), spec);
+            fields.insert("name".to_owned(), format!("{name}.ns").into());
+        }
+    }
     fields.entry("name").or_insert_with(|| name.into());
     if let Some(conf) = fields.remove("to") {
         let spec = json!({

@@ -92,7 +92,8 @@ pub(super) struct Given {
     pub(super) routes: Vec<Route>,
     /// Any other resources. The name is optional. So are the `sources` and `destinations` of a
     /// policy, which select the gateway and `$APP`. `to: CONF` is short for a `spec` that applies
-    /// `CONF` to all traffic of the gateway.
+    /// `CONF` to all traffic of the gateway. `on_gateway: SPEC` and `on_route: SPEC` are short for the
+    /// `spec` of an edge policy that targets the gateway, or the first of `routes`.
     pub(super) resources: Vec<Map<String, Value>>,
 }
 

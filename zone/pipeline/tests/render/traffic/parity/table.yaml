@@ -243,10 +243,6 @@ sections:
           MeshGatewayRoute: [{requestHeader: {set: [{name: host, value: inner.test}]}}]
           HTTPRoute: [{type: RequestHeaderModifier, requestHeaderModifier: {set: [{name: host, value: inner.test}]}}]
     expect: {requests: [{send: GET /own, status: 200, backend: {'host: inner.test': 1}}]}
-    differs:
-      HTTPRoute:
-        reason: The rule responds with 500, and the status of the route says to use `URLRewrite` with `hostname`.
-        expect: {reports: [URLRewrite], requests: [{send: GET /own, status: 500}]}
   - name: A redirect to another scheme keeps the query, and uses the default port of that scheme.
     defaults: ['Routing: A redirect keeps']
     given:
@@ -443,6 +439,163 @@ sections:
       - {type: TrafficPermission, sources: [{match: {kuma.io/mesh: other, kuma.io/service: web}}], destinations: [{match: {kuma.io/service: $GATEWAY, listener: other}}]}
     expect: {config: {principalName.exact: 'kuma://kuma.io/service/web'}}
     differs: {HTTPRoute: {reason: A Gateway has no cross-mesh listeners.}}
+
+- title: Edge policies
+  rows:
+  - name: A client cannot set `X-Real-IP`, `X-Forwarded-Host`, `X-Forwarded-Port` or `Forwarded`.
+    defaults: ['Requests and responses: `X-Real-IP`']
+    expect:
+      requests:
+      - send: GET $PATH
+        headers: ['x-real-ip: forged', 'x-forwarded-host: forged', 'x-forwarded-port: forged', 'forwarded: forged']
+        status: 200
+        backend: {forged: 0}
+  - name: The address rules of a gateway and a route add up, and a ClientTrafficPolicy sets whose `X-Forwarded-For` counts.
+    given:
+      routes: [{}]
+      resources:
+      - {type: ClientTrafficPolicy, on_gateway: {clientAddress: {trustedSources: [127.0.0.0/8]}}}
+      - {type: AuthorizationPolicy, on_gateway: {sourceIPs: {allow: [192.0.2.0/24]}}}
+      - {type: AuthorizationPolicy, on_route: {sourceIPs: {deny: [192.0.2.66]}}}
+    expect:
+      may_report: &affected [Affected=True]
+      requests:
+      - {send: GET $PATH, status: 403}
+      - {send: GET /missing, status: 403}
+      - {send: GET $PATH, headers: ['x-forwarded-for: 192.0.2.66'], status: 200, backend: {'x-real-ip: 192.0.2.66': 1}}
+      - {send: GET /own, headers: ['x-forwarded-for: 192.0.2.7'], status: 200}
+      - {send: GET /own, headers: ['x-forwarded-for: 192.0.2.66'], status: 403}
+      - {send: GET /own, headers: ['x-forwarded-for: 198.51.100.1'], status: 403}
+  - name: A gateway's JWT check and a route's claim rule both apply, and a CORS preflight needs no token.
+    given:
+      routes: [{}]
+      resources:
+      - {type: OpaqueSecret, name: jwks.ns, spec: {data: {jwks: '{"keys": [{"kty": "oct", "k": "c3ltbWV0cmljLWtleS1vZi1hdC1sZWFzdC0zMi1ieXRlcw"}]}'}}}
+      - type: AuthenticationPolicy
+        on_gateway: {jwt: {providers: [{issuer: test, jwks: {secretRef: {name: jwks}}}], claimToHeaders: [{claim: [sub], header: x-user}]}}
+      - {type: AuthorizationPolicy, on_route: {allow: [{claims: [{claim: [sub], anyOf: [admin]}]}]}}
+      - {type: CORSPolicy, on_gateway: {allowOrigins: ['https://a.example']}}
+    expect:
+      may_report: *affected
+      same_listeners: true
+      requests:
+      - {send: GET $PATH, headers: ['origin: https://a.example'], status: 401, has: ['access-control-allow-origin: https://a.example']}
+      - {send: OPTIONS /own, headers: ['origin: https://a.example', 'access-control-request-method: PUT'], status: 200, backend: {OPTIONS: 0}}
+      - send: GET $PATH
+        headers:
+        - &anonymous 'authorization: Bearer eyJhbGciOiJIUzI1NiJ9.eyJpc3MiOiJ0ZXN0IiwiZXhwIjo0MTAyNDQ0ODAwfQ.V0y4lfK71WvuhkwVtgJ9Sm_sbtClz1y7bwA-RoKr3lo'
+        - 'x-user: forged'
+        status: 200
+        has: ['vary: Origin']
+        backend: {forged: 0}
+      - {send: GET /own, headers: [*anonymous], status: 403}
+      - send: GET /own
+        headers: ['authorization: Bearer eyJhbGciOiJIUzI1NiJ9.eyJpc3MiOiJ0ZXN0IiwiZXhwIjo0MTAyNDQ0ODAwLCJzdWIiOiJhZG1pbiJ9.NSOhDVNgw7Zr9yw-rvbcKvFhc7w2X8rre2FO-XnLFeU']
+        status: 200
+        backend: {'x-user: admin': 1}
+  - name: A route cannot turn off the authentication of its gateway.
+    given:
+      routes: [{}]
+      resources:
+      - &keys {type: OpaqueSecret, name: keys.ns, spec: {data: {shop: key-of-shop}}}
+      - {type: AuthenticationPolicy, on_gateway: {apiKey: {secretRef: {name: keys}}}}
+      - {type: AuthenticationPolicy, on_route: {none: {}}}
+    expect:
+      may_report: *affected
+      reports: [is not overridable]
+      requests:
+      - {send: GET /own, status: 401}
+      - {send: GET /own, headers: ['x-api-key: key-of-shop'], status: 200, backend: {'x-client: shop': 1, key-of-shop: 0}}
+  - name: A route can replace an `overridable` authentication.
+    given:
+      routes: [{}]
+      resources:
+      - *keys
+      - {type: AuthenticationPolicy, on_gateway: {apiKey: {secretRef: {name: keys}}, overridable: true}}
+      - {type: AuthenticationPolicy, on_route: {none: {}}}
+    expect:
+      may_report: *affected
+      requests:
+      - {send: GET $PATH, status: 401}
+      - {send: GET /own, headers: ['x-client: forged'], status: 200, backend: {forged: 0}}
+  - name: A login redirects only navigations, and a route can replace it if it is `overridable`.
+    given:
+      https: true
+      routes: [{}]
+      resources:
+      - *keys
+      # The name is that of the policy's IssuerRequest.
+      - type: IssuerMetadata
+        name: dac39690d4dba62177e8ce9ea44a960a.ns
+        spec:
+          keys: '{"keys":[{"kty":"OKP","crv":"Ed25519","x":"11qYAYKxCrfVS_7TyWQHOg7hcvPapiMlrwIaaPcHURo"}]}'
+          authorizationEndpoint: https://id.example/authorize
+          tokenEndpoint: http://127.0.0.1:9/token
+      - {type: AuthenticationPolicy, on_gateway: {oidc: {issuer: 'https://id.example', clientId: a, clientSecretRef: {name: keys}}, overridable: true}}
+      - {type: AuthenticationPolicy, on_route: {none: {}}}
+    expect:
+      may_report: *affected
+      requests:
+      - {send: GET $PATH, status: 401}
+      - {send: GET $PATH, headers: ['sec-fetch-mode: navigate'], status: 302, has: ['location: https://id.example/authorize']}
+      - {send: GET /own, headers: ['x-id-token: forged'], status: 200, backend: {forged: 0}}
+  - name: A restriction that cannot be enforced makes only its own routes answer 500.
+    given: {routes: [{}], resources: [{type: AuthorizationPolicy, on_route: {allow: [{claims: [{claim: [sub], anyOf: [admin]}]}]}}]}
+    expect:
+      may_report: *affected
+      reports: [claims need a verified token]
+      requests: [{send: GET /own, status: 500}, {send: GET $PATH, status: 200}]
+  - name: An authorization service decides about each request, and its failure gives 503.
+    given:
+      routes: [{}]
+      resources:
+      - {type: AuthorizationPolicy, on_gateway: {external: {backendRef: {name: $APP_NAME, port: 80}, timeout: 1m, http: {fixedPath: /check}}}}
+      - {type: AuthorizationPolicy, on_route: {external: {backendRef: {name: $APP_NAME, port: 80}, timeout: 1m, http: {fixedPath: /503}}}}
+    expect:
+      may_report: *affected
+      same_listeners: true
+      requests:
+      - {send: GET $PATH, status: 200, backend: {GET /check: 1}}
+      - {send: GET /own, status: 503, backend: {GET /check: 1, GET /own: 0}}
+  - name: A RateLimitPolicy follows `onError` while the zone cannot be asked.
+    given:
+      routes: [{}]
+      resources:
+      - {type: RateLimitPolicy, on_gateway: {requests: 1, interval: 1m}}
+      - {type: RateLimitPolicy, on_route: {requests: 1, interval: 1m, onError: Deny}}
+    expect: {may_report: *affected, same_listeners: true, requests: [{send: GET $PATH, status: 200}, {send: GET /own, status: 503}]}
+  - name: A BodyLimitPolicy answers 413, and a CompressionPolicy and a SessionPersistencePolicy change responses.
+    given:
+      resources:
+      - {type: BodyLimitPolicy, on_gateway: {maxRequestSize: 1Ki}}
+      - {type: CompressionPolicy, on_gateway: {encodings: [br], minSize: 50}}
+      - {type: SessionPersistencePolicy, on_gateway: {}}
+    expect:
+      same_listeners: true
+      requests:
+      - {send: POST $PATH, headers: ['content-length: 1025'], status: 413}
+      - {send: GET $PATH, headers: ['accept: text/plain', 'accept-encoding: gzip, br'], status: 200, has: ['content-encoding: br', 'set-cookie: torii-session-']}
+      - {send: GET $PATH, headers: ['accept: text/plain', 'accept-encoding: gzip'], status: 200, lacks: [content-encoding]}
+  - name: An ErrorPagePolicy gives browsers a page, and turns maintenance mode on.
+    given:
+      routes: [{}]
+      resources:
+      - {type: ErrorPagePolicy, on_gateway: {pages: [{statuses: [404], body: {inline: Sorry}}]}}
+      - {type: ErrorPagePolicy, on_route: {maintenance: {retryAfter: 1m}}}
+    expect:
+      may_report: *affected
+      same_listeners: true
+      requests:
+      - {send: GET /missing, headers: ['accept: text/html'], status: 404, has: ['content-type: text/html', 'content-length: 5']}
+      - {send: GET /missing, status: 404, lacks: [text/html]}
+      - {send: GET /own, status: 503, has: ['retry-after: 60']}
+      - {send: GET $PATH, status: 200}
+  - name: An HTTPRouteFilter rewrites the path with a regular expression.
+    given: {routes: [{}], resources: [{type: HTTPRouteFilter, on_route: {pathRewrite: {pattern: '^/own/(.*)', substitution: '/\1/v2'}}}]}
+    expect: {may_report: *affected, requests: [{send: 'GET /own/a?b', status: 200, backend: {'GET /a/v2?b ': 1}}]}
+  - name: An HTTPRouteFilter answers at the gateway.
+    given: {routes: [{}], resources: [{type: HTTPRouteFilter, on_route: {directResponse: {statusCode: 410, body: {inline: Gone}}}}]}
+    expect: {may_report: *affected, requests: [{send: GET /own, status: 410, has: ['content-length: 4'], backend: {GET: 0}}]}
 
 - title: Policies that use Kubernetes names
   rows:

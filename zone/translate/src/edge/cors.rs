@@ -1,14 +1,14 @@
-//! Translates the CORS filter (`HTTPCORSFilter`).
+//! Translates the CORS filter (`HTTPCORSFilter`) and CORSPolicies.
 
-use torii_ir::{CorsRules, ValueMatch};
+use torii_ir::{CorsRules, HeaderAction, HeaderEdit, HeaderEdits, Source, ValueMatch};
 use torii_resource::gateway_api::CorsFilter;
 
 const ANY: &str = "*";
 /// The CRD's default of `maxAge`, in seconds.
 const DEFAULT_MAX_AGE: u32 = 5;
 
-/// Translates the filter.
-pub(super) fn translate(filter: &CorsFilter) -> CorsRules {
+/// Translates a filter, or the CORSPolicy `source`.
+pub(crate) fn translate(filter: &CorsFilter, source: Option<Source>) -> CorsRules {
     let credentials = filter.allow_credentials.unwrap_or(false);
     let any_or_listed = |names: &[String]| {
         if names.iter().any(|name| name == ANY) {
@@ -29,7 +29,28 @@ pub(super) fn translate(filter: &CorsFilter) -> CorsRules {
         exposed_headers: exposed.cloned().collect(),
         credentials,
         max_age: filter.max_age.unwrap_or(DEFAULT_MAX_AGE),
+        source,
     }
+}
+
+/// Adds the edits that Envoy's filter lacks. Without `Vary`, a cache would give one origin the response
+/// for another.
+pub(super) fn edit_response(rules: &CorsRules, response: &mut HeaderEdits) {
+    response
+        .values
+        .extend(HeaderEdit::new("Vary", "Origin", HeaderAction::Add));
+    // Otherwise a backend could still allow an origin that the policy refuses.
+    let owned = [
+        "access-control-allow-credentials",
+        "access-control-allow-origin",
+        "access-control-expose-headers",
+    ];
+    response.remove.extend(
+        owned
+            .into_iter()
+            .filter(|_| rules.source.is_some())
+            .map(str::to_owned),
+    );
 }
 
 /// Returns the condition for an allowed origin. Browsers send an origin in lowercase and without the

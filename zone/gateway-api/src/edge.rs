@@ -1,0 +1,180 @@
+//! The edge policies with their references resolved, and where each is attached (decision 041).
+//!
+//! Translation combines the policies of a request, because only it knows the listener of a route.
+
+pub(crate) mod acme;
+mod authentication;
+mod client_traffic;
+pub(crate) mod compile;
+pub(crate) mod table;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use imbl::OrdMap;
+use torii_ir::edge::{
+    AddressRule, Authentication, Challenges, ClientSettings, Compression, DirectResponse,
+    ErrorPages, ExternalAuthorization, IdentityRule, SessionPersistence, SharedRateLimit,
+};
+use torii_ir::tls::CaBundle;
+use torii_ir::{PathRewrite, Secret, SecretName, Source};
+use torii_resource::ResourceKey;
+use torii_resource::gateway_api::{BackendRef, CorsFilter};
+use torii_resource::tags::Tags;
+
+use crate::model::BackendTarget;
+
+/// An edge policy or `ExternalAuth` filter, valid or not.
+#[derive(Debug, PartialEq, Eq)]
+pub struct ResolvedPolicy {
+    /// The policy's `spec`, or the filter.
+    pub source: Source,
+    /// The kind of the policy. A filter counts as an AuthorizationPolicy.
+    pub kind: &'static str,
+    /// Of two policies at one level, the smaller wins.
+    pub precedence: (i64, String, bool),
+    /// Whether the AuthenticationPolicy of a ListenerSet or route may replace this one.
+    pub is_overridable: bool,
+    /// The headers that the policy sets, in lowercase. Clients cannot send them, even where another
+    /// policy replaces this one.
+    pub identity_headers: Vec<String>,
+    /// What the policy does, or why it cannot be applied.
+    pub content: Result<PolicyContent, PolicyFailure>,
+}
+
+/// Why a policy cannot be applied.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct PolicyFailure {
+    /// The field, the cause and the fix. It quotes no credential.
+    pub message: String,
+    /// Whether the zone is fetching what the policy lacks, and no attempt has failed yet.
+    pub is_pending: bool,
+}
+
+/// What a valid policy does.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum PolicyContent {
+    /// `None` requires no credentials.
+    Authentication(Option<ResolvedAuthentication>),
+    /// Each part that is set must pass.
+    Authorization {
+        /// `sourceIPs`.
+        addresses: Option<AddressRule>,
+        /// `allow`.
+        identity: Option<Arc<IdentityRule>>,
+        /// `external`. Its cluster depends on the [attachment](AttachedPolicy::backend).
+        external: Option<Box<(BackendRef, ExternalAuthorization)>>,
+    },
+    /// The limit in bytes.
+    BodyLimit(u64),
+    /// A ClientTrafficPolicy.
+    ClientTraffic(ResolvedClientTraffic),
+    /// A CompressionPolicy.
+    Compression(Arc<Compression>),
+    /// A CORSPolicy, in the form of Gateway API's filter.
+    Cors(CorsFilter),
+    /// An ErrorPagePolicy, without the pages whose ConfigMap is missing.
+    ErrorPages(Arc<ErrorPages>),
+    /// A RateLimitPolicy.
+    RateLimit {
+        /// The limit, without the part of its key that names the client.
+        limit: SharedRateLimit,
+        /// Whether the key also has the client, whose place depends on the authentication.
+        is_by_client: bool,
+    },
+    /// An HTTPRouteFilter that answers requests.
+    Respond(Arc<DirectResponse>),
+    /// An HTTPRouteFilter that rewrites the path.
+    Rewrite(PathRewrite),
+    /// The cookie's name is only the start.
+    Session(SessionPersistence),
+}
+
+/// The credentials that a request needs.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ResolvedAuthentication {
+    /// How they are checked.
+    pub check: Arc<Authentication>,
+    /// What a proxy needs for a login, if the check is one.
+    pub login: Option<LoginNeeds>,
+}
+
+/// The secrets and the server of a login.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct LoginNeeds {
+    /// The client secret and the key of the cookies.
+    pub secrets: [(SecretName, Arc<Secret>); 2],
+    /// The DNS name or IP address of the token endpoint.
+    pub host: String,
+    /// Its port.
+    pub port: u32,
+    /// Whether it uses TLS.
+    pub is_secure: bool,
+    /// `None` selects the trust store of the proxy's host.
+    pub ca: Option<Arc<CaBundle>>,
+}
+
+/// A valid ClientTrafficPolicy.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ResolvedClientTraffic {
+    /// The settings, without HTTP/3.
+    pub settings: ClientSettings,
+    /// If set, HTTPS listeners also serve HTTP/3, and advertise this port or else their own.
+    pub http3: Option<Option<u32>>,
+    /// The CAs of client certificates.
+    pub client_ca: Option<Arc<CaBundle>>,
+    /// Whether a client may have no certificate.
+    pub is_certificate_optional: bool,
+}
+
+/// What a policy is attached to, from the broadest to the most specific.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum PolicyLevel {
+    /// A Gateway or MeshGateway.
+    Gateway,
+    /// Some of its listeners.
+    GatewayListener,
+    /// A ListenerSet.
+    ListenerSet,
+    /// One of its listeners.
+    SetListener,
+    /// A route.
+    Route,
+    /// One of its rules.
+    Rule,
+    /// A rule that names the policy in a filter.
+    Filter,
+}
+
+impl PolicyLevel {
+    /// Returns the level of the whole object. One team owns all levels that have the same.
+    pub const fn owner(self) -> Self {
+        match self {
+            Self::Gateway | Self::GatewayListener => Self::Gateway,
+            Self::ListenerSet | Self::SetListener => Self::ListenerSet,
+            Self::Route | Self::Rule | Self::Filter => Self::Route,
+        }
+    }
+}
+
+/// A policy on a listener or rule.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct AttachedPolicy {
+    /// The policy.
+    pub policy: Arc<ResolvedPolicy>,
+    /// How it is attached.
+    pub level: PolicyLevel,
+    /// Its authorization service, if it has one, or why that cannot be used from here.
+    pub backend: Option<Result<BackendTarget, Arc<str>>>,
+}
+
+/// The edge policies and ACME challenges of the MeshGateways of one mesh.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct MeshEdgePolicies {
+    /// By MeshGateway, MeshGatewayRoute or MeshHTTPRoute. Each has the tags that a listener must have.
+    pub by_target: OrdMap<ResourceKey, Arc<[(Tags, AttachedPolicy)]>>,
+    /// The `kuma.io/service` of each authorization service.
+    pub services: BTreeSet<Arc<str>>,
+    /// By the name of the Secret that the certificate is for.
+    pub challenges: BTreeMap<Arc<str>, Challenges>,
+}

@@ -1,0 +1,62 @@
+//! Resolves a ClientTrafficPolicy.
+
+use torii_ir::edge as ir;
+use torii_resource::edge as spec;
+
+use super::ResolvedClientTraffic;
+use super::compile::{PolicyReader, ranges, size};
+use crate::reference::ApiFailure;
+
+impl PolicyReader<'_, '_> {
+    pub(super) fn client_traffic(
+        &mut self,
+        spec: spec::ClientTrafficPolicy,
+    ) -> Result<ResolvedClientTraffic, ApiFailure> {
+        let certificate = spec.client_certificate.unwrap_or_default();
+        let (headers, tls) = (
+            spec.headers.unwrap_or_default(),
+            spec.tls.unwrap_or_default(),
+        );
+        let version = |version| match version {
+            spec::TlsVersion::Tls12 => ir::TlsVersion::Tls12,
+            spec::TlsVersion::Tls13 => ir::TlsVersion::Tls13,
+        };
+        let settings = ir::ClientSettings {
+            source: Some(self.source.clone()),
+            sets_forwarded_headers: headers.forwarded.map_or_else(
+                || spec.client_address.is_some(),
+                |mode| mode == spec::ForwardedHeaders::Set,
+            ),
+            trusted_proxies: spec.client_address.map(|address| ir::TrustedProxies {
+                sources: ranges(&address.trusted_sources),
+                hops: address
+                    .forwarded_for_hops
+                    .unwrap_or_else(|| (!address.proxy_protocol).into()),
+                proxy_protocol: address.proxy_protocol,
+            }),
+            forwards_certificate: certificate.forward,
+            http3_port: None,
+            escaped_slashes: match spec.escaped_slashes.unwrap_or_default() {
+                spec::EscapedSlashes::Redirect => None,
+                spec::EscapedSlashes::Keep => Some(ir::EscapedSlashes::Keep),
+                spec::EscapedSlashes::Reject => Some(ir::EscapedSlashes::Reject),
+            },
+            underscores: match headers.underscores.unwrap_or_default() {
+                spec::Underscores::Reject => None,
+                spec::Underscores::Drop => Some(ir::Underscores::Drop),
+                spec::Underscores::Allow => Some(ir::Underscores::Allow),
+            },
+            max_header_kib: size(headers.max_size.as_ref())
+                .and_then(|bytes| bytes.div_ceil(1_024).try_into().ok()),
+            min_tls: tls.min_version.map(version),
+            max_tls: tls.max_version.map(version),
+        };
+        Ok(ResolvedClientTraffic {
+            settings,
+            http3: spec.http3.map(|http3| http3.advertised_port),
+            client_ca: self.ca("clientCertificate.caRef", certificate.ca_ref.as_ref())?,
+            is_certificate_optional: certificate.mode
+                == Some(spec::ClientCertificateMode::Optional),
+        })
+    }
+}

@@ -1,0 +1,475 @@
+//! Converts one edge policy into IR nodes, with the Secrets and ConfigMaps that it refers to.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use ipnet::IpNet;
+use torii_ir::edge as ir;
+use torii_ir::tls::CaBundle;
+use torii_ir::{Duration, PathRewrite, ResourceRef, Source};
+use torii_resource::Resource;
+use torii_resource::edge::{self as spec, KeyRef, NameRef, PolicySpec, values};
+use torii_resource::gateway_api::status::ApiCondition;
+use torii_resource::gateway_api::{BackendRef, CorsFilter, NamespacedName, SourceMeta};
+use torii_resource::json_kind::{GoDuration, IntOrString};
+
+use super::table::CheckedEdgePolicy;
+use super::{PolicyContent, PolicyFailure, ResolvedPolicy};
+use crate::reference::{ApiFailure, ObjectReader, resolved_refs};
+
+/// The request headers that the HTTP service of a policy always gets. Login proxies need them.
+const LOGIN_PROXY_HEADERS: [&str; 6] = [
+    "accept",
+    "cookie",
+    "user-agent",
+    "x-forwarded-for",
+    "x-forwarded-host",
+    "x-forwarded-proto",
+];
+const DEFAULT_EXTERNAL_TIMEOUT: Duration = Duration::from_millis(1_000);
+const DEFAULT_MIN_COMPRESSED_BYTES: u64 = 1_024;
+
+/// Reads the objects that one policy refers to. They must have been written in the same place as the
+/// policy, so that a zone cannot replace the credentials of a global policy, nor read them with its own.
+pub(super) struct PolicyReader<'a, 'b> {
+    pub(super) reader: &'a mut ObjectReader<'b>,
+    pub(super) resource: &'a Resource,
+    pub(super) meta: &'a SourceMeta,
+    pub(super) source: Source,
+    /// Faults that leave the policy in effect.
+    pub(super) warnings: Vec<ApiCondition>,
+}
+
+/// Resolves a stored policy of the kind `kind`.
+pub(crate) fn policy(
+    kind: &'static str,
+    resource: &Resource,
+    reader: &mut ObjectReader<'_>,
+) -> CheckedEdgePolicy {
+    let meta = SourceMeta::of(resource);
+    let reference = ResourceRef {
+        kind,
+        mesh: Arc::default(),
+        name: resource.key.name.as_str().into(),
+    };
+    let mut reader = PolicyReader {
+        reader,
+        resource,
+        meta: &meta,
+        source: reference.field("spec"),
+        warnings: Vec::new(),
+    };
+    let spec = PolicySpec::parse(kind, &resource.spec)
+        .map_err(|violations| invalid(violations.to_string()));
+    let is_overridable = matches!(&spec, Ok(PolicySpec::Authentication(own)) if own.overridable);
+    let identity_headers = match &spec {
+        Ok(PolicySpec::Authentication(own)) => super::authentication::identity_headers(own),
+        Ok(PolicySpec::Authorization(own)) => {
+            own.external.iter().flat_map(identity_headers).collect()
+        }
+        _ => Vec::new(),
+    };
+    let content = spec.and_then(|spec| reader.content(spec));
+    let failure = content.as_ref().err().cloned();
+    let resolved = ResolvedPolicy {
+        source: reader.source,
+        kind,
+        precedence: meta.precedence(),
+        is_overridable,
+        identity_headers,
+        content: content.map_err(|why| PolicyFailure {
+            is_pending: why.is_pending(),
+            message: why.message,
+        }),
+    };
+    CheckedEdgePolicy {
+        resolved: Arc::new(resolved),
+        targets: spec::targets(resource),
+        is_tenant: spec::is_tenant(resource),
+        failure,
+        warnings: reader.warnings,
+        meta,
+    }
+}
+
+/// Converts the `ExternalAuth` filter at `source` of a route.
+pub(crate) fn filter(
+    service: &spec::ExternalService,
+    source: Source,
+    route: &SourceMeta,
+) -> Arc<ResolvedPolicy> {
+    let content = PolicyContent::Authorization {
+        addresses: None,
+        identity: None,
+        external: Some(external(service, source.clone(), false)),
+    };
+    Arc::new(ResolvedPolicy {
+        source,
+        kind: "AuthorizationPolicy",
+        precedence: route.precedence(),
+        is_overridable: false,
+        identity_headers: identity_headers(service),
+        content: Ok(content),
+    })
+}
+
+pub(super) fn invalid(message: impl Into<String>) -> ApiFailure {
+    ApiFailure::new("Invalid", message)
+}
+
+/// Returns the headers that a service sets, except the client's own credentials, which the policies must see.
+fn identity_headers(service: &spec::ExternalService) -> Vec<String> {
+    let mut names = lowercase(
+        service
+            .http
+            .iter()
+            .flat_map(|http| &http.allowed_response_headers),
+    );
+    names.retain(|name| !["authorization", "cookie"].contains(&name.as_str()));
+    names
+}
+
+impl<'b> PolicyReader<'_, 'b> {
+    fn name(&self, name: &str) -> NamespacedName {
+        NamespacedName::new(&self.meta.name.namespace, name)
+    }
+
+    fn not_found(&self, field: &str, kind: &str, name: &NamespacedName) -> ApiFailure {
+        let place = if self.meta.is_global {
+            " at the global control plane"
+        } else {
+            ""
+        };
+        invalid(format!(
+            "spec.{field}: {kind} {name} not found: create it{place}"
+        ))
+    }
+
+    /// Returns what `parse` makes of the entries of a Secret. Offline, a missing one gives the default.
+    pub(super) fn secret<T: Default>(
+        &mut self,
+        field: &str,
+        name: &str,
+        parse: impl FnOnce(&'b BTreeMap<String, String>) -> Result<T, String>,
+    ) -> Result<T, ApiFailure> {
+        let (name, objects) = (self.name(name), self.reader.objects);
+        self.reader.depend_on("OpaqueSecret", &name);
+        match objects.opaque_secrets.written_with(&name, self.meta) {
+            Some(found) => parse(&found.spec.data).map_err(|cause| {
+                invalid(format!("spec.{field}: invalid Secret {name}: {cause}"))
+                    .caused_by("OpaqueSecret", &name)
+            }),
+            None if objects.has_placeholders => Ok(T::default()),
+            None => Err(self.not_found(field, "Secret", &name)),
+        }
+    }
+
+    pub(super) fn ca(
+        &mut self,
+        field: &str,
+        reference: Option<&NameRef>,
+    ) -> Result<Option<Arc<CaBundle>>, ApiFailure> {
+        let Some(name) = reference.map(|reference| self.name(&reference.name)) else {
+            return Ok(None);
+        };
+        self.reader.depend_on("CABundle", &name);
+        let bundle = match self
+            .reader
+            .objects
+            .ca_bundles
+            .written_with(&name, self.meta)
+        {
+            Some(found) => found.spec.clone().map_err(|cause| {
+                invalid(format!(
+                    "spec.{field}: invalid ca.crt in ConfigMap {name}: {cause}"
+                ))
+                .caused_by("CABundle", &name)
+            })?,
+            None if self.reader.objects.has_placeholders => Arc::new(CaBundle::placeholder()),
+            None => return Err(self.not_found(field, "ConfigMap", &name)),
+        };
+        Ok(Some(bundle))
+    }
+
+    fn body(
+        &mut self,
+        field: &str,
+        body: &spec::ResponseBody,
+        limit: usize,
+    ) -> Result<Arc<str>, ApiFailure> {
+        let Some(reference @ KeyRef { name, .. }) = &body.config_map_ref else {
+            return Ok(body.inline.as_deref().unwrap_or_default().into());
+        };
+        let (field, name) = (format!("{field}.configMapRef"), self.name(name));
+        self.reader.depend_on("ConfigMapData", &name);
+        match self
+            .reader
+            .objects
+            .config_maps
+            .written_with(&name, self.meta)
+        {
+            Some(found) => {
+                let text = reference.select(&found.spec.data);
+                text.and_then(|text| values::check_length(text, limit).map(|()| text.into()))
+                    .map_err(|cause| {
+                        invalid(format!("spec.{field}: invalid ConfigMap {name}: {cause}"))
+                            .caused_by("ConfigMapData", &name)
+                    })
+            }
+            None if self.reader.objects.has_placeholders => Ok(Arc::default()),
+            None => Err(self.not_found(&field, "ConfigMap", &name)),
+        }
+    }
+
+    fn content(&mut self, spec: PolicySpec) -> Result<PolicyContent, ApiFailure> {
+        let source = self.source.clone();
+        Ok(match spec {
+            PolicySpec::Authentication(spec) => {
+                PolicyContent::Authentication(self.authentication(&spec)?)
+            }
+            PolicySpec::Authorization(spec) => authorization(&spec, &source.resource),
+            PolicySpec::BodyLimit(spec) => {
+                PolicyContent::BodyLimit(size(spec.max_request_size.as_ref()).unwrap_or_default())
+            }
+            PolicySpec::ClientTraffic(spec) => {
+                PolicyContent::ClientTraffic(self.client_traffic(*spec)?)
+            }
+            PolicySpec::Compression(spec) => {
+                PolicyContent::Compression(Arc::new(compression(*spec, source)))
+            }
+            PolicySpec::Cors(spec) => PolicyContent::Cors(CorsFilter {
+                allow_origins: spec.allow_origins,
+                allow_credentials: Some(spec.allow_credentials),
+                allow_methods: spec.allow_methods,
+                allow_headers: spec.allow_headers,
+                expose_headers: spec.expose_headers,
+                max_age: spec.max_age,
+            }),
+            PolicySpec::ErrorPage(spec) => {
+                PolicyContent::ErrorPages(Arc::new(self.error_pages(&spec)))
+            }
+            PolicySpec::RateLimit(spec) => rate_limit(&spec, source),
+            PolicySpec::RouteFilter(spec) => match spec.path_rewrite {
+                Some(spec::RegexRewrite {
+                    pattern,
+                    substitution,
+                }) => PolicyContent::Rewrite(PathRewrite::Regex {
+                    pattern,
+                    substitution,
+                }),
+                None => {
+                    let response = spec.direct_response.unwrap_or_default();
+                    PolicyContent::Respond(Arc::new(ir::DirectResponse {
+                        source,
+                        status: response.status_code.unwrap_or(200),
+                        body: self.body(
+                            "directResponse.body",
+                            &response.body.unwrap_or_default(),
+                            spec::MAX_RESPONSE_BYTES,
+                        )?,
+                        content_type: response
+                            .content_type
+                            .unwrap_or_else(|| "text/plain".to_owned()),
+                    }))
+                }
+            },
+            PolicySpec::SessionPersistence(spec) => {
+                PolicyContent::Session(ir::SessionPersistence {
+                    source,
+                    cookie: spec
+                        .session_name
+                        .unwrap_or_else(|| "torii-session".to_owned()),
+                    lifetime: spec.absolute_timeout.map(duration),
+                    same_site: match spec.same_site.unwrap_or_default() {
+                        spec::SameSite::Lax => "Lax",
+                        spec::SameSite::Strict => "Strict",
+                        spec::SameSite::None => "None",
+                    },
+                    is_secure: spec.same_site == Some(spec::SameSite::None),
+                })
+            }
+        })
+    }
+
+    /// A missing page must not end maintenance mode, so it is only left out.
+    fn error_pages(&mut self, spec: &spec::ErrorPagePolicy) -> ir::ErrorPages {
+        let (mut pages, mut failures) = (Vec::new(), Vec::new());
+        for (index, page) in spec.pages.iter().enumerate() {
+            match self.body(
+                &format!("pages[{index}].body"),
+                &page.body,
+                spec::MAX_PAGE_BYTES,
+            ) {
+                Ok(body) => pages.push(ir::ErrorPage {
+                    statuses: page.statuses.clone(),
+                    replaces_backends: page.from == Some(spec::PageSource::Any),
+                    content_type: page
+                        .content_type
+                        .clone()
+                        .unwrap_or_else(|| "text/html".to_owned()),
+                    body,
+                }),
+                Err(failure) => failures.push(failure),
+            }
+        }
+        self.warnings
+            .extend((!failures.is_empty()).then(|| resolved_refs(&failures)));
+        ir::ErrorPages {
+            source: self.source.clone(),
+            pages,
+            maintenance: spec
+                .maintenance
+                .as_ref()
+                .map(|maintenance| ir::Maintenance {
+                    retry_after: maintenance
+                        .retry_after
+                        .and_then(GoDuration::to_std)
+                        .map(|time| time.as_secs()),
+                    except: ranges(&maintenance.except_source_ips),
+                }),
+        }
+    }
+}
+
+pub(super) fn ranges(valid: &[String]) -> Vec<IpNet> {
+    valid
+        .iter()
+        .filter_map(|text| values::range(text).ok())
+        .collect()
+}
+
+pub(super) fn size(valid: Option<&IntOrString>) -> Option<u64> {
+    values::size(valid?).ok()
+}
+
+fn duration(valid: GoDuration) -> Duration {
+    Duration::from_millis((valid.nanos / 1_000_000).try_into().unwrap_or_default())
+}
+
+fn lowercase<'a>(names: impl IntoIterator<Item = &'a String>) -> Vec<String> {
+    names
+        .into_iter()
+        .map(|name| name.to_ascii_lowercase())
+        .collect()
+}
+
+fn authorization(spec: &spec::AuthorizationPolicy, policy: &ResourceRef) -> PolicyContent {
+    let allowed = |rule: &spec::AllowRule| {
+        let certificate = rule.client_certificate.iter();
+        ir::AllowedIdentity {
+            claims: rule
+                .claims
+                .iter()
+                .map(|own| ir::ClaimCondition {
+                    claim: own.claim.clone(),
+                    any_of: own.any_of.clone(),
+                })
+                .collect(),
+            certificate_names: certificate
+                .flat_map(|names| names.dns_names.iter().chain(&names.uris))
+                .cloned()
+                .collect(),
+        }
+    };
+    PolicyContent::Authorization {
+        addresses: spec.source_ips.as_ref().map(|sources| ir::AddressRule {
+            source: policy.field("spec.sourceIPs"),
+            allow: ranges(sources.allow.as_deref().unwrap_or_default()),
+            deny: ranges(&sources.deny),
+        }),
+        identity: spec.allow.as_ref().map(|rules| {
+            Arc::new(ir::IdentityRule {
+                source: policy.field("spec.allow"),
+                any_of: rules.iter().map(allowed).collect(),
+            })
+        }),
+        external: spec
+            .external
+            .as_ref()
+            .map(|service| external(service, policy.field("spec.external"), true)),
+    }
+}
+
+/// Gateway API defines which headers the service of a filter gets and sets. That of a policy gets more.
+fn external(
+    service: &spec::ExternalService,
+    source: Source,
+    is_policy: bool,
+) -> Box<(BackendRef, ir::ExternalAuthorization)> {
+    let (protocol, request_headers) = if service.is_grpc() {
+        (
+            ir::ExternalProtocol::Grpc,
+            lowercase(service.grpc.iter().flat_map(|grpc| &grpc.allowed_headers)),
+        )
+    } else {
+        let http = service.http.clone().unwrap_or_default();
+        let mut headers = lowercase(&http.allowed_headers);
+        headers.extend(
+            LOGIN_PROXY_HEADERS
+                .into_iter()
+                .filter(|_| is_policy)
+                .map(str::to_owned),
+        );
+        let check = ir::HttpCheck {
+            path_prefix: http.path.map(|path| path.trim_end_matches('/').to_owned()),
+            fixed_path: http.fixed_path,
+            original_uri_header: http.original_uri_header,
+            response_headers: lowercase(&http.allowed_response_headers),
+            passes_cookies: is_policy,
+        };
+        (ir::ExternalProtocol::Http(check), headers)
+    };
+    let check = ir::ExternalAuthorization {
+        source,
+        cluster: Arc::default(),
+        protocol,
+        request_headers,
+        max_body_bytes: service
+            .forward_body
+            .as_ref()
+            .map(|body| body.max_size)
+            .filter(|size| *size > 0),
+        timeout: service.timeout.map_or(DEFAULT_EXTERNAL_TIMEOUT, duration),
+        fails_open: service.on_error == Some(spec::FailureAction::Allow),
+    };
+    Box::new((service.backend_ref.clone(), check))
+}
+
+fn rate_limit(spec: &spec::RateLimitPolicy, source: Source) -> PolicyContent {
+    let key = spec
+        .key
+        .iter()
+        .filter_map(|part| match (&part.header, &part.claim) {
+            (Some(name), _) => Some(ir::LimitKey::Header(name.to_ascii_lowercase())),
+            (_, Some(claim)) => Some(ir::LimitKey::Claim(claim.clone())),
+            _ => part.client_address.then_some(ir::LimitKey::ClientAddress),
+        });
+    PolicyContent::RateLimit {
+        limit: ir::SharedRateLimit {
+            source,
+            requests: spec.requests,
+            interval: duration(spec.interval.unwrap_or_default()),
+            key: key.collect(),
+            is_shadow: spec.mode == Some(spec::LimitMode::Shadow),
+            fails_closed: spec.on_error == Some(spec::FailureAction::Deny),
+        },
+        is_by_client: spec.key.iter().any(|part| part.client),
+    }
+}
+
+fn compression(spec: spec::CompressionPolicy, source: Source) -> ir::Compression {
+    let encodings = spec.encodings.iter().map(|encoding| match encoding {
+        spec::Encoding::Br => ir::Encoding::Br,
+        spec::Encoding::Gzip => ir::Encoding::Gzip,
+        spec::Encoding::Zstd => ir::Encoding::Zstd,
+    });
+    ir::Compression {
+        source,
+        encodings: encodings.collect(),
+        min_bytes: size(spec.min_size.as_ref())
+            .unwrap_or(DEFAULT_MIN_COMPRESSED_BYTES)
+            .try_into()
+            .unwrap_or(u32::MAX),
+        content_types: spec.content_types,
+    }
+}

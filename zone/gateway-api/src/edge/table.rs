@@ -1,0 +1,294 @@
+//! Keeps the edge policies by their targets, and attaches them.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use torii_resource::ResourceKey;
+use torii_resource::edge::{self, EdgeTarget};
+use torii_resource::gateway_api::status::{ACCEPTED, ApiCondition};
+use torii_resource::gateway_api::{self as api, BackendRef, SourceMeta};
+
+use super::{AttachedPolicy, PolicyContent, PolicyLevel, ResolvedPolicy};
+use crate::backend::RouteBackends;
+use crate::model::{BackendTarget, BackendUse};
+use crate::multimap::MultiMap;
+use crate::reference::ApiFailure;
+
+/// An object has room for eight conditions, and may need four for itself.
+const MAX_AFFECTED_CONDITIONS: usize = 4;
+
+/// An edge policy, valid or not.
+#[derive(Debug)]
+pub(crate) struct CheckedEdgePolicy {
+    pub(crate) meta: SourceMeta,
+    pub(crate) resolved: Arc<ResolvedPolicy>,
+    pub(crate) targets: Vec<EdgeTarget>,
+    pub(crate) is_tenant: bool,
+    pub(crate) failure: Option<ApiFailure>,
+    /// Faults that leave the policy in effect.
+    pub(crate) warnings: Vec<ApiCondition>,
+}
+
+impl CheckedEdgePolicy {
+    /// Returns the key that a target has in this zone. A policy reaches only the objects that were
+    /// written in the same place.
+    pub(crate) fn stored_key(&self, target: &EdgeTarget) -> ResourceKey {
+        if target.is_kuma() {
+            target.key.clone()
+        } else {
+            stored_key(target.key.clone(), &self.meta)
+        }
+    }
+
+    fn allowed_targets(&self) -> impl Iterator<Item = &EdgeTarget> {
+        self.targets.iter().filter(|target| !target.is_forbidden)
+    }
+
+    /// Returns the conditions for one ancestor. `failure` is a fault of the targets that lead to it.
+    pub(crate) fn conditions(&self, failure: Option<&ApiFailure>) -> Vec<ApiCondition> {
+        let accepted = match (&self.failure, failure) {
+            (Some(own), _) if !own.is_pending() && edge::is_restriction(self.resolved.kind) => {
+                ApiCondition {
+                    message: format!("{}; the routes of the policy answer 500", own.message),
+                    ..own.condition(ACCEPTED)
+                }
+            }
+            (_, Some(why)) | (Some(why), None) => why.condition(ACCEPTED),
+            (None, None) => ApiCondition::ok(ACCEPTED),
+        };
+        [accepted]
+            .into_iter()
+            .chain(self.warnings.iter().cloned())
+            .collect()
+    }
+}
+
+/// Returns the key of the object that was written with `key` in the same place as `other`.
+pub(crate) fn stored_key(mut key: ResourceKey, other: &SourceMeta) -> ResourceKey {
+    if other.is_global {
+        key.name = api::copy_name(&key.name);
+    }
+    key
+}
+
+impl ResolvedPolicy {
+    /// Returns whether all policies of this kind apply to a request, and not only the most specific.
+    pub fn adds_up(&self) -> bool {
+        matches!(self.kind, "AuthorizationPolicy" | "RateLimitPolicy")
+    }
+
+    /// Returns the authorization service, and the protocol that it speaks.
+    pub(crate) fn service(&self) -> Option<(&BackendRef, BackendUse)> {
+        let Ok(PolicyContent::Authorization {
+            external: Some(service),
+            ..
+        }) = &self.content
+        else {
+            return None;
+        };
+        let is_grpc = service.1.protocol == torii_ir::edge::ExternalProtocol::Grpc;
+        Some((
+            &service.0,
+            if is_grpc {
+                BackendUse::Grpc
+            } else {
+                BackendUse::Http
+            },
+        ))
+    }
+}
+
+/// All edge policies.
+#[derive(Debug, Default)]
+pub(crate) struct EdgePolicyTable {
+    by_key: BTreeMap<ResourceKey, CheckedEdgePolicy>,
+    /// By the key that each target has in this zone.
+    by_target: MultiMap<ResourceKey, ResourceKey>,
+}
+
+impl EdgePolicyTable {
+    /// Adds, replaces or removes a policy. Returns the targets of both versions, or `None` if only its
+    /// status can differ.
+    pub(crate) fn put(
+        &mut self,
+        key: &ResourceKey,
+        mut new: Option<CheckedEdgePolicy>,
+    ) -> Option<BTreeSet<ResourceKey>> {
+        let (old, mut targets) = (self.by_key.remove(key), BTreeSet::new());
+        let mut is_same = false;
+        if let Some(old) = old {
+            for target in old.allowed_targets().map(|target| old.stored_key(target)) {
+                self.by_target.remove(target.clone(), key.clone());
+                targets.insert(target);
+            }
+            if let Some(new) = new.as_mut().filter(|new| new.resolved == old.resolved) {
+                new.resolved = old.resolved;
+                is_same = (&new.targets, new.is_tenant) == (&old.targets, old.is_tenant);
+            }
+        }
+        if let Some(new) = new {
+            for target in new.allowed_targets().map(|target| new.stored_key(target)) {
+                self.by_target.insert(target.clone(), key.clone());
+                targets.insert(target);
+            }
+            self.by_key.insert(key.clone(), new);
+        }
+        (!is_same).then_some(targets)
+    }
+
+    pub(crate) fn get(&self, key: &ResourceKey) -> Option<&CheckedEdgePolicy> {
+        self.by_key.get(key)
+    }
+
+    /// Returns the policies that name an object, each with the entry of `targetRefs`.
+    pub(crate) fn targeting<'a>(
+        &'a self,
+        object: &'a ResourceKey,
+    ) -> impl Iterator<Item = (&'a CheckedEdgePolicy, &'a EdgeTarget)> {
+        let policies = self
+            .by_target
+            .get(object)
+            .filter_map(|key| self.by_key.get(key));
+        policies.flat_map(move |policy| {
+            let own = policy
+                .allowed_targets()
+                .filter(move |target| policy.stored_key(target) == *object);
+            own.map(move |target| (policy, target))
+        })
+    }
+
+    /// Returns the keys of the policies that name an object.
+    pub(crate) fn keys_for(
+        &self,
+        object: &ResourceKey,
+    ) -> impl Iterator<Item = ResourceKey> + use<'_> {
+        self.by_target.get(object).cloned()
+    }
+
+    /// Attaches the policies of an object to its listener or rule with the name `section`. `levels` are
+    /// those of the whole object and of the section.
+    pub(crate) fn attach(
+        &self,
+        object: &ResourceKey,
+        section: Option<&str>,
+        levels: [PolicyLevel; 2],
+        backends: &mut RouteBackends<'_, '_>,
+    ) -> Vec<AttachedPolicy> {
+        let attached = self.targeting(object).filter_map(|(policy, target)| {
+            let level = match target.reference.section_name.as_deref() {
+                None => levels[0],
+                name if name == section => levels[1],
+                Some(_) => return None,
+            };
+            Some(backends.attach(&policy.resolved, &policy.meta, level))
+        });
+        attached.collect()
+    }
+
+    /// Returns the older policy of the same kind that has the same target, and therefore applies instead.
+    pub(crate) fn conflict(
+        &self,
+        policy: &CheckedEdgePolicy,
+        target: &EdgeTarget,
+    ) -> Option<ApiFailure> {
+        let (own, key) = (&policy.resolved, policy.stored_key(target));
+        let rivals = self.targeting(&key).filter(|(other, other_target)| {
+            let [mine, theirs] = [target, other_target]
+                .map(|each| (&each.reference.section_name, &each.reference.tags));
+            other.resolved.kind == own.kind
+                && mine == theirs
+                && other.meta.is_global == policy.meta.is_global
+                && other.is_applied()
+        });
+        let (winner, _) = rivals.min_by_key(|(other, _)| &other.resolved.precedence)?;
+        (!own.adds_up() && winner.meta.key != policy.meta.key).then(|| {
+            let message = format!(
+                "{}: the older {} {} has the same target: merge the two, or delete one",
+                target.field(),
+                own.kind,
+                winner.meta.name
+            );
+            ApiFailure::new("Conflicted", message)
+        })
+    }
+
+    /// Returns the conditions that tell the owner of an object which policies name it (GEP-713).
+    pub(crate) fn affected(&self, object: &ResourceKey) -> Vec<ApiCondition> {
+        let mut names: BTreeMap<_, BTreeSet<_>> = BTreeMap::new();
+        for (policy, _) in self.targeting(object) {
+            names
+                .entry(policy.resolved.kind)
+                .or_default()
+                .insert(&*policy.meta.name.name);
+        }
+        let conditions = names
+            .into_iter()
+            .take(MAX_AFFECTED_CONDITIONS)
+            .map(|(kind, names)| {
+                let message = format!("targeted by {kind} {}", Vec::from_iter(names).join(", "));
+                ApiCondition::new(
+                    &format!("{}/{kind}Affected", api::EDGE_GROUP),
+                    true,
+                    "Affected",
+                    message,
+                )
+            });
+        conditions.collect()
+    }
+}
+
+impl CheckedEdgePolicy {
+    /// An invalid policy that restricts nobody is skipped.
+    fn is_applied(&self) -> bool {
+        self.failure.is_none() || edge::is_restriction(self.resolved.kind)
+    }
+}
+
+impl RouteBackends<'_, '_> {
+    /// Attaches a policy, and resolves its authorization service with the permissions of `author`.
+    pub(crate) fn attach(
+        &mut self,
+        policy: &Arc<ResolvedPolicy>,
+        author: &SourceMeta,
+        level: PolicyLevel,
+    ) -> AttachedPolicy {
+        let backend = policy.service().map(|(reference, usage)| {
+            let mut own = RouteBackends {
+                reader: self.reader,
+                policies: self.policies,
+                edge: self.edge,
+                mesh: (self.mesh.0, self.mesh.1),
+                route: author,
+                parents: self.parents,
+                usage,
+                used: BTreeSet::new(),
+                failures: Vec::new(),
+            };
+            let is_filter = author.key == self.route.key;
+            let field = if is_filter {
+                format!("{}.backendRef", policy.source.field)
+            } else {
+                "spec.external.backendRef".to_owned()
+            };
+            let target = own.resolve(reference, &field);
+            let RouteBackends { used, failures, .. } = own;
+            self.used.extend(used);
+            let cause = failures
+                .first()
+                .map(|failure| failure.message.as_str().into());
+            self.failures
+                .extend(failures.into_iter().filter(|_| is_filter));
+            match target {
+                BackendTarget::Invalid => Err(cause.unwrap_or_else(|| {
+                    format!("{field}: the BackendTLSPolicy of the Service is invalid").into()
+                })),
+                target => Ok(target),
+            }
+        });
+        AttachedPolicy {
+            policy: policy.clone(),
+            level,
+            backend,
+        }
+    }
+}

@@ -1,0 +1,328 @@
+//! Resolves the changed edge policies, attaches them to listeners, and keeps their statuses.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use torii_resource::ResourceKey;
+use torii_resource::edge::{self, EdgeTarget};
+use torii_resource::gateway_api::status::{ObjectStatus, ParentStatus, mesh_gateways};
+use torii_resource::gateway_api::{self as api, NamespacedName, ParentRef};
+
+use super::{GatewayResolver, gateway_ancestor, set_status};
+use crate::backend::{MeshServiceLookup, RouteBackends};
+use crate::dependencies::ResolverInput;
+use crate::edge::acme::GatewayChallenges;
+use crate::edge::table::CheckedEdgePolicy;
+use crate::edge::{AttachedPolicy, PolicyLevel, compile};
+use crate::model::{BackendTarget, BackendUse};
+use crate::reference::{ApiFailure, ObjectReader};
+use crate::route::ListenerKey;
+
+/// What the edge policies and ACMECertificates add to the listeners of one Gateway.
+#[derive(Debug, Default, PartialEq)]
+pub(super) struct GatewayPolicies {
+    /// Omits the listeners without policies.
+    pub(super) by_listener: BTreeMap<ListenerKey, Arc<[AttachedPolicy]>>,
+    pub(super) challenges: GatewayChallenges,
+    backends: Vec<BackendTarget>,
+}
+
+impl GatewayResolver {
+    /// Resolves the changed policies, and marks what they are attached to.
+    pub(super) fn update_edge_policies(&mut self) {
+        for key in std::mem::take(&mut self.edge_inputs.dirty) {
+            let mut reader = ObjectReader::new(&self.objects);
+            let stored =
+                edge::policy_kind(key.kind.as_str()).zip(self.objects.edge_policies.get(&key));
+            let new = stored.map(|(kind, resource)| compile::policy(kind, resource, &mut reader));
+            self.edge_inputs.set(&key, reader.inputs);
+            self.kuma.put(&key, new.as_ref());
+            if let Some(targets) = self.edge.put(&key, new) {
+                self.route_inputs
+                    .invalidate(&ResolverInput::Policy(key.clone()));
+                for target in targets {
+                    self.dirty_statuses.extend(self.edge.keys_for(&target));
+                    self.listener_policy_inputs
+                        .invalidate(&ResolverInput::Policies(target.clone()));
+                    if self.objects.routes.contains_key(&target) {
+                        self.route_inputs.dirty.insert(target);
+                    }
+                }
+            }
+            self.dirty_statuses.insert(key);
+        }
+    }
+
+    /// Attaches policies and challenges to the listeners of the Gateways whose inputs changed.
+    pub(super) fn update_listener_policies(&mut self, mesh: MeshServiceLookup<'_>) {
+        for name in std::mem::take(&mut self.listener_policy_inputs.dirty) {
+            let new = self.resolve_listener_policies(&name, mesh);
+            let old = self.listener_policies.remove(&name).unwrap_or_default();
+            for (version, is_added) in [(&old, false), (&new, true)] {
+                self.count_backends(&name, &version.backends, is_added);
+                self.dirty_statuses
+                    .extend(version.challenges.certificates.keys().cloned());
+            }
+            if new != GatewayPolicies::default() {
+                self.listener_policies.insert(name.clone(), new);
+            }
+            self.dirty_outputs.insert(name);
+        }
+    }
+
+    fn resolve_listener_policies(
+        &mut self,
+        name: &NamespacedName,
+        mesh: MeshServiceLookup<'_>,
+    ) -> GatewayPolicies {
+        let mut reader = ObjectReader::new(&self.objects);
+        let mut policies = GatewayPolicies::default();
+        if let Some(gateway) = self.gateways.get(name)
+            && let Some(own) = gateway.owners.first()
+        {
+            policies.challenges = GatewayChallenges::new(gateway, &mut reader);
+            reader.inputs.extend(
+                gateway
+                    .owners
+                    .iter()
+                    .map(|owner| ResolverInput::Policies(owner.meta.key.clone())),
+            );
+            let mut backends = RouteBackends {
+                reader: &mut reader,
+                policies: &self.policies,
+                edge: &self.edge,
+                mesh: (mesh, &mut self.mesh_lookups),
+                route: &own.meta,
+                parents: &[&gateway.parent(own)],
+                usage: BackendUse::Http,
+                used: BTreeSet::new(),
+                failures: Vec::new(),
+            };
+            for owner in &gateway.owners {
+                self.dirty_statuses
+                    .extend(self.edge.keys_for(&owner.meta.key));
+                for listener in &owner.listeners {
+                    // The names of a ListenerSet's listeners are chosen by its own namespace.
+                    let (section, is_own) =
+                        (Some(&*listener.rules.name), owner.meta.key == own.meta.key);
+                    let levels = [PolicyLevel::Gateway, PolicyLevel::GatewayListener];
+                    let mut attached = self.edge.attach(
+                        &own.meta.key,
+                        section.filter(|_| is_own),
+                        levels,
+                        &mut backends,
+                    );
+                    if !is_own {
+                        let levels = [PolicyLevel::ListenerSet, PolicyLevel::SetListener];
+                        attached.extend(self.edge.attach(
+                            &owner.meta.key,
+                            section,
+                            levels,
+                            &mut backends,
+                        ));
+                    }
+                    if !attached.is_empty() {
+                        policies.by_listener.insert(
+                            (owner.meta.key.clone(), listener.rules.name.clone()),
+                            attached.into(),
+                        );
+                    }
+                }
+            }
+            policies.backends = Vec::from_iter(backends.used);
+        }
+        self.listener_policy_inputs.set(name, reader.inputs);
+        policies
+    }
+
+    pub(super) fn update_edge_statuses(&mut self) {
+        for key in std::mem::take(&mut self.dirty_statuses) {
+            let status = match self.edge.get(&key) {
+                Some(policy) => Some(self.policy_status(policy)),
+                None => self.certificate_status(&key),
+            };
+            set_status(&mut self.statuses, &key, status);
+        }
+    }
+
+    fn policy_status(&self, policy: &CheckedEdgePolicy) -> ObjectStatus {
+        let mut gateways: BTreeMap<NamespacedName, Option<ApiFailure>> = BTreeMap::new();
+        let users = self
+            .filter_users
+            .range((policy.meta.key.clone(), NamespacedName::default())..);
+        gateways.extend(users.map_while(|((key, gateway), _)| {
+            (*key == policy.meta.key).then(|| (gateway.clone(), None))
+        }));
+        let mut others = Vec::new();
+        for target in &policy.targets {
+            let (reference, key) = (&target.reference, policy.stored_key(target));
+            let mut report = |gateway: String, failure: Option<ApiFailure>| {
+                others.push(ParentStatus {
+                    parent_ref: target_ancestor(policy, target),
+                    gateway,
+                    conditions: policy.conditions(failure.as_ref()),
+                });
+            };
+            let not_found = |cause: &str| {
+                ApiFailure::new(
+                    "TargetNotFound",
+                    format!(
+                        "{}: {} {} {cause}",
+                        target.field(),
+                        reference.kind,
+                        reference.name
+                    ),
+                )
+            };
+            let conflict = self.edge.conflict(policy, target);
+            if target.is_forbidden {
+                let message = format!(
+                    "{}: only an administrator of all MeshGateways may target a {}",
+                    target.field(),
+                    reference.kind
+                );
+                report(String::new(), Some(ApiFailure::new("Invalid", message)));
+            } else if self.kuma.is_found(policy, target) {
+                report(
+                    mesh_gateways(&key.mesh),
+                    conflict.or_else(|| service_failure(policy, self.kuma.attached(&key))),
+                );
+            } else if let Some((found, sections)) = self
+                .find_target(&key)
+                .filter(|(found, _)| !found.is_empty())
+            {
+                let section = reference.section_name.as_deref();
+                let selected: Vec<_> = sections
+                    .iter()
+                    .filter(|(name, _)| section.is_none() || *name == section)
+                    .collect();
+                let missing = section
+                    .filter(|_| selected.is_empty())
+                    .map(|name| not_found(&format!("has no listener or rule named {name}")));
+                let failure = missing.or(conflict).or_else(|| {
+                    service_failure(policy, selected.iter().flat_map(|(_, attached)| *attached))
+                });
+                for gateway in found {
+                    let known = gateways.entry(gateway.clone()).or_default();
+                    *known = known.take().or_else(|| failure.clone());
+                }
+            } else if !policy.meta.is_global {
+                // Only the global control plane knows whether another zone has the target of its policy.
+                let cause = "was not found in this zone, or belongs to no gateway: create it, or write the policy where it was written";
+                report(String::new(), Some(not_found(cause)));
+            }
+        }
+        let ancestors = gateways
+            .iter()
+            .map(|(name, failure)| gateway_ancestor(name, policy.conditions(failure.as_ref())));
+        let parents: Vec<_> = ancestors.chain(others).collect();
+        ObjectStatus {
+            observed_generation: policy.meta.generation,
+            conditions: if parents.is_empty() {
+                policy.conditions(None)
+            } else {
+                Vec::new()
+            },
+            parents,
+            ..ObjectStatus::default()
+        }
+    }
+
+    /// Returns the Gateways of a target, and its listeners or rules with their names and policies.
+    fn find_target(&self, key: &ResourceKey) -> Option<(&[NamespacedName], Vec<Section<'_>>)> {
+        if let Some(attached) = self.routes.get(key) {
+            let rules = attached
+                .route
+                .rules
+                .iter()
+                .map(|rule| (rule.name.as_deref(), &*rule.policies));
+            return Some((&attached.gateways, rules.collect()));
+        }
+        let (kind, name) = match self.objects.gateways.get(key) {
+            Some(gateway) => ("Gateway", &gateway.meta.name),
+            None => (
+                "ListenerSet",
+                &self.objects.listener_sets.get(key)?.meta.name,
+            ),
+        };
+        let parent = self.parents.get(&(kind, name.clone()))?.get(key)?;
+        let policies = self.listener_policies.get(&parent.gateway);
+        let listeners = parent.listeners.as_ref()?.iter().map(|listener| {
+            let attached =
+                policies.and_then(|all| all.by_listener.get(&(key.clone(), listener.name.clone())));
+            (
+                Some(&*listener.name),
+                attached.map_or(&[][..], |attached| attached),
+            )
+        });
+        Some((std::slice::from_ref(&parent.gateway), listeners.collect()))
+    }
+
+    fn certificate_status(&self, key: &ResourceKey) -> Option<ObjectStatus> {
+        let certificate = self.objects.certificates.get(key)?;
+        let conditions =
+            |unanswered: Option<&ApiFailure>| self.objects.acme_conditions(certificate, unanswered);
+        let of_gateways = self
+            .listener_policies
+            .iter()
+            .filter_map(|(name, policies)| {
+                Some(gateway_ancestor(
+                    name,
+                    conditions(policies.challenges.certificates.get(key)?.as_ref()),
+                ))
+            });
+        let of_mesh = certificate
+            .spec
+            .iter()
+            .flat_map(|spec| &spec.mesh)
+            .map(|mesh| ParentStatus {
+                parent_ref: ParentRef {
+                    group: Some(api::MESH_GROUP.to_owned()),
+                    kind: Some("Mesh".to_owned()),
+                    name: mesh.clone(),
+                    ..ParentRef::default()
+                },
+                gateway: mesh_gateways(mesh),
+                conditions: conditions(None),
+            });
+        let parents: Vec<_> = of_gateways.chain(of_mesh).collect();
+        Some(ObjectStatus {
+            observed_generation: certificate.meta.generation,
+            conditions: if parents.is_empty() {
+                conditions(None)
+            } else {
+                Vec::new()
+            },
+            parents,
+            ..ObjectStatus::default()
+        })
+    }
+}
+
+/// A listener or rule: its name, and its policies.
+type Section<'a> = (Option<&'a str>, &'a [AttachedPolicy]);
+
+/// Returns why the authorization service of `policy` cannot be used where it is among `attached`.
+fn service_failure<'a>(
+    policy: &CheckedEdgePolicy,
+    attached: impl Iterator<Item = &'a AttachedPolicy>,
+) -> Option<ApiFailure> {
+    let mut own = attached.filter(|each| each.policy.source == policy.resolved.source);
+    let cause = own.find_map(|each| each.backend.as_ref()?.as_ref().err())?;
+    Some(ApiFailure::new(
+        "Invalid",
+        format!("{cause}; the routes of the policy answer 500"),
+    ))
+}
+
+fn target_ancestor(policy: &CheckedEdgePolicy, target: &EdgeTarget) -> ParentRef {
+    let reference = &target.reference;
+    ParentRef {
+        group: Some(reference.group().to_owned()),
+        kind: Some(reference.kind.clone()),
+        namespace: (!target.is_kuma()).then(|| policy.meta.name.namespace.to_string()),
+        name: reference.name.clone(),
+        section_name: reference.section_name.clone(),
+        port: None,
+    }
+}

@@ -1,0 +1,243 @@
+//! Attachment and conditions of the edge policies and ACMECertificates (decision 041).
+
+use torii_gateway_api::edge::AttachedPolicy;
+use torii_resource::edge::ACMECertificate;
+use torii_resource::gateway_api::status::{self, ACCEPTED, RESOLVED_REFS};
+
+use crate::fixture::Zone;
+
+const HTTP: &str =
+    "{name: http, port: 80, protocol: HTTP, allowedRoutes: {namespaces: {from: All}}}";
+const ROUTE: &str = "HTTPRoute infra/shop";
+const ON_GATEWAY: &str = "targetRefs: [{kind: Gateway, name: edge}]";
+const KEYS: &str = "apiKey: {secretRef: {name: keys}}";
+
+fn route(filters: &str) -> String {
+    format!("parentRefs: [{{name: edge}}]\nrules: [{{name: all, filters: [{filters}]}}]")
+}
+
+fn zone() -> Zone {
+    let mut zone = Zone::default();
+    zone.put("Gateway infra/edge", &format!("listeners: [{HTTP}]"))
+        .put(ROUTE, &route(""));
+    zone
+}
+
+fn names(attached: &[AttachedPolicy]) -> Vec<&str> {
+    attached
+        .iter()
+        .map(|own| &*own.policy.source.resource.name)
+        .collect()
+}
+
+/// Returns the specs of an ACMECertificate and of its ACMEStatus with these fields.
+pub(crate) fn order(name: &str, secret: &str, state: &str) -> (String, String) {
+    let spec = format!("{{dnsNames: [{name}], secretName: {secret}, acceptTerms: true}}");
+    let id = serde_saphyr::from_str::<ACMECertificate>(&spec)
+        .unwrap()
+        .request_id();
+    (spec, format!("{{requestId: '{id}', {state}}}"))
+}
+
+#[test]
+fn accepted_condition_gives_cause() {
+    let jwt = "jwt: {providers: [{issuer: 'https://id.example'}]}";
+    for (flags, target, spec, reason, message) in [
+        (
+            "",
+            "kind: Gateway, name: edge, sectionName: http",
+            "none: {}",
+            "Accepted",
+            "",
+        ),
+        (
+            "",
+            "kind: HTTPRoute, name: shop, sectionName: all",
+            "none: {}",
+            "Accepted",
+            "",
+        ),
+        (
+            "",
+            "kind: MeshGateway, name: gw",
+            "none: {}",
+            "Accepted",
+            "",
+        ),
+        (
+            "",
+            "kind: HTTPRoute, name: shop",
+            "none: {}",
+            "Conflicted",
+            "infra/old",
+        ),
+        (
+            "",
+            "kind: HTTPRoute, name: other",
+            "none: {}",
+            "TargetNotFound",
+            "HTTPRoute other",
+        ),
+        (
+            "",
+            "kind: Gateway, name: edge, sectionName: other",
+            "none: {}",
+            "TargetNotFound",
+            "named other",
+        ),
+        (
+            "",
+            "kind: Gateway, name: edge",
+            "nome: {}",
+            "Invalid",
+            "answer 500",
+        ),
+        (
+            "",
+            "kind: Gateway, name: edge",
+            KEYS,
+            "Invalid",
+            "Secret infra/keys not found",
+        ),
+        (
+            "",
+            "kind: Gateway, name: edge",
+            jwt,
+            "Pending",
+            "being fetched",
+        ),
+        (
+            "tenant",
+            "kind: MeshGateway, name: gw",
+            "none: {}",
+            "Invalid",
+            "only an administrator",
+        ),
+    ] {
+        let (mut zone, id) = (zone(), format!("AuthenticationPolicy infra/new 2 {flags}"));
+        zone.put(&id, &format!("targetRefs: [{{{target}}}]\n{spec}"))
+            .put(
+                "AuthenticationPolicy infra/old 1",
+                "targetRefs: [{kind: HTTPRoute, name: shop}]\nnone: {}",
+            );
+        let accepted = zone.condition(&id, ACCEPTED);
+        assert!(
+            accepted.reason == reason && accepted.message.contains(message),
+            "{target} {spec}: {accepted:?}"
+        );
+        let has_kuma_effect = zone.0.mesh_policies("default").is_some();
+        assert_eq!(has_kuma_effect, target.contains("Mesh") && flags.is_empty());
+    }
+}
+
+#[test]
+fn policy_reaches_only_objects_of_its_namespace_and_origin() {
+    let mut zone = Zone::default();
+    let spec = format!("{ON_GATEWAY}\n{KEYS}");
+    zone.put("Gateway infra/edge global", &format!("listeners: [{HTTP}]"))
+        .put("AuthenticationPolicy infra/global global", &spec)
+        .put("AuthenticationPolicy infra/local", &spec)
+        .put("AuthenticationPolicy other/foreign global", &spec)
+        .put("OpaqueSecret infra/keys", "data: {a: b}")
+        .put("OpaqueSecret other/keys global", "data: {a: b}");
+    let attached = &zone.edge().listeners[0].policies;
+    assert_eq!(names(attached), ["global.infra_global"]);
+    assert!(attached[0].policy.content.is_err());
+    // A route that overrides it must remove the header all the same.
+    assert_eq!(attached[0].policy.identity_headers, ["x-client"]);
+    zone.put("OpaqueSecret infra/keys global", "data: {a: b}");
+    assert!(zone.edge().listeners[0].policies[0].policy.content.is_ok());
+    let conditions = &zone.status("Gateway infra/edge global").conditions;
+    assert!(status::find(conditions, "torii.io/AuthenticationPolicyAffected").is_some());
+}
+
+#[test]
+fn rule_is_never_served_without_policy_of_its_extension_ref() {
+    let (mut zone, policy) = (zone(), "BodyLimitPolicy infra/small");
+    zone.put(ROUTE, &route("{type: ExtensionRef, extensionRef: {group: torii.io, kind: BodyLimitPolicy, name: small}}"));
+    assert!(zone.route().rules[0].is_invalid && !zone.condition(ROUTE, RESOLVED_REFS).holds());
+    zone.put(policy, "maxRequestSize: 1Ki");
+    assert_eq!(names(&zone.route().rules[0].policies), ["small.infra"]);
+    assert!(zone.condition(policy, ACCEPTED).holds());
+    zone.remove(policy);
+    assert!(zone.route().rules[0].is_invalid);
+}
+
+#[test]
+fn authorization_service_of_another_namespace_needs_grant() {
+    let (mut zone, policy) = (zone(), "AuthorizationPolicy infra/ask");
+    let backend = "backendRef: {name: ask, namespace: auth, port: 80}";
+    zone.put("BackendService auth/ask", "ports: [{port: 80}]")
+        .put(
+            policy,
+            &format!("targetRefs: [{{kind: HTTPRoute, name: shop}}]\nexternal: {{{backend}}}"),
+        )
+        .put(
+            ROUTE,
+            &route(&format!(
+                "{{type: ExternalAuth, externalAuth: {{protocol: HTTP, {backend}}}}}"
+            )),
+        );
+    let usable = |zone: &Zone| {
+        let attached = zone.route().rules[0].policies.iter();
+        Vec::from_iter(attached.map(|own| own.backend.as_ref().unwrap().is_ok()))
+    };
+    assert_eq!(usable(&zone), [false, false]);
+    assert_eq!(
+        zone.condition(ROUTE, RESOLVED_REFS).reason,
+        "RefNotPermitted"
+    );
+    assert_eq!(zone.condition(policy, ACCEPTED).reason, "Invalid");
+    for (group, kind, expected) in [
+        ("gateway.networking.k8s.io", "HTTPRoute", [false, true]),
+        ("torii.io", "AuthorizationPolicy", [true, false]),
+    ] {
+        let grant = format!(
+            "from: [{{group: {group}, kind: {kind}, namespace: infra}}]\nto: [{{kind: Service}}]"
+        );
+        assert_eq!(
+            usable(zone.put("ReferenceGrant auth/ask", &grant)),
+            expected,
+            "{kind}"
+        );
+    }
+}
+
+#[test]
+fn challenge_is_answered_only_for_name_that_listener_with_secret_serves() {
+    let https = |hostname: &str| {
+        format!(
+            "{{name: https, port: 443, protocol: HTTPS, hostname: '{hostname}', tls: {{certificateRefs: [{{name: tls}}]}}}}"
+        )
+    };
+    let gateway = |listeners: &str| {
+        format!("listeners: [{listeners}]\nallowedListeners: {{namespaces: {{from: All}}}}")
+    };
+    let mut zone = Zone::default();
+    zone.put(
+        "Gateway infra/edge",
+        &gateway(&format!("{HTTP}, {}", https("bank.example"))),
+    )
+    .put(
+        "ListenerSet shop/set",
+        &format!(
+            "parentRef: {{name: edge, namespace: infra}}\nlisteners: [{}]",
+            https("*.example")
+        ),
+    );
+    let (certificate, state) = order(
+        "shop.example, bank.example, other.test",
+        "tls",
+        "thumbprint: a",
+    );
+    let id = "ACMECertificate shop/tls";
+    zone.put(id, &certificate);
+    assert_eq!(zone.condition(id, ACCEPTED).reason, "Pending");
+    zone.put("ACMEStatus shop/tls", &state);
+    assert_eq!(
+        Vec::from_iter(zone.edge().challenges.keys().map(|name| &**name)),
+        ["shop.example"]
+    );
+    zone.put("Gateway infra/edge", &gateway(&https("bank.example")));
+    assert_eq!(zone.condition(id, ACCEPTED).reason, "NoHTTPListener");
+}

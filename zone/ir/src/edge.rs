@@ -1,0 +1,366 @@
+//! What the edge policies do to the requests of a route (decision 041).
+
+mod access;
+mod client;
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, LazyLock};
+
+use ipnet::IpNet;
+use serde::{Serialize, Serializer};
+
+use crate::{CorsRules, Duration, PathMatch, Source, Sourced, VirtualHost, is_default};
+
+pub use access::{
+    AddressRule, AllowedIdentity, ApiKeys, Authentication, AuthenticationMethod, ClaimCondition,
+    ClaimHeader, ExternalAuthorization, ExternalProtocol, HttpCheck, ID_TOKEN_HEADER, IdentityRule,
+    JwtProvider, JwtValidation, KeyLocation, Login, Passwords,
+};
+pub use client::{
+    ClientSettings, EscapedSlashes, FORWARDED_HEADERS, TlsVersion, TrustedProxies, Underscores,
+};
+
+/// Maximum number of authorization services of one route. Each needs its own filter.
+pub const MAX_AUTHORIZATION_SERVICES: usize = 4;
+
+/// The policies of a route or virtual host, already combined. Routes without policies of their own
+/// share their host's.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct HttpPolicies {
+    /// The client's address must pass each.
+    #[serde(skip_serializing_if = "is_default")]
+    pub addresses: Vec<AddressRule>,
+    /// `None` leaves cross-origin requests to the backends.
+    #[serde(skip_serializing_if = "is_default")]
+    pub cors: Option<Arc<CorsRules>>,
+    /// The headers that policies set, in lowercase and sorted. They are removed from each request first.
+    #[serde(skip_serializing_if = "is_default")]
+    pub identity_headers: Vec<String>,
+    /// Each applies.
+    #[serde(skip_serializing_if = "is_default")]
+    pub shared_rate_limits: Vec<Arc<SharedRateLimit>>,
+    /// Maximum size of a request's body in bytes.
+    #[serde(skip_serializing_if = "is_default")]
+    pub body_limit: Option<Sourced<u64>>,
+    /// `None` requires no credentials.
+    #[serde(skip_serializing_if = "is_default")]
+    pub authentication: Option<Arc<Authentication>>,
+    /// Asked in order. At most [`MAX_AUTHORIZATION_SERVICES`].
+    #[serde(skip_serializing_if = "is_default")]
+    pub external_authorization: Vec<Arc<ExternalAuthorization>>,
+    /// The client's token and certificate must pass each.
+    #[serde(skip_serializing_if = "is_default")]
+    pub identity_rules: Vec<Arc<IdentityRule>>,
+    /// Pages and maintenance mode.
+    #[serde(skip_serializing_if = "is_default")]
+    pub error_pages: Option<Arc<ErrorPages>>,
+    /// Replaces the [gateway's compression](crate::HttpSettings::compression).
+    #[serde(skip_serializing_if = "is_default")]
+    pub compression: Option<Arc<Compression>>,
+    /// On a route, the cookie's name is specific to its backends. A virtual host has none.
+    #[serde(skip_serializing_if = "is_default")]
+    pub session_persistence: Option<SessionPersistence>,
+}
+
+impl HttpPolicies {
+    /// Returns the shared value without any policy.
+    pub fn none() -> Arc<Self> {
+        static NONE: LazyLock<Arc<HttpPolicies>> = LazyLock::new(Arc::default);
+        NONE.clone()
+    }
+
+    /// Returns the login, if the authentication is one.
+    pub fn login(&self) -> Option<&Login> {
+        match &self.authentication.as_ref()?.method {
+            AuthenticationMethod::Oidc(login) => Some(login),
+            _ => None,
+        }
+    }
+
+    /// Returns whether a filter calls the data plane agent.
+    pub fn needs_agent(&self) -> bool {
+        let method = self.authentication.as_ref().map(|own| &own.method);
+        !self.shared_rate_limits.is_empty()
+            || matches!(method, Some(AuthenticationMethod::Basic(_)))
+    }
+
+    /// Returns the clusters that the filters call.
+    pub fn clusters(&self) -> impl Iterator<Item = &Arc<str>> {
+        static AGENT: LazyLock<Arc<str>> = LazyLock::new(|| crate::name::AGENT_CLUSTER.into());
+        let services = self
+            .external_authorization
+            .iter()
+            .map(|service| &service.cluster);
+        let token_endpoint = self.login().map(|login| &login.token_cluster);
+        services
+            .chain(token_endpoint)
+            .chain(self.needs_agent().then(|| &*AGENT))
+    }
+}
+
+impl VirtualHost {
+    /// Returns the callback and logout paths of the logins on this host, each with the policies that
+    /// serve it before any route. Of two logins with the same path, the listener's or the first wins.
+    pub fn login_paths(&self) -> BTreeMap<&str, &Arc<HttpPolicies>> {
+        let all = [&self.policies]
+            .into_iter()
+            .chain(self.routes.iter().map(|route| &route.rule.policies));
+        let mut paths = BTreeMap::new();
+        for (login, policies) in all.filter_map(|policies| Some((policies.login()?, policies))) {
+            for path in [&login.callback_path, &login.logout_path] {
+                if !paths.contains_key(path.as_str()) && self.may_serve(policies, path) {
+                    paths.insert(path.as_str(), policies);
+                }
+            }
+        }
+        paths
+    }
+
+    /// Returns whether the login of `policies` may serve a path. That of a route takes nothing from another
+    /// route, which may be another team's, except the paths below `/oauth2/` from one for all paths.
+    fn may_serve(&self, policies: &HttpPolicies, path: &str) -> bool {
+        let is_same = |other: &HttpPolicies| other.authentication == policies.authentication;
+        let owner = || {
+            self.routes.iter().find(|route| match &route.matcher.path {
+                PathMatch::Exact(own) => own == path,
+                PathMatch::Prefix(own) => path
+                    .strip_prefix(own.as_str())
+                    .is_some_and(|rest| rest.is_empty() || rest.starts_with('/')),
+                PathMatch::Regex(_) => !path.starts_with("/oauth2/"),
+            })
+        };
+        is_same(&self.policies)
+            || owner().is_none_or(|route| {
+                is_same(&route.rule.policies)
+                    || path.starts_with("/oauth2/")
+                        && route.matcher.path == PathMatch::Prefix(String::new())
+            })
+    }
+}
+
+fn ranges<S: Serializer>(ranges: &[IpNet], serializer: S) -> Result<S::Ok, S::Error> {
+    serializer.collect_seq(ranges.iter().map(ToString::to_string))
+}
+
+fn length<S: Serializer>(text: &str, serializer: S) -> Result<S::Ok, S::Error> {
+    serializer.collect_str(&format_args!("{} bytes", text.len()))
+}
+
+/// A limit that the zone control plane counts for all replicas of a gateway.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct SharedRateLimit {
+    /// The policy, which also names the counters.
+    pub source: Source,
+    /// Requests per interval, at least 1.
+    pub requests: u32,
+    /// From 1 s to 24 h.
+    pub interval: Duration,
+    /// Each combination of values has its own counter.
+    #[serde(skip_serializing_if = "is_default")]
+    pub key: Vec<LimitKey>,
+    /// Whether requests over the limit pass.
+    #[serde(skip_serializing_if = "is_default")]
+    pub is_shadow: bool,
+    /// Whether requests fail while the zone cannot be asked.
+    #[serde(skip_serializing_if = "is_default")]
+    pub fails_closed: bool,
+}
+
+impl SharedRateLimit {
+    /// The key of a descriptor's first entry, whose value is [`Self::descriptor`].
+    pub const DESCRIPTOR_KEY: &str = "limit";
+
+    /// Returns what the rate limit service needs to know: `REQUESTS MILLISECONDS MODE POLICY`.
+    pub fn descriptor(&self) -> String {
+        let (seconds, nanos) = self.interval.seconds_and_nanos();
+        let millis = seconds * 1_000 + i64::from(nanos / 1_000_000);
+        let mode = if self.is_shadow { "shadow" } else { "limit" };
+        format!(
+            "{} {millis} {mode} {}",
+            self.requests, self.source.resource.name
+        )
+    }
+
+    /// Returns whether the key needs the result of authentication.
+    pub fn is_by_identity(&self) -> bool {
+        self.key
+            .iter()
+            .any(|part| matches!(part, LimitKey::Claim(_) | LimitKey::Identity(_)))
+    }
+}
+
+/// The parts of a [`SharedRateLimit::descriptor`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct LimitDescriptor<'a> {
+    /// Requests per interval.
+    pub requests: u32,
+    /// At most 24 h.
+    pub interval: std::time::Duration,
+    /// Whether requests over the limit pass.
+    pub is_shadow: bool,
+    /// The stored name of the policy.
+    pub policy: &'a str,
+}
+
+impl<'a> LimitDescriptor<'a> {
+    /// Parses what a proxy sends. Returns `None` if no policy can have this descriptor.
+    pub fn parse(text: &'a str) -> Option<Self> {
+        let mut parts = text.splitn(4, ' ');
+        let requests = parts.next()?.parse().ok()?;
+        let millis: u64 = parts.next()?.parse().ok()?;
+        let is_shadow = match parts.next()? {
+            "limit" => false,
+            "shadow" => true,
+            _ => return None,
+        };
+        let policy = parts.next()?;
+        let is_name_byte = |byte: u8| byte.is_ascii_alphanumeric() || b"-._".contains(&byte);
+        let is_name = (1..=400).contains(&policy.len()) && policy.bytes().all(is_name_byte);
+        (is_name && millis <= 86_400_000).then_some(Self {
+            requests,
+            interval: std::time::Duration::from_millis(millis),
+            is_shadow,
+            policy,
+        })
+    }
+}
+
+/// One part of the key of a counter.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub enum LimitKey {
+    /// The client's IPv4 address or IPv6 /64.
+    ClientAddress,
+    /// A header of the client.
+    Header(String),
+    /// A claim of the verified token.
+    Claim(Vec<String>),
+    /// A header that authentication or an authorization service sets.
+    Identity(String),
+}
+
+/// The replacement of error responses.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct ErrorPages {
+    /// The policy.
+    pub source: Source,
+    /// The first that fits a response applies.
+    #[serde(skip_serializing_if = "is_default")]
+    pub pages: Vec<ErrorPage>,
+    /// If set, requests get 503.
+    #[serde(skip_serializing_if = "is_default")]
+    pub maintenance: Option<Maintenance>,
+}
+
+/// A page for the clients that accept its content type.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct ErrorPage {
+    /// Not empty.
+    #[serde(skip_serializing_if = "is_default")]
+    pub statuses: Vec<u16>,
+    /// Whether it also replaces the responses of backends.
+    #[serde(skip_serializing_if = "is_default")]
+    pub replaces_backends: bool,
+    /// A valid header value.
+    pub content_type: String,
+    /// At most 64 KiB.
+    #[serde(serialize_with = "length")]
+    pub body: Arc<str>,
+}
+
+/// Maintenance mode.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Maintenance {
+    /// The value of `Retry-After`, in seconds.
+    #[serde(skip_serializing_if = "is_default")]
+    pub retry_after: Option<u64>,
+    /// The clients that are served as usual.
+    #[serde(serialize_with = "ranges")]
+    #[serde(skip_serializing_if = "is_default")]
+    pub except: Vec<IpNet>,
+}
+
+/// The compression of responses.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Compression {
+    /// The policy.
+    pub source: Source,
+    /// The preferred one first, without duplicates. Empty turns compression off.
+    #[serde(skip_serializing_if = "is_default")]
+    pub encodings: Vec<Encoding>,
+    /// Smaller responses are not compressed.
+    pub min_bytes: u32,
+    /// Empty selects Envoy's list of text formats.
+    #[serde(skip_serializing_if = "is_default")]
+    pub content_types: Vec<String>,
+}
+
+/// A content encoding.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub enum Encoding {
+    /// Brotli.
+    Br,
+    /// gzip.
+    Gzip,
+    /// Zstandard.
+    Zstd,
+}
+
+/// Keeps a client with one backend and endpoint.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct SessionPersistence {
+    /// The policy.
+    pub source: Source,
+    /// Name of the cookie with the endpoint.
+    pub cookie: String,
+    /// `None` ends the session with the browser.
+    #[serde(skip_serializing_if = "is_default")]
+    pub lifetime: Option<Duration>,
+    /// The cookie's `SameSite` attribute.
+    pub same_site: &'static str,
+    /// Whether the cookie is `Secure`.
+    #[serde(skip_serializing_if = "is_default")]
+    pub is_secure: bool,
+}
+
+/// A response that the gateway gives itself.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct DirectResponse {
+    /// The HTTPRouteFilter.
+    pub source: Source,
+    /// From 200 to 599.
+    pub status: u16,
+    /// A valid header value.
+    pub content_type: String,
+    /// At most 4,096 bytes.
+    #[serde(serialize_with = "length")]
+    pub body: Arc<str>,
+}
+
+/// The ACME challenges that a listener answers, by hostname.
+pub type Challenges = BTreeMap<Arc<str>, Challenge>;
+
+/// The answer to the HTTP-01 challenges of one hostname (RFC 8555 §8.3). It needs no token, so nothing
+/// has to reach a zone during an order.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Challenge {
+    /// The ACMECertificate.
+    pub source: Source,
+    /// The thumbprint of the account's key, in base64url.
+    pub thumbprint: Arc<str>,
+}
+
+impl Challenge {
+    /// The start of a challenge's path. The token follows.
+    pub const PATH: &str = "/.well-known/acme-challenge/";
+}

@@ -1,0 +1,149 @@
+//! Keeps the edge policies in force whatever the patches do, because Envoy silently ignores the route
+//! configuration of a filter that is missing. It looks only at the result, so it covers every kind of
+//! patch.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use torii_ir::{DiagnosticLocation, Diagnostics, Source};
+use torii_proto::envoy::config::route::v3::RouteConfiguration;
+use torii_proto::envoy::extensions::filters::network::http_connection_manager::v3::HttpConnectionManager;
+use torii_proto::envoy::extensions::filters::network::http_connection_manager::v3::http_connection_manager::RouteSpecifier;
+use torii_render::filters::slot_filters;
+use torii_render::slot::{self, SlotFilters};
+use torii_render::{TypeUrl, XdsResource, XdsSnapshot};
+
+use crate::patch::ResourceOrigins;
+use crate::patch::edit::{PatchMatch, SnapshotEditor, decode, for_each_manager};
+use crate::patch::effect::Effect;
+
+/// Puts back the slots that the patches from `source` removed or changed, and closes the routes whose
+/// policies they removed. An empty slot is put back too, without a report, because adding it with the
+/// first policy would leave the open connections without it.
+pub(super) fn keep_enforced(
+    generated: &XdsSnapshot,
+    patched: &mut XdsSnapshot,
+    origins: &mut ResourceOrigins,
+    source: &Source,
+    report: &mut Diagnostics,
+) {
+    let slots = Vec::from_iter(
+        generated
+            .of_type(TypeUrl::ExtensionConfig)
+            .filter(|own| slot::is_slot(&own.name)),
+    );
+    if slots.is_empty() {
+        return;
+    }
+    let location = DiagnosticLocation {
+        xds_name: "all resources",
+        resource: &source.resource.key(),
+    };
+    let mut restored = BTreeSet::new();
+    let listeners = Vec::from_iter(patched.changed_since(TypeUrl::Listener, generated).cloned());
+    let mut edit = SnapshotEditor::new(patched, origins);
+    for name in &listeners {
+        let changed = edit.changed_listeners(PatchMatch { origin: "", name }, |listener| {
+            for_each_manager(listener, |manager| {
+                let slots = restore_filters(manager, generated);
+                let effect = Effect::from_changed(!slots.is_empty());
+                restored.extend(slots);
+                Ok(effect)
+            })
+        });
+        if let Err(cause) = changed.and_then(|(_, bodies)| edit.replace(TypeUrl::Listener, bodies))
+        {
+            report.error(
+                location,
+                &*source.field,
+                format!("the edge policies of listener {name} may not be enforced: {cause}"),
+            );
+        }
+    }
+    for own in slots {
+        let is_changed = patched
+            .get(TypeUrl::ExtensionConfig, &own.name)
+            .is_none_or(|now| now.version != own.version);
+        let is_used = |listener: &Arc<XdsResource>| {
+            listener.extensions.iter().any(|name| **name == *own.name)
+        };
+        if is_changed && patched.of_type(TypeUrl::Listener).any(is_used) {
+            patched.upsert(TypeUrl::ExtensionConfig, own.clone());
+            restored.insert(own.name.clone());
+        }
+        if restored.contains(&own.name) && !SlotFilters::named_in(&own.body).is_empty() {
+            let reason = format!(
+                "cannot remove or change the HTTP filter {}, which enforces the edge policies: delete those instead, or narrow the 'match'",
+                own.name
+            );
+            report.note(location, &*source.field, reason);
+        }
+    }
+    for table in generated.of_type(TypeUrl::Route) {
+        let now = patched.get(TypeUrl::Route, &table.name);
+        if now.is_some_and(|now| now.version != table.version && drops_policies(table, now))
+            && let Some(closed) = slot::close_protected_routes(table, SlotFilters::ALL)
+        {
+            let reason = format!(
+                "removes edge policies from route table {}, so its protected routes answer 500: add to typedPerFilterConfig instead of replacing it",
+                table.name
+            );
+            report.error(location, &*source.field, reason);
+            patched.insert(TypeUrl::Route, closed);
+        }
+    }
+}
+
+/// Gives a manager that uses a generated route table its slots again, in their order. Returns their names
+/// if any was missing, changed or moved.
+fn restore_filters(manager: &mut HttpConnectionManager, generated: &XdsSnapshot) -> Vec<String> {
+    let Some(RouteSpecifier::Rds(rds)) = &manager.route_specifier else {
+        return Vec::new();
+    };
+    let mut slots = slot_filters(&rds.route_config_name);
+    slots.retain(|own| generated.get(TypeUrl::ExtensionConfig, &own.name).is_some());
+    let names: Vec<_> = slots.iter().map(|own| own.name.clone()).collect();
+    if manager
+        .http_filters
+        .iter()
+        .filter(|own| names.contains(&own.name))
+        .eq(&slots)
+    {
+        return Vec::new();
+    }
+    manager
+        .http_filters
+        .retain(|other| !names.contains(&other.name));
+    manager.http_filters.splice(..0, slots);
+    names
+}
+
+/// Returns whether a virtual host or route is still there, but without a filter of the slot.
+fn drops_policies(before: &XdsResource, after: &XdsResource) -> bool {
+    if !SlotFilters::named_in(&before.body).restricts() {
+        return false;
+    }
+    let (before, after) = (configured_filters(before), configured_filters(after));
+    after
+        .iter()
+        .any(|(place, now)| before.get(place).is_some_and(|had| !had.is_subset(now)))
+}
+
+/// Returns the filters of the slot that each virtual host and route configures, by their names.
+fn configured_filters(table: &XdsResource) -> BTreeMap<(String, Option<String>), BTreeSet<String>> {
+    let mut found = BTreeMap::new();
+    for host in decode::<RouteConfiguration>(&table.body)
+        .unwrap_or_default()
+        .virtual_hosts
+    {
+        let routes = host
+            .routes
+            .into_iter()
+            .map(|route| (Some(route.name), route.typed_per_filter_config));
+        for (route, configs) in routes.chain([(None, host.typed_per_filter_config)]) {
+            let names = configs.into_keys().filter(|name| slot::is_own_name(name));
+            found.insert((host.name.clone(), route), names.collect());
+        }
+    }
+    found
+}

@@ -1,0 +1,117 @@
+# The edge policies, and the objects that they refer to.
+anchors:
+- &targets
+  - oneOf:
+    - {group: gateway.networking.k8s.io, kind: Gateway, name: edge, sectionName: https}
+    - {kind: MeshGateway, name: edge, mesh: default, tags: {side: a}}
+- &claims [{claim: [sub], header: x-user}]
+- &body {oneOf: [{inline: a}, {configMapRef: {name: texts, key: a}}]}
+- &api {group: '', kind: Service, name: api, namespace: shop, port: 80}
+- &on_gateway [{kind: Gateway, name: edge}]
+- &jwt {type: AuthenticationPolicy, name: jwt.shop, spec: {targetRefs: *on_gateway, jwt: {providers: [{issuer: 'https://id.example'}]}}}
+- &api_key {type: AuthenticationPolicy, name: keys.shop, spec: {targetRefs: *on_gateway, apiKey: {secretRef: {name: keys}}}}
+- &keys {type: OpaqueSecret, name: keys.shop, spec: {data: {a: a}}}
+- &texts {type: ConfigMapData, name: texts.shop, spec: {data: {a: a, ax: b}}}
+- &ca {type: CABundle, name: ca.shop, spec: {certificates: $CERTIFICATE}}
+
+zone:
+- {type: GatewayClass, name: torii, spec: {controllerName: torii.io/gateway-controller}}
+- {type: Dataplane, name: edge, networking: {address: 10.0.0.2, gateway: {type: BUILTIN, tags: {kuma.io/service: edge_shop_gateway, torii.io/gateway: shop/edge}}}}
+- {type: Gateway, name: edge.shop, spec: {gatewayClassName: torii, listeners: [{name: https, port: 8443, protocol: HTTPS, tls: {certificateRefs: [{name: pair}]}}]}}
+- {type: BackendService, name: api.shop, spec: {ports: [{port: 80, endpoints: [{address: 10.0.0.3, port: 80}]}]}}
+- {type: HTTPRoute, name: a.shop, spec: {parentRefs: [{name: edge}], rules: [{name: a, backendRefs: [*api]}]}}
+- {type: Dataplane, name: kuma, networking: {address: 10.0.0.4, gateway: {type: BUILTIN, tags: {kuma.io/service: kuma}}}}
+- {type: MeshGateway, name: edge, selectors: [{match: {kuma.io/service: kuma}}], conf: {listeners: [{port: 8080, protocol: HTTP, tags: {side: a}}]}}
+- type: MeshGatewayRoute
+  name: a
+  selectors: [{match: {kuma.io/service: kuma}}]
+  conf: {http: {rules: [{matches: [{path: {match: PREFIX, value: /}}], backends: [{destination: {kuma.io/service: api}}]}]}}
+
+cases:
+- - type: AuthenticationPolicy
+    name: a.shop
+    spec:
+      oneOf:
+      - {targetRefs: *targets, apiKey: {secretRef: {name: keys}, from: [{header: a}, {query: a}, {cookie: a}], clientHeader: a}}
+      - {targetRefs: *on_gateway, basic: {secretRef: {name: credentials, key: users}, realm: a, userHeader: a}}
+      - targetRefs: *on_gateway
+        jwt:
+          providers: [{issuer: a, audiences: [a], jwks: {secretRef: {name: credentials, key: jwks}}}]
+          claimToHeaders: *claims
+          removeToken: true
+      - targetRefs: *on_gateway
+        oidc:
+          issuer: https://id.example
+          clientId: a
+          clientSecretRef: {name: credentials, key: client}
+          scopes: [a]
+          callbackPath: /a
+          logoutPath: /b
+          refresh: false
+          forwardAccessToken: true
+          claimToHeaders: *claims
+          caRef: {name: ca}
+  - *keys
+  - *ca
+  - {type: OpaqueSecret, name: credentials.shop, spec: {data: {client: a, users: 'a:$2y$05$abcdefghijklmnopqrstuvABCDEFGHIJKLMNOPQRSTUVWXYZ01234', jwks: '{"keys":[{"kty":"OKP","crv":"Ed25519","x":"11qYAYKxCrfVS_7TyWQHOg7hcvPapiMlrwIaaPcHURo"}]}'}}}
+- - {type: AuthenticationPolicy, name: a.shop, spec: {targetRefs: *on_gateway, apiKey: {secretRef: {name: keys}}, overridable: true}}
+  - {type: AuthenticationPolicy, name: b.shop, spec: {targetRefs: [{kind: HTTPRoute, name: a}], none: {}}}
+- [*keys, *api_key]
+- - type: AuthorizationPolicy
+    name: a.shop
+    spec:
+      oneOf:
+      - {targetRefs: *targets, sourceIPs: {allow: [192.0.2.1], deny: [192.0.2.2]}}
+      - {targetRefs: *on_gateway, allow: [{claims: [{claim: [a], anyOf: [a]}], clientCertificate: {dnsNames: [a], uris: [a]}}]}
+      - targetRefs: *on_gateway
+        external:
+          oneOf:
+          - backendRef: *api
+            forwardBody: {maxSize: 1}
+            timeout: 2s
+            onError: Allow
+            http: {path: /a, originalURIHeader: a, allowedHeaders: [a], allowedResponseHeaders: [a]}
+          - {protocol: HTTP, backendRef: *api}
+          - {backendRef: *api, http: {fixedPath: /a}}
+          - {protocol: GRPC, backendRef: *api, grpc: {allowedHeaders: [a]}}
+          - {backendRef: {<<: *api, weight: 1}}
+  - *jwt
+- [{type: BodyLimitPolicy, name: a.shop, spec: {targetRefs: *targets, maxRequestSize: 1Ki}}]
+- - type: ClientTrafficPolicy
+    name: a.shop
+    spec:
+      oneOf:
+      - {targetRefs: *targets, clientAddress: {trustedSources: [192.0.2.1], forwardedForHops: 2, proxyProtocol: true}, escapedSlashes: Keep}
+      - {targetRefs: *on_gateway, clientCertificate: {caRef: {name: ca}, mode: Optional, forward: true}, http3: {advertisedPort: 443}}
+      - {targetRefs: *on_gateway, headers: {underscores: Drop, maxSize: 2Ki, forwarded: Set}, tls: {minVersion: '1.2', maxVersion: '1.3'}}
+  - *ca
+- [{type: CompressionPolicy, name: a.shop, spec: {targetRefs: *targets, encodings: [br], minSize: 2Ki, contentTypes: [text/html]}}]
+- - type: CORSPolicy
+    name: a.shop
+    spec: {targetRefs: *targets, allowOrigins: ['https://a.example'], allowCredentials: true, allowMethods: [GET], allowHeaders: [a], exposeHeaders: [a], maxAge: 1}
+- - type: ErrorPagePolicy
+    name: a.shop
+    spec:
+      targetRefs: *targets
+      pages: [{statuses: [502], from: Any, contentType: text/plain, body: *body}]
+      maintenance: {retryAfter: 1m, exceptSourceIPs: [192.0.2.1]}
+  - *texts
+- - *texts
+  - {type: ErrorPagePolicy, name: a.shop, spec: {targetRefs: *on_gateway, pages: [{statuses: [502], body: {configMapRef: {name: texts, key: a}}}]}}
+- - type: HTTPRouteFilter
+    name: a.shop
+    spec:
+      oneOf:
+      - targetRefs:
+        - oneOf:
+          - {group: gateway.networking.k8s.io, kind: HTTPRoute, name: a, sectionName: a}
+          - {kind: MeshGatewayRoute, name: a, mesh: default}
+          - {kind: MeshGatewayRoute, name: a, tags: {side: a}}
+        directResponse: {statusCode: 410, contentType: text/html, body: *body}
+      - {targetRefs: [{kind: HTTPRoute, name: a}], pathRewrite: {pattern: a, substitution: b}}
+  - *texts
+- - type: RateLimitPolicy
+    name: a.shop
+    spec: {targetRefs: *targets, requests: 1, interval: 1m, key: [{oneOf: [{header: a}, {claim: [a]}]}], mode: Shadow, onError: Deny}
+  - *jwt
+- [{type: SessionPersistencePolicy, name: a.shop, spec: {targetRefs: *targets, sessionName: a, absoluteTimeout: 1h, sameSite: Strict}}]

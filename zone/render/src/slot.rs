@@ -1,0 +1,220 @@
+//! The slots: the HTTP filters of a chain that hold the filters of the edge policies (decision 041).
+//!
+//! The content of a slot is an ECDS resource, so it changes without draining the listener. A slot is
+//! either empty, which costs almost nothing, or has all filters of its group. Each of those is
+//! idle without route configuration and has no settings of its own.
+//!
+//! Envoy acknowledges and ignores route configuration for a filter that is missing, so the xDS server
+//! must fill a slot before its first user. It never changes a filled slot, which requests are using.
+
+mod access;
+mod authentication;
+mod closed;
+mod composite;
+mod limits;
+mod responses;
+
+use std::ops::{BitAnd, BitOr, Range, Sub};
+use std::sync::{Arc, LazyLock};
+
+use memchr::memmem::Finder;
+
+use torii_ir::HttpPolicies;
+use torii_ir::name::SLOT_PREFIX;
+use torii_proto::envoy::config::core::v3::TypedExtensionConfig;
+use torii_proto::envoy::extensions::filters::http::filter_chain::v3::{
+    FilterChain, FilterChainConfig,
+};
+use torii_proto::envoy::google::protobuf::Any;
+
+use crate::filters::Configs;
+use crate::resource::XdsResource;
+use crate::wire;
+
+pub use access::agent_cluster;
+pub use closed::close_protected_routes;
+pub(crate) use responses::backend_cookie;
+pub use torii_ir::name::LOGIN_SECRET_PREFIX;
+
+const FILTER_PREFIX: &str = "torii.policy.";
+
+/// One filter that a slot can hold.
+#[derive(Clone, Copy)]
+struct SlotFilter {
+    /// Follows [`FILTER_PREFIX`] in the filter's name.
+    name: &'static str,
+    /// Whether a request could pass that the policies refuse, if the filter were missing.
+    restricts: bool,
+    /// Its configuration in the slot, which must do nothing.
+    idle: fn() -> Any,
+    /// Its configuration for a route or virtual host, if the policies need the filter.
+    config: fn(&HttpPolicies) -> Option<Any>,
+    /// What replaces the configuration for these policies of a virtual host on a route that does not
+    /// need the filter.
+    off: fn(&HttpPolicies) -> Option<Any>,
+}
+
+/// The filters, in the order in which they see a request. Preflights need no credentials, and refusals
+/// get CORS headers and error pages.
+const FILTERS: [SlotFilter; 19] = [
+    responses::ERROR_PAGES,
+    responses::compressor::<0>("compressor-1"),
+    responses::compressor::<1>("compressor-2"),
+    responses::compressor::<2>("compressor-3"),
+    access::ADDRESSES,
+    responses::CORS,
+    access::IDENTITY_HEADERS,
+    limits::RATE_LIMIT,
+    limits::BODY_LIMIT,
+    authentication::LOGIN,
+    authentication::CREDENTIALS,
+    access::external::<0>("authorization-1"),
+    access::external::<1>("authorization-2"),
+    access::external::<2>("authorization-3"),
+    access::external::<3>("authorization-4"),
+    access::IDENTITY_RULES,
+    limits::IDENTITY_RATE_LIMIT,
+    responses::MAINTENANCE,
+    responses::SESSION,
+];
+/// The slots of a chain, in order, each with its part of [`FILTERS`]. Every slot costs every request a
+/// little, and every idle filter in a filled one about five times as much.
+const GROUPS: [(&str, Range<usize>); 4] = [
+    ("responses", 0..4),
+    ("addresses", 4..6),
+    ("authentication", 6..11),
+    ("authorization", 11..FILTERS.len()),
+];
+
+const _: () = assert!(torii_ir::edge::MAX_AUTHORIZATION_SERVICES == 4);
+
+/// A set of the filters that the slots can hold.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct SlotFilters(u32);
+
+impl SlotFilters {
+    /// No filter.
+    pub const NONE: Self = Self(0);
+    /// Every filter.
+    pub const ALL: Self = Self((1 << FILTERS.len()) - 1);
+
+    /// Returns the filters that an encoded slot holds, or that an encoded route table, virtual host or
+    /// route configures. Reading the bytes covers every form of table, also after a patch. A user's
+    /// text that looks like a name only adds an idle filter.
+    pub fn named_in(encoded: &[u8]) -> Self {
+        static PREFIX: LazyLock<Finder<'static>> = LazyLock::new(|| Finder::new(FILTER_PREFIX));
+        let found = PREFIX.find_iter(encoded).filter_map(|start| {
+            // A name is preceded by its length.
+            let length = usize::from(*encoded.get(start.checked_sub(1)?)?);
+            let name = encoded.get(start + FILTER_PREFIX.len()..start + length)?;
+            FILTERS
+                .iter()
+                .position(|filter| filter.name.as_bytes() == name)
+        });
+        found.fold(Self::NONE, |all, index| all | Self(1 << index))
+    }
+
+    /// Returns the filters that the slot with this name has when it is filled.
+    pub fn of_slot(name: &str) -> Self {
+        let own = GROUPS
+            .iter()
+            .filter(|(group, _)| name.rsplit(':').next() == Some(group));
+        own.flat_map(|(_, indexes)| indexes.clone())
+            .fold(Self::NONE, |all, index| all | Self(1 << index))
+    }
+
+    /// Returns whether the set has no filter.
+    pub fn is_empty(self) -> bool {
+        self == Self::NONE
+    }
+
+    /// Returns whether a filter of the set refuses requests.
+    pub fn restricts(self) -> bool {
+        self.iter().any(|filter| filter.restricts)
+    }
+
+    fn iter(self) -> impl Iterator<Item = &'static SlotFilter> {
+        let all: &'static [SlotFilter] = &FILTERS;
+        all.iter()
+            .enumerate()
+            .filter_map(move |(index, filter)| (self.0 & 1 << index != 0).then_some(filter))
+    }
+}
+
+impl BitOr for SlotFilters {
+    type Output = Self;
+
+    fn bitor(self, other: Self) -> Self {
+        Self(self.0 | other.0)
+    }
+}
+
+impl BitAnd for SlotFilters {
+    type Output = Self;
+
+    fn bitand(self, other: Self) -> Self {
+        Self(self.0 & other.0)
+    }
+}
+
+impl Sub for SlotFilters {
+    type Output = Self;
+
+    fn sub(self, other: Self) -> Self {
+        Self(self.0 & !other.0)
+    }
+}
+
+/// Returns the names of the slots of the chains that use this route table, in order.
+pub fn names(route_table: &str) -> impl Iterator<Item = String> {
+    GROUPS
+        .iter()
+        .map(move |(group, _)| format!("{SLOT_PREFIX}{route_table}:{group}"))
+}
+
+/// Returns whether an ECDS resource is a slot.
+pub fn is_slot(name: &str) -> bool {
+    name.starts_with(SLOT_PREFIX)
+}
+
+/// Returns whether an HTTP filter is a slot or inside one.
+pub fn is_own_name(name: &str) -> bool {
+    is_slot(name) || name.starts_with(FILTER_PREFIX)
+}
+
+/// Renders the ECDS resource of a slot. It is filled if it has any of the `needed` filters.
+pub fn render(name: &str, needed: SlotFilters) -> XdsResource {
+    let own = SlotFilters::of_slot(name);
+    let filters = if (own & needed).is_empty() {
+        SlotFilters::NONE
+    } else {
+        own
+    };
+    let nested = filters.iter().map(|filter| TypedExtensionConfig {
+        name: format!("{FILTER_PREFIX}{}", filter.name),
+        typed_config: Some((filter.idle)()),
+    });
+    let content = FilterChainConfig {
+        default_filter_chain: (!filters.is_empty()).then(|| FilterChain {
+            filters: nested.collect(),
+        }),
+    };
+    XdsResource::new(name, &wire::extension(name, &content))
+}
+
+/// Returns the configurations that give a route or virtual host the policies `own` in place of those
+/// that it inherits.
+pub(crate) fn configs(own: &Arc<HttpPolicies>, inherited: &Arc<HttpPolicies>) -> Configs {
+    if Arc::ptr_eq(own, inherited) {
+        return Vec::new();
+    }
+    let changed = FILTERS.iter().filter_map(|filter| {
+        let config = match ((filter.config)(own), (filter.config)(inherited)) {
+            (own, inherited) if own == inherited => None,
+            (None, _) => (filter.off)(inherited),
+            (own, _) => own,
+        };
+        Some((format!("{FILTER_PREFIX}{}", filter.name), config?))
+    });
+    changed.collect()
+}

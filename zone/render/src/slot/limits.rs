@@ -1,0 +1,131 @@
+//! The filters that limit the rate and the size of requests.
+
+use torii_ir::edge::{LimitKey, SharedRateLimit};
+use torii_ir::name::AGENT_CLUSTER;
+use torii_ir::{Duration, HttpPolicies};
+use torii_proto::envoy::config::core::v3::ApiVersion;
+use torii_proto::envoy::config::ratelimit::v3::RateLimitServiceConfig;
+use torii_proto::envoy::config::route::v3::RateLimit as Descriptor;
+use torii_proto::envoy::config::route::v3::rate_limit::Action;
+use torii_proto::envoy::config::route::v3::rate_limit::action::{
+    ActionSpecifier, GenericKey, MaskedRemoteAddress, MetaData, RequestHeaders,
+};
+use torii_proto::envoy::extensions::filters::http::body_size_limit::v3::BodySizeLimit;
+use torii_proto::envoy::extensions::filters::http::ratelimit::v3::RateLimit;
+use torii_proto::envoy::extensions::filters::http::ratelimit::v3::rate_limit::XRateLimitHeadersRfcVersion;
+use torii_proto::envoy::google::protobuf::{Any, UInt64Value};
+use torii_proto::envoy::r#type::metadata::v3::MetadataKey;
+use torii_proto::envoy::r#type::metadata::v3::metadata_key::PathSegment;
+use torii_proto::envoy::r#type::metadata::v3::metadata_key::path_segment::Segment;
+use torii_proto::envoy::r#type::v3::{HttpStatus, StatusCode};
+use torii_proto::envoy::xds::r#type::matcher::v3::matcher::matcher_list::predicate::MatchType;
+use torii_proto::envoy::xds::r#type::matcher::v3::string_matcher::MatchPattern;
+
+use super::authentication::{CLAIMS_KEY, CLAIMS_NAMESPACE};
+use super::{SlotFilter, access, composite};
+use crate::wire;
+
+/// Time for the zone's answer. With Envoy's default of 20 ms, a busy zone would limit nothing.
+const TIMEOUT: Duration = Duration::from_millis(250);
+
+/// Before authentication, so that it also limits the guessing of credentials.
+pub(super) const RATE_LIMIT: SlotFilter =
+    composite::filter("rate-limit", true, |policies| rate_limit(policies, false));
+
+pub(super) const IDENTITY_RATE_LIMIT: SlotFilter =
+    composite::filter("identity-rate-limit", true, |policies| {
+        rate_limit(policies, true)
+    });
+
+pub(super) const BODY_LIMIT: SlotFilter = composite::filter("body-limit", true, |policies| {
+    let limit = BodySizeLimit {
+        max_request_bytes: Some(UInt64Value {
+            value: policies.body_limit.as_ref()?.value,
+        }),
+    };
+    // The filter would count all messages of a WebSocket as one body.
+    let is =
+        |name, value: &str| composite::request_header(name, MatchPattern::Exact(value.to_owned()));
+    let is_websocket = composite::join(
+        MatchType::AndMatcher,
+        vec![is("upgrade", "websocket"), is(":method", "GET")],
+    );
+    Some(composite::unless(is_websocket, &limit))
+});
+
+fn rate_limit(policies: &HttpPolicies, is_by_identity: bool) -> Option<Any> {
+    let limits = policies.shared_rate_limits.iter();
+    let limits: Vec<_> = limits
+        .filter(|limit| limit.is_by_identity() == is_by_identity)
+        .collect();
+    limits.first()?;
+    Some(composite::always(&RateLimit {
+        domain: "torii".to_owned(),
+        timeout: Some(wire::duration(TIMEOUT)),
+        failure_mode_deny: limits.iter().any(|limit| limit.fails_closed),
+        status_on_error: Some(HttpStatus {
+            code: StatusCode::ServiceUnavailable as i32,
+        }),
+        // Otherwise gRPC calls would get UNAVAILABLE, which clients retry immediately.
+        rate_limited_as_resource_exhausted: true,
+        rate_limit_service: Some(RateLimitServiceConfig {
+            grpc_service: Some(access::grpc_service(AGENT_CLUSTER, TIMEOUT)),
+            transport_api_version: ApiVersion::V3 as i32,
+        }),
+        enable_x_ratelimit_headers: XRateLimitHeadersRfcVersion::DraftVersion03 as i32,
+        enable_retry_after_header: true,
+        disable_x_envoy_ratelimited_header: true,
+        rate_limits: limits.into_iter().map(|limit| descriptor(limit)).collect(),
+        ..RateLimit::default()
+    }))
+}
+
+/// A missing value only shortens the descriptor. Otherwise Envoy would not count the request.
+fn descriptor(limit: &SharedRateLimit) -> Descriptor {
+    let settings = ActionSpecifier::GenericKey(GenericKey {
+        descriptor_key: SharedRateLimit::DESCRIPTOR_KEY.to_owned(),
+        descriptor_value: limit.descriptor(),
+        ..GenericKey::default()
+    });
+    let key = limit
+        .key
+        .iter()
+        .enumerate()
+        .map(|(index, part)| match part {
+            LimitKey::ClientAddress => ActionSpecifier::MaskedRemoteAddress(MaskedRemoteAddress {
+                v4_prefix_mask_len: wire::uint32(32),
+                v6_prefix_mask_len: wire::uint32(64),
+            }),
+            LimitKey::Header(name) | LimitKey::Identity(name) => {
+                ActionSpecifier::RequestHeaders(RequestHeaders {
+                    header_name: name.clone(),
+                    descriptor_key: index.to_string(),
+                    skip_if_absent: true,
+                })
+            }
+            LimitKey::Claim(claim) => {
+                let keys = [CLAIMS_KEY]
+                    .into_iter()
+                    .chain(claim.iter().map(String::as_str));
+                let path = keys.map(|key| PathSegment {
+                    segment: Some(Segment::Key(key.to_owned())),
+                });
+                ActionSpecifier::Metadata(MetaData {
+                    descriptor_key: index.to_string(),
+                    metadata_key: Some(MetadataKey {
+                        key: CLAIMS_NAMESPACE.to_owned(),
+                        path: path.collect(),
+                    }),
+                    skip_if_absent: true,
+                    ..MetaData::default()
+                })
+            }
+        });
+    let actions = [settings].into_iter().chain(key).map(|action| Action {
+        action_specifier: Some(action),
+    });
+    Descriptor {
+        actions: actions.collect(),
+        ..Descriptor::default()
+    }
+}

@@ -1,0 +1,304 @@
+//! The filters that shape responses: error pages, maintenance mode, compression, CORS and sessions.
+
+use torii_ir::edge::{Compression, Encoding, ErrorPage, ErrorPages, SessionPersistence};
+use torii_ir::{self as ir, ValueMatch, format};
+use torii_proto::envoy::config::core::v3::header_value_option::HeaderAppendAction;
+use torii_proto::envoy::config::core::v3::HeaderValueOption;
+use torii_proto::envoy::config::route::v3::CookieMatcher;
+use torii_proto::envoy::extensions::compression::brotli::compressor::v3::Brotli;
+use torii_proto::envoy::extensions::compression::gzip::compressor::v3::Gzip;
+use torii_proto::envoy::extensions::compression::zstd::compressor::v3::Zstd;
+use torii_proto::envoy::extensions::filters::http::compressor::v3::Compressor;
+use torii_proto::envoy::extensions::filters::http::compressor::v3::compressor::{CommonDirectionConfig, ResponseDirectionConfig};
+use torii_proto::envoy::extensions::filters::http::cors::v3::{Cors, CorsPolicy};
+use torii_proto::envoy::extensions::filters::http::custom_response::v3::CustomResponse;
+use torii_proto::envoy::extensions::filters::http::fault::v3::fault_abort::ErrorType;
+use torii_proto::envoy::extensions::filters::http::fault::v3::{FaultAbort, HttpFault};
+use torii_proto::envoy::extensions::filters::http::stateful_session::v3::stateful_session_per_route::Override;
+use torii_proto::envoy::extensions::filters::http::stateful_session::v3::{StatefulSession, StatefulSessionPerRoute};
+use torii_proto::envoy::extensions::http::custom_response::local_response_policy::v3::LocalResponsePolicy;
+use torii_proto::envoy::extensions::http::custom_response::local_response_policy::v3::local_response_policy::ResponseCodeDetailsAction;
+use torii_proto::envoy::extensions::http::stateful_session::cookie::v3::CookieBasedSessionState;
+use torii_proto::envoy::extensions::matching::common_inputs::network::v3::SourceIpInput;
+use torii_proto::envoy::extensions::matching::input_matchers::ip::v3::Ip;
+use torii_proto::envoy::google::protobuf::BoolValue;
+use torii_proto::envoy::r#type::http::v3::{Cookie, CookieAttribute};
+use torii_proto::envoy::r#type::matcher::v3::{HttpResponseLocalReplyMatchInput, HttpResponseStatusCodeMatchInput};
+use torii_proto::envoy::r#type::v3::FractionalPercent;
+use torii_proto::envoy::xds::r#type::matcher::v3::matcher::OnMatch;
+use torii_proto::envoy::xds::r#type::matcher::v3::matcher::matcher_list::Predicate;
+use torii_proto::envoy::xds::r#type::matcher::v3::matcher::matcher_list::predicate::MatchType;
+use torii_proto::envoy::xds::r#type::matcher::v3::string_matcher::MatchPattern;
+
+use super::{SlotFilter, composite};
+use crate::resource::XdsResourceVersion;
+use crate::{header, route_match, wire};
+
+const MAINTENANCE_STATUS: u16 = 503;
+const MAINTENANCE_BODY: &str = "The service is temporarily unavailable.\n";
+
+/// In a composite, because Envoy's own per-route form adds a route's pages to those of its host.
+pub(super) const ERROR_PAGES: SlotFilter = composite::filter("error-pages", false, |policies| {
+    Some(composite::always(&error_pages(
+        policies.error_pages.as_ref()?,
+    )))
+});
+
+pub(super) const MAINTENANCE: SlotFilter = composite::filter("maintenance", false, |policies| {
+    let maintenance = policies.error_pages.as_ref()?.maintenance.as_ref()?;
+    let abort = FaultAbort {
+        error_type: Some(ErrorType::HttpStatus(MAINTENANCE_STATUS.into())),
+        percentage: Some(FractionalPercent {
+            numerator: 100,
+            ..FractionalPercent::default()
+        }),
+        ..FaultAbort::default()
+    };
+    let fault = HttpFault {
+        abort: Some(abort),
+        ..HttpFault::default()
+    };
+    if maintenance.except.is_empty() {
+        return Some(composite::always(&fault));
+    }
+    let ranges = Ip {
+        cidr_ranges: wire::cidr_ranges(&maintenance.except),
+        stat_prefix: "maintenance".to_owned(),
+    };
+    Some(composite::unless(
+        composite::custom(&SourceIpInput::default(), &ranges),
+        &fault,
+    ))
+});
+
+/// Only the route of a challenge has no rules on a host that has some, and they do it no harm.
+pub(super) const CORS: SlotFilter = SlotFilter {
+    name: "cors",
+    restricts: false,
+    idle: || wire::any(&Cors::default()),
+    config: |policies| Some(wire::any(&cors(policies.cors.as_ref()?))),
+    off: |_| None,
+};
+
+pub(super) const SESSION: SlotFilter = SlotFilter {
+    name: "session",
+    restricts: false,
+    idle: || wire::any(&StatefulSession::default()),
+    config: |policies| Some(wire::any(&session(policies.session_persistence.as_ref()?))),
+    off: |_| None,
+};
+
+/// Describes the filter for the encoding with the index `N`.
+pub(super) const fn compressor<const N: usize>(name: &'static str) -> SlotFilter {
+    composite::filter(name, false, |policies| {
+        let settings = policies.compression.as_ref()?;
+        Some(composite::always(&compression(
+            settings,
+            *settings.encodings.get(N)?,
+            N == 0,
+        )))
+    })
+}
+
+fn compression(settings: &Compression, encoding: Encoding, is_preferred: bool) -> Compressor {
+    let types = settings
+        .content_types
+        .iter()
+        .map(|name| ValueMatch::Exact(name.to_ascii_lowercase()));
+    Compressor {
+        compressor_library: Some(match encoding {
+            Encoding::Br => wire::extension("br", &Brotli::default()),
+            Encoding::Gzip => wire::extension("gzip", &Gzip::default()),
+            Encoding::Zstd => wire::extension("zstd", &Zstd::default()),
+        }),
+        // Otherwise the client's order decides, and browsers list gzip first.
+        choose_first: is_preferred,
+        response_direction_config: Some(ResponseDirectionConfig {
+            common_config: Some(CommonDirectionConfig {
+                min_content_length: wire::uint32(settings.min_bytes),
+                content_type_matcher: types
+                    .filter_map(|name| route_match::string_matcher(&name))
+                    .collect(),
+                ..CommonDirectionConfig::default()
+            }),
+            weaken_etag_on_compress: true,
+            // Content-Range refers to the uncompressed bytes.
+            uncompressible_response_codes: vec![206],
+            ..ResponseDirectionConfig::default()
+        }),
+        ..Compressor::default()
+    }
+}
+
+/// A page replaces all headers of the response, so only the clients that ask for its type get it.
+fn error_pages(policy: &ErrorPages) -> CustomResponse {
+    let retry_after = policy
+        .maintenance
+        .as_ref()
+        .and_then(|maintenance| maintenance.retry_after);
+    let mut cases = Vec::new();
+    if policy.maintenance.is_some() {
+        let pages = policy
+            .pages
+            .iter()
+            .filter(|page| page.statuses.contains(&MAINTENANCE_STATUS));
+        let in_maintenance = || vec![has_status(MAINTENANCE_STATUS), is_from_gateway()];
+        for page in pages {
+            cases.push((
+                [in_maintenance(), vec![accepts(page)]].concat(),
+                respond(&page.content_type, &page.body, retry_after),
+            ));
+        }
+        cases.push((
+            in_maintenance(),
+            respond("text/plain", MAINTENANCE_BODY, retry_after),
+        ));
+    }
+    for page in &policy.pages {
+        let statuses = composite::join(
+            MatchType::OrMatcher,
+            page.statuses.iter().copied().map(has_status).collect(),
+        );
+        let conditions = [statuses, accepts(page)]
+            .into_iter()
+            .chain((!page.replaces_backends).then(is_from_gateway));
+        cases.push((
+            conditions.collect(),
+            respond(&page.content_type, &page.body, None),
+        ));
+    }
+    let cases = cases
+        .into_iter()
+        .map(|(conditions, page)| (composite::join(MatchType::AndMatcher, conditions), page));
+    CustomResponse {
+        custom_response_matcher: Some(composite::first_match(cases)),
+    }
+}
+
+fn has_status(status: u16) -> Predicate {
+    composite::text(
+        &HttpResponseStatusCodeMatchInput::default(),
+        MatchPattern::Exact(status.to_string()),
+    )
+}
+
+fn is_from_gateway() -> Predicate {
+    composite::text(
+        &HttpResponseLocalReplyMatchInput::default(),
+        MatchPattern::Exact("true".to_owned()),
+    )
+}
+
+fn accepts(page: &ErrorPage) -> Predicate {
+    let media_type = page
+        .content_type
+        .split(';')
+        .next()
+        .unwrap_or_default()
+        .trim();
+    composite::request_header("accept", MatchPattern::Contains(media_type.to_owned()))
+}
+
+fn respond(content_type: &str, body: &str, retry_after: Option<u64>) -> OnMatch {
+    let set = |name, value: &str| {
+        header::option(
+            name,
+            &format::escape_literal(value),
+            HeaderAppendAction::OverwriteIfExistsOrAdd,
+        )
+    };
+    let retry_after = retry_after.map(|seconds| set("retry-after", &seconds.to_string()));
+    composite::action(&LocalResponsePolicy {
+        body: wire::inline(body).filter(|_| !body.is_empty()),
+        response_headers_to_add: [set("content-type", content_type)]
+            .into_iter()
+            .chain(retry_after)
+            .collect(),
+        // The counters tell a backend's error from the gateway's by the details.
+        response_code_details_action: Some(ResponseCodeDetailsAction::PreserveResponseCodeDetails(
+            true,
+        )),
+        ..LocalResponsePolicy::default()
+    })
+}
+
+/// Builds the per-route configuration. For `*`, Envoy responds with the origin, method or headers of
+/// the request, which browsers also accept with credentials.
+fn cors(rules: &ir::CorsRules) -> CorsPolicy {
+    let origins = rules.origins.iter();
+    CorsPolicy {
+        allow_origin_string_match: origins.filter_map(route_match::string_matcher).collect(),
+        allow_methods: rules.methods.join(", "),
+        allow_headers: rules.headers.join(", "),
+        expose_headers: rules.exposed_headers.join(", "),
+        max_age: rules.max_age.to_string(),
+        allow_credentials: Some(BoolValue {
+            value: rules.credentials,
+        }),
+        // Otherwise the backend could allow an origin that the route does not.
+        forward_not_matching_preflights: Some(BoolValue { value: false }),
+        ..CorsPolicy::default()
+    }
+}
+
+/// Not strict, so that a client whose endpoint is gone gets another.
+fn session(session: &SessionPersistence) -> StatefulSessionPerRoute {
+    let attribute = |name: &str, value: &str| CookieAttribute {
+        name: name.to_owned(),
+        value: value.to_owned(),
+    };
+    let secure = session.is_secure.then(|| attribute("Secure", ""));
+    let cookie = Cookie {
+        name: session.cookie.clone(),
+        ttl: session.lifetime.map(wire::duration),
+        path: "/".to_owned(),
+        attributes: [attribute("SameSite", session.same_site)]
+            .into_iter()
+            .chain(secure)
+            .collect(),
+    };
+    // Envoy finds this extension by its name.
+    let state = wire::extension(
+        "envoy.http.stateful_session.cookie",
+        &CookieBasedSessionState {
+            cookie: Some(cookie),
+        },
+    );
+    StatefulSessionPerRoute {
+        r#override: Some(Override::StatefulSession(StatefulSession {
+            session_state: Some(state),
+            ..StatefulSession::default()
+        })),
+    }
+}
+
+/// Returns the header with which one of several weighted backends claims a client, and the match for
+/// the requests that come back with it. Envoy draws the backend before it looks at the session.
+pub(crate) fn backend_cookie(
+    session: &SessionPersistence,
+    backend: &ir::Backend,
+) -> (HeaderValueOption, CookieMatcher) {
+    let name = format!("{}-backend", session.cookie);
+    let value = XdsResourceVersion::from_body(backend.target.cluster().as_bytes()).to_string();
+    let max_age = session.lifetime.map_or_else(String::new, |time| {
+        format!("; Max-Age={}", time.seconds_and_nanos().0)
+    });
+    let secure = if session.is_secure { "; Secure" } else { "" };
+    let cookie = format!(
+        "{name}={value}; Path=/; HttpOnly; SameSite={}{max_age}{secure}",
+        session.same_site
+    );
+    let matcher = CookieMatcher {
+        name,
+        string_match: route_match::string_matcher(&ValueMatch::Exact(value)),
+        invert_match: false,
+    };
+    (
+        header::option(
+            "set-cookie",
+            &cookie,
+            HeaderAppendAction::AppendIfExistsOrAdd,
+        ),
+        matcher,
+    )
+}

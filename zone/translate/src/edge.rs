@@ -1,0 +1,358 @@
+//! Applies the edge policies to the listeners and routes of all route APIs (decision 041).
+//!
+//! An API only says which policies are attached to a listener and to a rule. [`combine`] decides what
+//! they mean together, and a rule whose restrictions cannot be enforced answers 500.
+
+pub(crate) mod client;
+mod combine;
+pub(crate) mod cors;
+pub(crate) mod kuma;
+pub(crate) mod needs;
+
+use std::collections::BTreeMap;
+use std::fmt::Write as _;
+use std::sync::Arc;
+
+use sha2::{Digest as _, Sha256};
+use torii_gateway_api::edge::{AttachedPolicy, MeshEdgePolicies, PolicyContent, ResolvedPolicy};
+use torii_ir::edge::{AddressRule, Challenges, ClientSettings};
+use torii_ir::{self as ir, Action, Category, DiagnosticLocation, Diagnostics, Source};
+use torii_proto::torii::status::v1::Severity;
+use torii_resource::hostname::covers;
+
+use combine::{Cause, Combination, Fault};
+
+/// The edge policies of one HTTP listener, and what they depend on.
+#[derive(Debug, Default, PartialEq)]
+pub(crate) struct ListenerEdge {
+    /// The policies of the listener and its gateway.
+    pub(crate) attached: Arc<[AttachedPolicy]>,
+    /// The settings of its filter chain.
+    pub(crate) client: ClientSettings,
+    /// How that chain verifies client certificates.
+    pub(crate) verification: Option<ir::ClientVerification>,
+    /// Empty if the listener terminates TLS.
+    pub(crate) challenges: Challenges,
+    /// Set for a MeshGateway, whose routes do not carry their policies.
+    pub(crate) of_mesh: Option<Arc<MeshEdgePolicies>>,
+    /// The policies of a MeshGateway's `*` listener on the same port, whose routes this one also serves.
+    pub(crate) of_wildcard: Vec<AttachedPolicy>,
+}
+
+/// What the routes of a listener share.
+#[derive(Debug)]
+pub(crate) struct ListenerCombination {
+    secure: bool,
+    combination: Combination,
+}
+
+impl ListenerEdge {
+    /// Combines the listener's own policies. `secure` says whether it terminates TLS.
+    pub(crate) fn combine(&self, secure: bool) -> ListenerCombination {
+        ListenerCombination {
+            secure,
+            combination: Combination::new(self.attached.iter().collect(), self, secure),
+        }
+    }
+
+    /// Adds the listener's policies to a virtual host of its `port`.
+    pub(crate) fn apply_to_host(
+        &self,
+        shared: &ListenerCombination,
+        port: u32,
+        host: &mut ir::VirtualHost,
+    ) {
+        host.policies = shared.combination.policies.clone();
+        if host.domain.starts_with('*') {
+            let covered = self
+                .challenges
+                .iter()
+                .filter(|(name, _)| covers(&host.domain, name));
+            host.challenges = covered
+                .map(|(name, own)| (name.clone(), own.clone()))
+                .collect();
+        } else if let Some((name, own)) = self.challenges.get_key_value(&*host.domain) {
+            host.challenges.insert(name.clone(), own.clone());
+        }
+        client::edit_headers(&self.client, port, host);
+    }
+
+    /// Applies all policies to the matches of one route. `own` returns those of the rule with an index.
+    /// `is_grpc` says whether the cluster of a Kuma route is that of a gRPC service. Returns the policies
+    /// that need more than the listener's do.
+    pub(crate) fn apply_to_route(
+        &self,
+        shared: &ListenerCombination,
+        matches: &mut [ir::Route],
+        own: impl Fn(usize) -> Vec<AttachedPolicy>,
+        is_grpc: impl Fn(&str) -> bool,
+        table: &str,
+        report: &mut Diagnostics,
+    ) -> Vec<AttachedPolicy> {
+        let (mut rules, mut needed) = (BTreeMap::new(), Vec::new());
+        for route in matches {
+            let (rule, rewrite) = rules.entry(route.id.rule).or_insert_with(|| {
+                let (own, combined) = (own(route.id.rule), &mut None);
+                let combination = match &own[..] {
+                    [] => &shared.combination,
+                    own => combined.insert(Combination::new(
+                        self.attached.iter().chain(own).collect(),
+                        self,
+                        shared.secure,
+                    )),
+                };
+                needed.extend(
+                    combination
+                        .needed
+                        .iter()
+                        .filter(|policy| !shared.combination.needed.contains(policy))
+                        .cloned(),
+                );
+                if !own.is_empty() {
+                    combination.report(table, report);
+                }
+                (
+                    apply(combination, route, shared.secure, &is_grpc, table, report),
+                    combination.rewrite.clone(),
+                )
+            });
+            route.rule = rule.clone();
+            route.rewrite = rewrite.clone().or_else(|| route.rewrite.take());
+        }
+        needed
+    }
+}
+
+impl ListenerCombination {
+    /// Returns the policies that need a cluster, a secret or the agent.
+    pub(crate) fn needed(&self) -> &[AttachedPolicy] {
+        &self.combination.needed
+    }
+
+    /// Reports the policies that have no effect on the listener.
+    pub(crate) fn report(&self, table: &str, report: &mut Diagnostics) {
+        self.combination.report(table, report);
+    }
+}
+
+/// Returns the rule of `route` with the combined policies.
+fn apply(
+    combination: &Combination,
+    route: &ir::Route,
+    secure: bool,
+    is_grpc: impl Fn(&str) -> bool,
+    table: &str,
+    report: &mut Diagnostics,
+) -> Arc<ir::Rule> {
+    let own_cors = route.rule.policies.cors.as_ref();
+    if combination.is_empty() && own_cors.is_none() {
+        return route.rule.clone();
+    }
+    let mut rule = ir::Rule::clone(&route.rule);
+    rule.policies = combination.policies.clone();
+    let is_grpc = matches!(&rule.action, Action::Forward(to) if to.grpc || to.backends.iter().all(|own| is_grpc(own.target.cluster())));
+    let leads_to_https = matches!(&rule.action, Action::Redirect(to) if to.scheme.as_deref() == Some("https"))
+        && combination.response.is_none();
+    let buffered = rule
+        .policies
+        .external_authorization
+        .iter()
+        .find(|service| is_grpc && service.max_body_bytes.is_some());
+    let buffered = buffered.map(|service| Fault {
+        source: service.source.clone(),
+        message: "forwardBody would hold gRPC streams back: remove it".to_owned(),
+        cause: Cause::Route,
+    });
+    let mut faults = combination
+        .faults
+        .iter()
+        .chain(&buffered)
+        .filter(|fault| !(leads_to_https && fault.cause == Cause::Plaintext))
+        .peekable();
+    if let Some(first) = faults.peek() {
+        let reason = format!(
+            "{} cannot be enforced: {}",
+            first.source.resource, first.message
+        );
+        rule.action = Action::Fail(ir::FailedRule {
+            status: 500,
+            reason,
+        });
+        faults.for_each(|fault| fault.report(&route.source, table, report));
+        return Arc::new(rule);
+    }
+
+    rule.action = combination
+        .response
+        .clone()
+        .map_or(rule.action, Action::Respond);
+    // The messages of a stream would add up to one body.
+    if is_grpc && rule.policies.body_limit.is_some() {
+        Arc::make_mut(&mut rule.policies).body_limit = None;
+    }
+    if let Some(rules) = own_cors {
+        Arc::make_mut(&mut rule.policies).cors = Some(rules.clone());
+    }
+    if let Action::Forward(forward) = &rule.action {
+        if let Some(rules) = &rule.policies.cors {
+            cors::edit_response(rules, &mut rule.response);
+        }
+        if let Some(mut session) = combination.session.clone() {
+            // Two services with one cookie would overwrite each other's session.
+            let clusters = forward
+                .backends
+                .iter()
+                .fold(Sha256::new(), |hash, backend| {
+                    hash.chain_update(backend.target.cluster())
+                });
+            session.cookie.push('-');
+            for byte in &clusters.finalize()[..4] {
+                // Writing to a string cannot fail.
+                let _ = write!(session.cookie, "{byte:02x}");
+            }
+            session.is_secure |= secure;
+            Arc::make_mut(&mut rule.policies).session_persistence = Some(session);
+        }
+    }
+    Arc::new(rule)
+}
+
+impl Fault {
+    /// Reports that the rule with the match `route` answers 500.
+    fn report(&self, route: &Source, table: &str, report: &mut Diagnostics) {
+        if self.cause == Cause::Pending {
+            return;
+        }
+        let (policy, message) = (&self.source.resource, &self.message);
+        let rule = route.field.split(".matches").next().unwrap_or_default();
+        report.error(
+            DiagnosticLocation {
+                xds_name: table,
+                resource: &route.resource.key(),
+            },
+            rule,
+            format!("answers 500, because {policy} cannot be enforced: {message}"),
+        );
+        // An invalid policy already has this in its own status.
+        if self.cause != Cause::Invalid && *policy != route.resource {
+            report.error(
+                DiagnosticLocation {
+                    xds_name: table,
+                    resource: &policy.key(),
+                },
+                &*self.source.field,
+                format!("{message}; until then, its routes there answer 500"),
+            );
+        }
+    }
+}
+
+/// Warns that a policy has no effect on `xds_name`.
+fn report_not_applied(
+    policy: &ResolvedPolicy,
+    cause: &str,
+    xds_name: &str,
+    report: &mut Diagnostics,
+) {
+    let location = DiagnosticLocation {
+        xds_name,
+        resource: &policy.source.resource.key(),
+    };
+    report.note_in(
+        (Category::NotApplied, Severity::Warning),
+        location,
+        &*policy.source.field,
+        cause,
+    );
+}
+
+/// Returns the address rules of a TCP route or TLS route, or why its connections must be closed.
+/// Reports the other policies, which need HTTP.
+pub(crate) fn for_stream<'a>(
+    attached: impl IntoIterator<Item = &'a AttachedPolicy>,
+    xds_name: &str,
+    report: &mut Diagnostics,
+) -> Result<Vec<AddressRule>, &'static str> {
+    let mut rules = Vec::new();
+    for policy in attached.into_iter().map(|own| &*own.policy) {
+        match (&policy.content, policy.kind) {
+            (Err(_), "AuthorizationPolicy" | "ClientTrafficPolicy") => {
+                return Err("a policy of the listener or route is invalid; see its status");
+            }
+            (Ok(PolicyContent::ClientTraffic(_)), _) => {}
+            (
+                Ok(PolicyContent::Authorization {
+                    addresses,
+                    identity,
+                    external,
+                }),
+                _,
+            ) => {
+                rules.extend(addresses.clone());
+                if identity.is_some() || external.is_some() {
+                    report_not_applied(
+                        policy,
+                        "only sourceIPs applies to TCP and TLS listeners: select the HTTP listeners in targetRefs",
+                        xds_name,
+                        report,
+                    );
+                }
+            }
+            _ => report_not_applied(
+                policy,
+                "does not apply to TCP and TLS listeners: select the HTTP listeners in targetRefs",
+                xds_name,
+                report,
+            ),
+        }
+    }
+    Ok(rules)
+}
+
+/// Reports the policies of a UDP listener, none of which applies.
+pub(crate) fn report_udp(attached: &[AttachedPolicy], xds_name: &str, report: &mut Diagnostics) {
+    for own in attached {
+        report_not_applied(
+            &own.policy,
+            "does not apply to UDP listeners: select the other listeners in targetRefs",
+            xds_name,
+            report,
+        );
+    }
+}
+
+/// Reports the logins of a host whose callback or logout path belongs to another login or route.
+pub(crate) fn report_login_conflicts(
+    host: &ir::VirtualHost,
+    table: &str,
+    report: &mut Diagnostics,
+) {
+    let paths = host.login_paths();
+    for policies in host.routes.iter().map(|route| &route.rule.policies) {
+        let Some((own, login)) = policies.authentication.as_ref().zip(policies.login()) else {
+            continue;
+        };
+        for (field, path) in [
+            ("spec.oidc.callbackPath", &login.callback_path),
+            ("spec.oidc.logoutPath", &login.logout_path),
+        ] {
+            if paths
+                .get(path.as_str())
+                .is_none_or(|other| other.authentication != policies.authentication)
+            {
+                let reason = format!(
+                    "another login or route has {path} on host {}: choose an unused path below that of the protected route",
+                    host.domain
+                );
+                report.error(
+                    DiagnosticLocation {
+                        xds_name: table,
+                        resource: &own.source.resource.key(),
+                    },
+                    field,
+                    reason,
+                );
+            }
+        }
+    }
+}

@@ -1,0 +1,354 @@
+//! Decides what the edge policies of one listener or rule mean together.
+//!
+//! All AuthorizationPolicies and RateLimitPolicies apply. Of any other kind, the most specific policy
+//! wins as a whole, and then the oldest. An AuthenticationPolicy yields to that of another object only if
+//! it is `overridable`.
+
+use std::cmp::Reverse;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use torii_gateway_api::edge::{AttachedPolicy, PolicyContent, ResolvedPolicy};
+use torii_ir::edge::{
+    AuthenticationMethod, DirectResponse, ExternalAuthorization, IdentityRule, LimitKey,
+    MAX_AUTHORIZATION_SERVICES, SessionPersistence, SharedRateLimit, Underscores,
+};
+use torii_ir::{Diagnostics, HttpPolicies, PathRewrite, Source, Sourced};
+use torii_resource::edge::is_restriction;
+
+use super::{ListenerEdge, cors, needs, report_not_applied};
+
+/// The effect of some policies.
+#[derive(Debug, Default)]
+pub(super) struct Combination {
+    /// If there are `faults`, it has nothing that needs credentials.
+    pub(super) policies: Arc<HttpPolicies>,
+    pub(super) response: Option<Arc<DirectResponse>>,
+    pub(super) rewrite: Option<PathRewrite>,
+    pub(super) session: Option<SessionPersistence>,
+    /// The restrictions that cannot be enforced.
+    pub(super) faults: Vec<Fault>,
+    /// The policies in effect that need a cluster, a secret or the agent.
+    pub(super) needed: Vec<AttachedPolicy>,
+    /// The policies that have no effect although they are the most specific, each with the cause.
+    refused: Vec<(Arc<ResolvedPolicy>, String)>,
+}
+
+/// A restriction that cannot be enforced.
+#[derive(Debug)]
+pub(super) struct Fault {
+    pub(super) source: Source,
+    /// The cause and the fix.
+    pub(super) message: String,
+    pub(super) cause: Cause,
+}
+
+/// Why a restriction cannot be enforced.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Cause {
+    /// The policy or its authorization service is invalid.
+    Invalid,
+    /// The zone is fetching its keys.
+    Pending,
+    /// It needs TLS, which the listener does not terminate.
+    Plaintext,
+    /// It does not fit the route or its other policies.
+    Route,
+}
+
+impl Combination {
+    pub(super) fn new(
+        mut attached: Vec<&AttachedPolicy>,
+        listener: &ListenerEdge,
+        secure: bool,
+    ) -> Self {
+        let mut result = Self {
+            policies: HttpPolicies::none(),
+            ..Self::default()
+        };
+        if attached.is_empty() {
+            return result;
+        }
+        let mut policies = HttpPolicies {
+            identity_headers: identity_headers(&attached, listener),
+            ..HttpPolicies::default()
+        };
+        // The sort is stable, which keeps the order of a rule's filters.
+        attached.sort_by(|left, right| {
+            (left.level, &left.policy.precedence).cmp(&(right.level, &right.policy.precedence))
+        });
+        let mut selected = result.select(&attached);
+        // The other policies depend on the authentication.
+        selected.sort_by_key(|own| own.policy.kind != "AuthenticationPolicy");
+        for own in selected {
+            let added = match &own.policy.content {
+                Ok(content) => result.add(own, content, &mut policies, listener, secure),
+                Err(failure) => Err((
+                    if failure.is_pending {
+                        Cause::Pending
+                    } else {
+                        Cause::Invalid
+                    },
+                    failure.message.clone(),
+                )),
+            };
+            result
+                .faults
+                .extend(added.err().map(|(cause, message)| Fault {
+                    source: own.policy.source.clone(),
+                    message,
+                    cause,
+                }));
+        }
+        // Such a fault usually only follows from the failed authentication.
+        if result
+            .faults
+            .iter()
+            .any(|fault| matches!(fault.cause, Cause::Invalid | Cause::Pending))
+        {
+            result.faults.retain(|fault| fault.cause != Cause::Route);
+        }
+        if !result.faults.is_empty() {
+            result.needed.clear();
+            policies = HttpPolicies {
+                addresses: policies.addresses,
+                error_pages: policies.error_pages,
+                ..HttpPolicies::default()
+            };
+        }
+        if policies != HttpPolicies::default() {
+            result.policies = Arc::new(policies);
+        }
+        result
+    }
+
+    /// Returns whether the policies leave a rule as it is.
+    pub(super) fn is_empty(&self) -> bool {
+        Arc::ptr_eq(&self.policies, &HttpPolicies::none())
+            && self.response.is_none()
+            && self.session.is_none()
+            && self.faults.is_empty()
+    }
+
+    pub(super) fn report(&self, table: &str, report: &mut Diagnostics) {
+        for (policy, cause) in &self.refused {
+            report_not_applied(policy, cause, table, report);
+        }
+    }
+
+    /// Returns the policies that apply, each once. `attached` must be sorted by level and age.
+    fn select<'a>(&mut self, attached: &[&'a AttachedPolicy]) -> Vec<&'a AttachedPolicy> {
+        let mut selected: Vec<&AttachedPolicy> = Vec::new();
+        for of_owner in attached.chunk_by(|left, right| left.level.owner() == right.level.owner()) {
+            let mut candidates = of_owner.to_vec();
+            candidates.retain(|own| own.policy.content.is_ok() || is_restriction(own.policy.kind));
+            candidates.sort_by_key(|own| (!own.policy.adds_up()).then_some(Reverse(own.level)));
+            let mut kinds = BTreeSet::new();
+            for own in candidates {
+                let policy = &own.policy;
+                if selected
+                    .iter()
+                    .any(|other| other.policy.source == policy.source)
+                {
+                    kinds.insert(rivals(policy));
+                } else if policy.adds_up() {
+                    selected.push(own);
+                } else if kinds.insert(rivals(policy)) {
+                    match selected
+                        .iter_mut()
+                        .find(|broader| rivals(&broader.policy) == rivals(policy))
+                    {
+                        Some(broader)
+                            if policy.kind == "AuthenticationPolicy"
+                                && !broader.policy.is_overridable =>
+                        {
+                            let cause = format!(
+                                "has no effect, because {} applies and is not overridable: ask its owner to set overridable: true",
+                                broader.policy.source.resource
+                            );
+                            self.refused.push((policy.clone(), cause));
+                        }
+                        Some(broader) => *broader = own,
+                        None => selected.push(own),
+                    }
+                }
+            }
+        }
+        selected
+    }
+
+    fn add(
+        &mut self,
+        own: &AttachedPolicy,
+        content: &PolicyContent,
+        policies: &mut HttpPolicies,
+        listener: &ListenerEdge,
+        secure: bool,
+    ) -> Result<(), (Cause, String)> {
+        let source = &own.policy.source;
+        match content {
+            PolicyContent::Authentication(None) => {}
+            PolicyContent::Authentication(Some(authentication)) => {
+                policies.authentication = Some(authentication.check.clone());
+                if authentication.login.is_some()
+                    || matches!(authentication.check.method, AuthenticationMethod::Basic(_))
+                {
+                    self.needed.push(own.clone());
+                }
+                if authentication.login.is_some()
+                    && !secure
+                    && listener.client.trusted_proxies.is_none()
+                {
+                    let message = "a login needs HTTPS: attach the routes only to HTTPS listeners, or trust the load balancer that terminates TLS in a ClientTrafficPolicy";
+                    return Err((Cause::Plaintext, message.to_owned()));
+                }
+            }
+            PolicyContent::Authorization {
+                addresses,
+                identity,
+                external,
+            } => {
+                policies.addresses.extend(addresses.clone());
+                if let Some((service, backend)) = external.as_ref().zip(own.backend.as_ref()) {
+                    let backend = backend
+                        .as_ref()
+                        .map_err(|cause| (Cause::Invalid, cause.to_string()))?;
+                    if policies.external_authorization.len() == MAX_AUTHORIZATION_SERVICES {
+                        return Err((
+                            Cause::Route,
+                            format!(
+                                "a rule can have at most {MAX_AUTHORIZATION_SERVICES} authorization services: remove one"
+                            ),
+                        ));
+                    }
+                    let cluster = needs::service_cluster(backend, listener.of_mesh.is_some());
+                    policies
+                        .external_authorization
+                        .push(Arc::new(ExternalAuthorization {
+                            cluster,
+                            ..service.1.clone()
+                        }));
+                    self.needed.push(own.clone());
+                }
+                if let Some(rule) = identity {
+                    check_identity(rule, policies, listener)?;
+                    policies.identity_rules.push(rule.clone());
+                }
+            }
+            PolicyContent::BodyLimit(bytes) => {
+                policies.body_limit = Some(Sourced {
+                    value: *bytes,
+                    source: Some(source.clone()),
+                })
+            }
+            PolicyContent::ClientTraffic(traffic) => {
+                if traffic.client_ca.is_some()
+                    && !traffic.is_certificate_optional
+                    && listener.verification.is_none()
+                {
+                    let message = "client certificates need HTTPS: attach the routes only to HTTPS listeners, or select those in targetRefs";
+                    return Err((Cause::Plaintext, message.to_owned()));
+                }
+            }
+            PolicyContent::Compression(compression) => {
+                policies.compression = Some(compression.clone())
+            }
+            PolicyContent::Cors(filter) => {
+                policies.cors = Some(Arc::new(cors::translate(filter, Some(source.clone()))))
+            }
+            PolicyContent::ErrorPages(pages) => policies.error_pages = Some(pages.clone()),
+            PolicyContent::RateLimit {
+                limit,
+                is_by_client,
+            } => {
+                let key = limit_key(limit, *is_by_client, policies)
+                    .map_err(|message| (Cause::Route, message.to_owned()))?;
+                policies.shared_rate_limits.push(Arc::new(SharedRateLimit {
+                    key,
+                    ..limit.clone()
+                }));
+                self.needed.push(own.clone());
+            }
+            PolicyContent::Respond(response) => self.response = Some(response.clone()),
+            PolicyContent::Rewrite(rewrite) => self.rewrite = Some(rewrite.clone()),
+            PolicyContent::Session(session) => self.session = Some(session.clone()),
+        }
+        Ok(())
+    }
+}
+
+/// Identifies the policies of which only one applies. A rewrite does not replace a direct response.
+fn rivals(policy: &ResolvedPolicy) -> (&'static str, bool) {
+    (
+        policy.kind,
+        matches!(policy.content, Ok(PolicyContent::Rewrite(_))),
+    )
+}
+
+fn identity_headers(attached: &[&AttachedPolicy], listener: &ListenerEdge) -> Vec<String> {
+    let names = attached.iter().flat_map(|own| &own.policy.identity_headers);
+    // Many frameworks read x_user as x-user.
+    let variants = names
+        .clone()
+        .filter(|_| listener.client.underscores == Some(Underscores::Allow));
+    let all: BTreeSet<_> = names
+        .cloned()
+        .chain(variants.map(|name| name.replace('-', "_")))
+        .collect();
+    Vec::from_iter(all)
+}
+
+fn has_token(policies: &HttpPolicies) -> bool {
+    policies
+        .authentication
+        .as_ref()
+        .is_some_and(|own| own.method.token().is_some())
+}
+
+fn check_identity(
+    rule: &IdentityRule,
+    policies: &HttpPolicies,
+    listener: &ListenerEdge,
+) -> Result<(), (Cause, String)> {
+    let reads_certificate = rule
+        .any_of
+        .iter()
+        .any(|allowed| !allowed.certificate_names.is_empty());
+    let message = if rule.any_of.iter().any(|allowed| !allowed.claims.is_empty())
+        && !has_token(policies)
+    {
+        "claims need a verified token: add an AuthenticationPolicy with jwt or oidc"
+    } else if reads_certificate
+        && listener
+            .verification
+            .as_ref()
+            .is_some_and(|own| own.insecure_fallback)
+    {
+        "clientCertificate needs a verified certificate: remove the mode AllowInsecureFallback from the Gateway"
+    } else {
+        return Ok(());
+    };
+    Err((Cause::Route, message.to_owned()))
+}
+
+fn limit_key(
+    limit: &SharedRateLimit,
+    is_by_client: bool,
+    policies: &HttpPolicies,
+) -> Result<Vec<LimitKey>, &'static str> {
+    let parts = limit.key.iter().map(|part| match part {
+        LimitKey::Header(name) if policies.identity_headers.contains(name) => {
+            Ok(LimitKey::Identity(name.clone()))
+        }
+        LimitKey::Claim(_) if !has_token(policies) => Err(
+            "a claim in key needs a verified token: add an AuthenticationPolicy with jwt or oidc",
+        ),
+        part => Ok(part.clone()),
+    });
+    let client = is_by_client.then(|| {
+        let header = policies.authentication.as_ref().and_then(|own| own.method.client_header());
+        let header = header.ok_or("client in key needs the client's name: add an AuthenticationPolicy with apiKey or basic, or use a claim")?;
+        Ok(LimitKey::Identity(header.to_owned()))
+    });
+    parts.chain(client).collect()
+}
