@@ -14,6 +14,7 @@ use serde::Deserialize;
 
 use torii_audit::AuditConfig;
 use torii_auth::tls::{TlsError, check_name};
+use torii_issuers::{InvalidNetwork, TenantNetworks};
 use torii_resource::duration::DurationArg;
 use torii_runtime::settings::{self, SettingsError};
 use torii_store::{InvalidRaftTimeouts, RaftTimeouts};
@@ -121,6 +122,15 @@ pub struct GlobalFlags {
     /// YAML file with the OpenID Connect providers for `torii login`, the console and CI jobs
     #[arg(long, env = "TORII_GLOBAL_OIDC_CONFIG", value_name = "FILE")]
     pub oidc_config: Option<PathBuf>,
+    /// Private networks in which the ACME CAs in the certificates of tenants
+    /// may be [default: none, only public addresses]
+    #[arg(
+        long,
+        env = "TORII_GLOBAL_TENANT_NETWORKS",
+        value_name = "CIDR",
+        value_delimiter = ','
+    )]
+    pub tenant_networks: Vec<String>,
     /// Port for `/healthy`, `/ready` and `/metrics` (plain HTTP, read-only) [default: 5680]
     #[arg(long, env = "TORII_GLOBAL_DIAGNOSTICS_PORT", value_name = "PORT")]
     pub diagnostics_port: Option<u16>,
@@ -209,6 +219,8 @@ pub struct GlobalConfig {
     pub api_key_file: Option<PathBuf>,
     /// File with the providers for single sign-on.
     pub oidc_config: Option<PathBuf>,
+    /// The private networks that the URLs of tenants may reach.
+    pub tenant_networks: TenantNetworks,
     /// Diagnostics port.
     pub diagnostics_port: u16,
     /// Bind address for diagnostics. Defaults to the node's address if that is a loopback address,
@@ -253,6 +265,9 @@ pub enum GlobalConfigError {
     /// The configuration file cannot be read or parsed.
     #[error(transparent)]
     File(#[from] SettingsError),
+    /// A value of `--tenant-networks` is invalid.
+    #[error(transparent)]
+    TenantNetworks(#[from] InvalidNetwork),
     /// No data directory is set and there is no home directory.
     #[error("cannot determine the home directory: set --data-dir DIR")]
     NoHome,
@@ -326,6 +341,10 @@ impl GlobalFlags {
             api_cert_file: self.api_cert_file.or(file.api_cert_file),
             api_key_file: self.api_key_file.or(file.api_key_file),
             oidc_config: self.oidc_config.or(file.oidc_config),
+            tenant_networks: TenantNetworks::parse(&settings::flags_or_file(
+                self.tenant_networks,
+                file.tenant_networks,
+            ))?,
             diagnostics_port: self
                 .diagnostics_port
                 .or(file.diagnostics_port)

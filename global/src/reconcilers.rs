@@ -1,5 +1,6 @@
 //! Reconcilers of the global control plane. Each has its own module and is spawned in `start`.
 
+pub(crate) mod acme;
 pub(crate) mod bootstrap;
 pub(crate) mod gc;
 pub(crate) mod hostname_generators;

@@ -41,6 +41,7 @@ use crate::members::{self, Members};
 use crate::metrics;
 use crate::node_dir::{NodeDir, NodeDirError};
 use crate::ports::{self, GlobalPorts, GlobalRouters};
+use crate::reconcilers::acme;
 use crate::reconcilers::gc::OrphanCollector;
 use crate::reconcilers::hostname_generators::HostnameGeneratorReconciler;
 use crate::reconcilers::mesh_placement::MeshPlacementReconciler;
@@ -264,6 +265,13 @@ pub async fn run(
     tasks.spawn_loop("zone redirection", redirect);
     shared.record_start(&store.view());
     let gateway_api = crate::gateway_api::SummedStatus::new(store.clone(), shared.clone());
+    let acme = acme::run(
+        store.clone(),
+        config.tenant_networks.clone(),
+        reconcile_status.clone(),
+        gateway_api.clone(),
+    );
+    tasks.spawn_loop("ACME", acme);
     let route_state = Arc::new(GlobalRouteState {
         gateway_api,
         node,

@@ -14,6 +14,7 @@ use http::Uri;
 use serde::Deserialize;
 
 use torii_audit::AuditConfig;
+use torii_issuers::{InvalidNetwork, TenantNetworks};
 use torii_resource::duration::DurationArg;
 use torii_runtime::settings::{self, SettingsError};
 use torii_vip::{VipCidrError, VipCidrs};
@@ -109,6 +110,15 @@ pub struct ZoneFlags {
     /// YAML file with the OpenID Connect providers for `torii login`, the console and CI jobs
     #[arg(long, env = "TORII_ZONE_OIDC_CONFIG", value_name = "FILE")]
     pub oidc_config: Option<PathBuf>,
+    /// Private networks in which the issuers and ACME CAs in the policies and certificates of tenants
+    /// may be [default: none, only public addresses]
+    #[arg(
+        long,
+        env = "TORII_ZONE_TENANT_NETWORKS",
+        value_name = "CIDR",
+        value_delimiter = ','
+    )]
+    pub tenant_networks: Vec<String>,
     /// Port for `/healthy`, `/ready` and `/metrics` (plain HTTP, read-only) [default: 5680]
     #[arg(long, env = "TORII_ZONE_DIAGNOSTICS_PORT", value_name = "PORT")]
     pub diagnostics_port: Option<u16>,
@@ -202,6 +212,8 @@ pub struct ZoneConfig {
     pub api_key_file: Option<PathBuf>,
     /// File with the providers for single sign-on.
     pub oidc_config: Option<PathBuf>,
+    /// The private networks that the URLs of tenants may reach.
+    pub tenant_networks: TenantNetworks,
     /// Diagnostics address.
     pub diagnostics: SocketAddr,
     /// Whether plain HTTP is served on loopback.
@@ -258,6 +270,9 @@ pub enum ZoneConfigError {
     /// The configuration file cannot be read or parsed.
     #[error(transparent)]
     File(#[from] SettingsError),
+    /// A value of `--tenant-networks` is invalid.
+    #[error(transparent)]
+    TenantNetworks(#[from] InvalidNetwork),
     /// No zone name was given.
     #[error("zone name is required: set --name ZONE")]
     MissingName,
@@ -356,6 +371,10 @@ impl ZoneFlags {
             api_cert_file: self.api_cert_file.or(file.api_cert_file),
             api_key_file: self.api_key_file.or(file.api_key_file),
             oidc_config: self.oidc_config.or(file.oidc_config),
+            tenant_networks: TenantNetworks::parse(&settings::flags_or_file(
+                self.tenant_networks,
+                file.tenant_networks,
+            ))?,
             diagnostics,
             http: self.http.or(file.http).unwrap_or(false),
             warming_timeout: seconds(self.warming_timeout, file.warming_timeout, 2),

@@ -1,5 +1,6 @@
 //! Starts the components of a zone control plane and runs them until shutdown.
 
+mod issuers;
 mod takeover;
 
 use std::sync::Arc;
@@ -73,7 +74,7 @@ use crate::reconcilers::vips::ZoneVipReconciler;
 use crate::reconcilers::zone_ingress::ZoneIngressReconciler;
 use crate::storage::local_state::{self, LocalStateError};
 use crate::storage::replica;
-use crate::traffic::{ProxyTrafficService, TrafficCounters};
+use crate::traffic::{ProxyRateLimitService, ProxyTrafficService, TrafficCounters};
 pub use takeover::ZoneExit;
 use takeover::{Leader, refuse_until_ready};
 
@@ -429,6 +430,7 @@ impl Components {
         let release =
             last_known_good::release_postponed(kds_client.store.clone(), kds_client.engine.clone());
         tasks.spawn_loop("postponed certificates", release);
+        issuers::spawn(tasks, &kds_client, reconcile_status.clone());
         Self {
             kds_client,
             snapshots,
@@ -549,6 +551,8 @@ impl Components {
         let streams = Routes::new(ads.into_service());
         let streams = streams.add_service(LoadReportingServiceServer::new(lrs));
         let streams = streams.add_service(HealthDiscoveryServiceServer::new(hds));
+        let limits = ProxyRateLimitService::server(admission.clone(), kds_client.traffic.clone());
+        let streams = streams.add_service(limits);
         let traffic = ProxyTrafficService::server(admission.clone(), kds_client.traffic);
         let streams = streams.add_service(traffic);
         let tokens = ProxyTokenService::server(admission.clone(), self.kds_client.clone());

@@ -115,6 +115,8 @@ fn list_flag_replaces_or_clears_list_in_file() {
     for (server, key, in_file, in_flag) in [
         ("global", "san", "a.test", "b.test"),
         ("global", "kds-unauthenticated-zone", "east", "west"),
+        ("global", "tenant-networks", "10.1.0.0/16", "10.2.0.0/16"),
+        ("zone", "tenant-networks", "10.1.0.0/16", "10.2.0.0/16"),
         ("zone", "san", "a.test", "b.test"),
         ("zone", "global-address", "grpcs://a:1", "grpcs://b:1"),
         ("zone", "vip-cidr", "10.240.0.0/16", "10.241.0.0/16"),

@@ -12,7 +12,7 @@ use torii_auth::duration;
 use torii_runtime::settings::{self, SettingsError};
 
 use super::claims::{ClaimRules, Pattern};
-use super::http_client::HttpClient;
+use super::http_client::ProviderClient;
 use crate::tokens::is_valid_name;
 
 const DEFAULT_SESSION_DURATION: Duration = Duration::from_secs(3600);
@@ -169,7 +169,7 @@ fn check_files(config: ProviderConfig) -> Result<ProviderConfig, String> {
         read_secret(path)?;
     }
     if config.ca_file.is_some() {
-        HttpClient::new(&config)?;
+        ProviderClient::new(&config)?;
     }
     Ok(config)
 }

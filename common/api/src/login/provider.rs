@@ -12,7 +12,7 @@ use openidconnect::core::{
 use openidconnect::url::Url;
 use openidconnect::{
     AuthType, AuthUrl, AuthorizationCode, ClaimsVerificationError, ClientId, ClientSecret,
-    CsrfToken, DeviceAuthorizationUrl, ErrorResponse, IssuerUrl, Nonce, OAuth2TokenResponse as _,
+    CsrfToken, DeviceAuthorizationUrl, ErrorResponse, Nonce, OAuth2TokenResponse as _,
     PkceCodeChallenge, PkceCodeVerifier, RedirectUrl, RequestTokenError, Scope, TokenResponse as _,
     TokenUrl,
 };
@@ -22,11 +22,12 @@ use tokio::sync::{Mutex, mpsc};
 use tokio::time::{Instant, sleep_until};
 use torii_api_types::login::{AuthorizationCodeGrant, BrowserLogin, DeviceLogin};
 use torii_auth::token;
+use torii_issuers::HttpError;
 use torii_runtime::rejection_log::untrusted_message;
 
 use super::LoginError;
 use super::config::{Flow, ProviderConfig, is_secure, read_secret};
-use super::http_client::{HttpClient, HttpError};
+use super::http_client::ProviderClient;
 
 /// Age at which the endpoints and keys are fetched again, so that a withdrawn key stops working.
 const REFRESH_AGE: Duration = Duration::from_secs(5 * 60);
@@ -54,7 +55,6 @@ const ALGORITHMS: [CoreJwsSigningAlgorithm; 9] = [
 /// and Kubernetes do not have.
 #[derive(Debug, Deserialize)]
 struct Endpoints {
-    issuer: IssuerUrl,
     jwks_uri: Url,
     authorization_endpoint: Option<AuthUrl>,
     token_endpoint: Option<TokenUrl>,
@@ -65,7 +65,7 @@ struct Endpoints {
 
 #[derive(Debug)]
 pub(super) struct Metadata {
-    http: HttpClient,
+    http: ProviderClient,
     endpoints: Endpoints,
     keys: CoreJsonWebKeySet,
     fetched: Instant,
@@ -134,18 +134,10 @@ impl Provider {
     }
 
     async fn fetch(&self) -> Result<Metadata, LoginError> {
-        let http = HttpClient::new(&self.config).map_err(|cause| self.failure(&cause))?;
-        let issuer = &self.config.issuer;
-        let url = issuer.join(".well-known/openid-configuration");
-        let url = url.map_err(|error| self.failure(&error))?;
-        let endpoints = http.get::<Endpoints>(&url, None).await;
+        let http = ProviderClient::new(&self.config).map_err(|cause| self.failure(&cause))?;
+        let endpoints = http.0.discover::<Endpoints>(&self.config.issuer).await;
         let endpoints = endpoints.map_err(|error| self.failure(&error))?;
-        if endpoints.issuer != *issuer {
-            let (found, configured) = (endpoints.issuer.as_str(), issuer.as_str());
-            let cause = format!("its issuer is {found:?}, but {configured:?} is configured");
-            return Err(self.failure(&cause));
-        }
-        let keys = http.get(&endpoints.jwks_uri, None).await;
+        let keys = http.0.get(&endpoints.jwks_uri, None).await;
         Ok(Metadata {
             keys: keys.map_err(|error| self.failure(&error))?,
             http,
@@ -337,10 +329,8 @@ impl Provider {
         let Some(endpoint) = endpoint.filter(|_| !self.config.rules.is_complete(&claims)) else {
             return Ok(claims);
         };
-        let info = metadata
-            .http
-            .get(endpoint, Some(tokens.access_token()))
-            .await;
+        let token = tokens.access_token().secret();
+        let info = metadata.http.0.get(endpoint, Some(token)).await;
         let mut info: Map<String, Value> = info.map_err(|error| self.failure(&error))?;
         if info.get("sub") != claims.get("sub") {
             return Err(self.failure(&"its UserInfo response is for another user"));

@@ -1,0 +1,31 @@
+//! Starts the zone's clients of token issuers and ACME CAs.
+
+use torii_api_types::gateway_api::ApiObjectId;
+use torii_issuers::{IssuerContext, acme, keys};
+use torii_reconcile::ReconcileStatus;
+use torii_resource::edge::ACMECertificate;
+use torii_resource::{JsonKind as _, Mode};
+use torii_runtime::Tasks;
+
+use crate::engine::last_known_good;
+use crate::kds_client::KdsClient;
+
+pub(super) fn spawn(tasks: &Tasks, zone: &KdsClient, reconcile_status: ReconcileStatus) {
+    let context = IssuerContext {
+        store: zone.store.clone(),
+        mode: Mode::Zone(zone.config.name.clone()),
+        tenant_networks: zone.config.tenant_networks.clone(),
+        metadata_updates: last_known_good::metadata_updates,
+    };
+    tasks.spawn_loop("issuer keys", keys::run(context.clone()));
+    let statuses = zone.gateway_api.published();
+    let controller = acme::run(context, reconcile_status, move |name| {
+        let id = ApiObjectId {
+            kind: ACMECertificate::DESCRIPTOR.name.into(),
+            name: name.clone(),
+            global: false,
+        };
+        statuses.borrow().as_ref()?.get(&id).cloned()
+    });
+    tasks.spawn_loop("ACME", controller);
+}
