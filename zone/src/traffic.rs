@@ -1,9 +1,12 @@
 //! Traffic counters: receives them from the agents of gateways, keeps their recent history, and
-//! publishes them to status, REST, Prometheus and the global control plane (decision 025).
+//! publishes them to status, REST, Prometheus and the global control plane (decision 025). Also
+//! counts requests for the rate limits that the replicas of a gateway share (decision 041).
 
 mod failures;
 mod health;
 pub(crate) mod prometheus;
+mod rate_limit_service;
+mod rate_limits;
 mod report;
 mod reporters;
 mod service;
@@ -11,6 +14,7 @@ mod table;
 mod window;
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Instant;
 
 use tokio::time::MissedTickBehavior;
 
@@ -20,6 +24,8 @@ use torii_proto::torii::traffic::v1::ReceivedTraffic;
 use torii_runtime::clock;
 
 pub(crate) use health::TrafficHealth;
+pub(crate) use rate_limit_service::ProxyRateLimitService;
+use rate_limits::RateLimitTable;
 pub(crate) use service::ProxyTrafficService;
 use table::TrafficTable;
 
@@ -28,6 +34,7 @@ use table::TrafficTable;
 pub(crate) struct TrafficCounters {
     zone: Arc<str>,
     table: Arc<Mutex<TrafficTable>>,
+    rate_limits: Arc<Mutex<RateLimitTable>>,
     /// Has the zone's own report, as of the last step.
     pub(crate) reports: ZoneTrafficReports,
 }
@@ -38,6 +45,7 @@ impl TrafficCounters {
         Self {
             zone: zone.into(),
             table: Arc::new(Mutex::new(TrafficTable::new(max_series))),
+            rate_limits: Arc::default(),
             reports: ZoneTrafficReports::default(),
         }
     }
@@ -48,6 +56,7 @@ impl TrafficCounters {
         steps.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             steps.tick().await;
+            self.rate_limits().expire(Instant::now());
             let report = self.lock().finish_step();
             self.reports.replace(ReceivedTraffic {
                 zone: self.zone.to_string(),
@@ -56,6 +65,13 @@ impl TrafficCounters {
                 report: Some(report),
             });
         }
+    }
+
+    fn rate_limits(&self) -> MutexGuard<'_, RateLimitTable> {
+        // Nothing that runs under the lock panics.
+        self.rate_limits
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
     }
 
     fn lock(&self) -> MutexGuard<'_, TrafficTable> {

@@ -2,8 +2,8 @@
 //! or ZoneEgress.
 //!
 //! The agent does not decide what Envoy serves. It fetches the bootstrap from the zone, proxies xDS
-//! between Envoy and the zone, saves what Envoy accepted, renews the proxy's token, and drains Envoy
-//! on shutdown or reload. The entry point is [`AgentFlags::run`].
+//! between Envoy and the zone, saves what Envoy accepted, renews the proxy's token, checks
+//! passwords and rate limits for Envoy, and drains it on shutdown or reload. The entry point is [`AgentFlags::run`].
 
 mod access_log;
 mod admin;
@@ -21,6 +21,7 @@ mod error;
 mod host_check;
 mod local_services;
 mod memory_limit;
+mod policy_services;
 mod port_check;
 mod readiness;
 mod reload;
@@ -56,6 +57,7 @@ pub(crate) use credentials::ZoneCredentials;
 pub(crate) use endpoint_failures::EndpointFailures;
 pub(crate) use envoy::{EnvoyOptions, read_version};
 pub(crate) use local_services::{LocalServices, LocalServicesConfig, SharedDnsTable};
+pub(crate) use policy_services::PolicyServices;
 pub(crate) use port_check::wait_for_port;
 pub(crate) use readiness::{ReadinessCheck, ReadinessPort, parse_readiness_address};
 pub(crate) use resource::read_input_async;

@@ -21,10 +21,10 @@ use crate::worker::{Command, Control, Event, next_command};
 use crate::xds_cache::Source;
 use crate::{
     AccessLogs, AgentFlags, BootstrapClient, DataplaneError, EnvoyAdmin, EnvoyOptions,
-    LocalServices, LocalServicesConfig, ProxyRequest, ProxyType, ReadinessCheck, ReadinessPort,
-    ShutdownPlan, SocketDir, SocketPaths, StartingProxy, StateDir, TrafficCounter, WorkDir,
-    XdsCache, XdsProxy, ZoneAddresses, ZoneCredentials, find_envoy, read_input_async, read_version,
-    supervise, wait_for_port,
+    LocalServices, LocalServicesConfig, PolicyServices, ProxyRequest, ProxyType, ReadinessCheck,
+    ReadinessPort, ShutdownPlan, SocketDir, SocketPaths, StartingProxy, StateDir, TrafficCounter,
+    WorkDir, XdsCache, XdsProxy, ZoneAddresses, ZoneCredentials, find_envoy, read_input_async,
+    read_version, supervise, wait_for_port,
 };
 use ready::{report_status, wait_for_successor};
 use start::Start;
@@ -211,6 +211,13 @@ impl AgentFlags {
                 absolute_path(traffic.path()),
             );
         }
+        let policy_socket = proxy
+            .may_be_builtin_gateway()
+            .then(|| sockets.policy_socket());
+        if let Some(socket) = &policy_socket {
+            let metadata = &mut request.dynamic_metadata;
+            metadata.insert("torii.policySocket".to_owned(), absolute_path(socket));
+        }
         if dns_server.is_some() {
             request = request.with_dns();
         }
@@ -259,6 +266,11 @@ impl AgentFlags {
         if let Some(traffic) = &mut traffic {
             traffic.report_to(xds_proxy.channel(), request.node(), EnvoyAdmin::new(&admin));
         }
+        let policy_services = policy_socket.map(|path| {
+            PolicyServices::start(&path, &xds_proxy, request.node())
+                .map_err(|source| DataplaneError::WorkDir { path, source })
+        });
+        let policy_services = policy_services.transpose()?;
         let local_services = (dns_server.is_some() || proxy.outbound_port.is_some()).then(|| {
             LocalServices::start(LocalServicesConfig {
                 server: dns_server,
@@ -282,6 +294,7 @@ impl AgentFlags {
             envoy,
             access_logs,
             traffic,
+            _policy_services: policy_services,
             shutdown: ShutdownPlan {
                 xds_proxy,
                 local_services,
@@ -408,6 +421,7 @@ struct PreparedProxy {
     bootstrap: PathBuf,
     access_logs: Option<AccessLogs>,
     traffic: Option<TrafficCounter>,
+    _policy_services: Option<PolicyServices>,
     shutdown: ShutdownPlan,
     readiness: ReadinessCheck,
     readiness_port: Option<ReadinessPort>,

@@ -136,7 +136,8 @@ async fn read(receiver: pipe::Receiver, pending: Arc<PendingTraffic>, ended: Can
             Ok(_) => {}
             Err(error) => return tracing::warn!(%error, "failed to read the traffic pipe"),
         }
-        match str::from_utf8(&line).ok().and_then(TrafficEntry::parse) {
+        // The details of a failed login quote the request.
+        match TrafficEntry::parse(&String::from_utf8_lossy(&line)) {
             Some(entry) => pending.count(&entry),
             None if has_warned => {}
             None => {

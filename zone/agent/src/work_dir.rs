@@ -154,6 +154,11 @@ impl SocketDir {
         self.path.join("admin.sock")
     }
 
+    /// Returns the socket of the services that enforce edge policies.
+    pub(crate) fn policy_socket(&self) -> PathBuf {
+        self.path.join("policy.sock")
+    }
+
     /// Returns the socket of the xDS proxy.
     pub(crate) fn xds_socket(&self) -> PathBuf {
         self.path.join("zone.sock")

@@ -3,14 +3,17 @@
 mod accepted;
 mod protection;
 mod saved;
+mod slots;
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use jiff::Timestamp;
 use tokio::sync::{Notify, watch};
+use tokio_util::sync::CancellationToken;
 
 use torii_auth::token::TokenCipher;
+use torii_ir::name::AGENT_CLUSTER;
 use torii_proto::envoy::service::discovery::v3::{DeltaDiscoveryRequest, DeltaDiscoveryResponse};
 
 use crate::StateDir;
@@ -32,6 +35,7 @@ pub(crate) struct XdsCache {
     changed: Notify,
     /// When the configuration was saved, while Envoy serves it without the zone.
     serving_saved: watch::Sender<Option<Timestamp>>,
+    has_agent_cluster: CancellationToken,
     /// The bootstrap and the settings of this process, without resources.
     header: SavedConfig,
     state_dir: StateDir,
@@ -97,6 +101,7 @@ impl XdsCache {
 
     /// Records a response to Envoy.
     pub(crate) fn record_response(&self, response: &DeltaDiscoveryResponse) {
+        self.look_for_agent_cluster(response);
         self.lock().record_response(response);
         self.changed.notify_one();
     }
@@ -114,7 +119,21 @@ impl XdsCache {
         &self,
         request: &DeltaDiscoveryRequest,
     ) -> Option<DeltaDiscoveryResponse> {
-        self.lock().respond(request)
+        let response = self.lock().respond(request);
+        response.inspect(|response| self.look_for_agent_cluster(response))
+    }
+
+    /// Returns a token that is canceled when Envoy gets the cluster through which policies call the
+    /// agent. That precedes the routes with those policies.
+    pub(crate) fn has_agent_cluster(&self) -> CancellationToken {
+        self.has_agent_cluster.clone()
+    }
+
+    fn look_for_agent_cluster(&self, response: &DeltaDiscoveryResponse) {
+        let mut resources = response.resources.iter();
+        if resources.any(|resource| resource.name == AGENT_CLUSTER) {
+            self.has_agent_cluster.cancel();
+        }
     }
 
     /// Returns the clusters that Envoy must get before the response to `request`, if any.

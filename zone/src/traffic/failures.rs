@@ -68,6 +68,11 @@ impl FailureDetector {
                 .chain([gateway.clone()]);
             BTreeMap::from_iter(keys.map(|key| (original_key(&key), key)))
         });
+        let direct_responses = LazyCell::new(|| {
+            let routes = served.routes();
+            let routes = routes.filter(|route| matches!(route.rule.action, ir::Action::Respond(_)));
+            BTreeSet::from_iter(routes.map(|route| route.id.to_string()))
+        });
         let mut sums: BTreeMap<ResourceKey, RequestResults> = BTreeMap::new();
         for series in report {
             let mut keys: Vec<ResourceKey> = if series.route.is_empty() {
@@ -79,7 +84,11 @@ impl FailureDetector {
             keys.retain(|key| !key.kind.as_str().is_empty());
             keys.push(original_key(&gateway));
             let changed_at = keys.iter().filter_map(|key| self.changed_at.get(key)).max();
-            let results = request_results(series, changed_at.map(|second| now - second));
+            let mut results = request_results(series, changed_at.map(|second| now - second));
+            // Envoy's details do not tell a response that the user asked for from that of an invalid rule.
+            results.failures.retain(|cause, _| {
+                *cause != FailureCause::Unspecified || !direct_responses.contains(&series.route)
+            });
             for key in keys {
                 sums.entry(key).or_default().add(&results);
             }
@@ -233,6 +242,9 @@ const fn describe(cause: FailureCause) -> &'static str {
         }
         FailureCause::Overload => {
             "the gateway is near its memory limit and refuses requests. Raise the limit, or add replicas"
+        }
+        FailureCause::PolicyService => {
+            "a service that a policy must ask fails or does not respond. Check the authorization service, and the log of `torii dp run`"
         }
         FailureCause::Unspecified | FailureCause::Intended => {
             "the gateway itself responds with 5xx. Check that each rule is valid and has a backend with a weight above 0, then the gateway's access log and patches"

@@ -19,6 +19,9 @@ use crate::engine::snapshot_cache::SnapshotCache;
 use crate::engine::{EngineHandle, EngineStatus};
 use crate::problem::problem;
 
+/// Time for which status shows that a proxy got no answer about a rate limit.
+const UNANSWERED_SECONDS: u64 = 30;
+
 /// What the traffic reports say about routes, gateways and proxies. Clones share the same state.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct TrafficHealth(Arc<Mutex<State>>);
@@ -30,6 +33,8 @@ struct State {
     failures: FailureDetector,
     reporters: Reporters,
     missing_counters: Vec<Problem>,
+    /// When each proxy last said that it got no answer about a rate limit.
+    unanswered: BTreeMap<ProxyId, u64>,
 }
 
 impl TrafficHealth {
@@ -38,6 +43,12 @@ impl TrafficHealth {
         let state = self.lock();
         let mut problems = state.missing_counters.clone();
         problems.extend(state.failures.problems());
+        let (code, severity) = (ProblemCode::RateLimitUnavailable, Severity::Warning);
+        let reason = "recently got no answer from the zone about shared rate limits, so those requests followed `onError`. If the zone was running, check its load and the latency to it";
+        problems.extend(state.unanswered.keys().map(|proxy| Problem {
+            proxy: proxy.to_string(),
+            ..problem(code.clone(), &proxy.key(), severity, "", reason)
+        }));
         problems
     }
 
@@ -61,6 +72,11 @@ impl TrafficHealth {
     pub(super) fn record_report(&self, proxy: &ProxyId, is_valid: bool) {
         let state = &mut *self.lock();
         state.reporters.record(state.now, proxy, is_valid);
+    }
+
+    pub(super) fn record_unanswered(&self, proxy: &ProxyId) {
+        let state = &mut *self.lock();
+        state.unanswered.insert(proxy.clone(), state.now);
     }
 
     pub(super) fn record_requests(
@@ -102,6 +118,9 @@ impl TrafficHealth {
         state.failures.finish_second(state.now);
         state.missing_counters = state.reporters.check(state.now, stream_of);
         state.missing_counters.extend(uncounted);
+        state
+            .unanswered
+            .retain(|_, second| state.now - *second < UNANSWERED_SECONDS);
         state.now += 1;
     }
 

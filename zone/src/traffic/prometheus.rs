@@ -20,9 +20,24 @@ const DURATION: Description = Description::new(
     Type::Histogram,
     "Time from the first byte of an HTTP request to the last byte of its response, by mesh, gateway, listener, route and backend.",
 );
+const RATE_LIMIT_REQUESTS: Description = Description::new(
+    "torii_gateway_rate_limit_requests_total",
+    Type::Counter,
+    "Requests that a RateLimitPolicy checked, by mesh, gateway, policy and result (allowed, limited, shadowed).",
+);
+const RATE_LIMIT_UNANSWERED: Description = Description::new(
+    "torii_gateway_rate_limit_unanswered_total",
+    Type::Counter,
+    "Requests that followed `onError` of a RateLimitPolicy because the zone did not answer, by mesh and gateway. Proxies report them when they reach the zone again.",
+);
 
 /// Descriptions of this module's metrics.
-pub(crate) const DESCRIPTIONS: &[Description] = &[REQUESTS, DURATION];
+pub(crate) const DESCRIPTIONS: &[Description] = &[
+    REQUESTS,
+    DURATION,
+    RATE_LIMIT_REQUESTS,
+    RATE_LIMIT_UNANSWERED,
+];
 
 impl TrafficCounters {
     /// Appends the metrics in the Prometheus text format.
@@ -48,6 +63,46 @@ impl TrafficCounters {
         drop(table);
         // Writing to a string cannot fail.
         let _ = write_series(&series, text);
+        let _ = self.write_rate_limits(text);
+    }
+
+    fn write_rate_limits(&self, text: &mut String) -> std::fmt::Result {
+        // Copied, because requests wait for the lock.
+        let gateways = Vec::from_iter(self.rate_limits().0.iter().map(|(gateway, limits)| {
+            let labels = format_labels(&[
+                ("role", "zone"),
+                ("zone", &self.zone),
+                ("mesh", &gateway.mesh),
+                ("gateway_kind", gateway.kind),
+                ("gateway", &gateway.name),
+            ]);
+            let policies = limits.policies.iter();
+            let totals =
+                Vec::from_iter(policies.map(|(name, policy)| (name.clone(), policy.totals)));
+            (labels, totals, limits.unanswered)
+        }));
+        writeln!(text, "{RATE_LIMIT_REQUESTS}")?;
+        for (labels, policies, _) in &gateways {
+            for (policy, totals) in policies {
+                for (result, count) in [
+                    ("allowed", totals.allowed),
+                    ("limited", totals.limited),
+                    ("shadowed", totals.shadowed),
+                ] {
+                    let own = format_labels(&[("policy", policy), ("result", result)]);
+                    writeln!(
+                        text,
+                        "{}{{{labels},{own}}} {count}",
+                        RATE_LIMIT_REQUESTS.name
+                    )?;
+                }
+            }
+        }
+        writeln!(text, "{RATE_LIMIT_UNANSWERED}")?;
+        for (labels, _, count) in &gateways {
+            writeln!(text, "{}{{{labels}}} {count}", RATE_LIMIT_UNANSWERED.name)?;
+        }
+        Ok(())
     }
 }
 

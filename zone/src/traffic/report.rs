@@ -12,9 +12,17 @@ use torii_proto::torii::traffic::v1::{ProxySeries, ProxyTrafficReport};
 const MAX_REQUESTS: u64 = 1 << 40;
 /// Longer than any request: nine years, in microseconds.
 const MAX_DURATION_US: u64 = 1 << 48;
-/// The names that are not those of a route in the IR: none, and the catch-all routes of a virtual
-/// host (`zone/render/src/gateway/route.rs`).
-const BUILTIN_ROUTES: [&str; 4] = ["", "no-routes", "no-match", "misdirected"];
+/// The names that are not those of a route in the IR: none, and the routes that `zone/render` adds
+/// to a virtual host.
+const BUILTIN_ROUTES: [&str; 7] = [
+    "",
+    "no-routes",
+    "no-match",
+    "misdirected",
+    "acme-challenge",
+    "login",
+    "not-enforced",
+];
 
 /// Checks that the counts of a report are possible.
 ///

@@ -12,6 +12,7 @@ use torii_translate::Translator;
 use super::TrafficCounters;
 use super::report::{ServedNames, check_counts, is_recent};
 use super::table::CountedGateway;
+use crate::engine::EngineHandle;
 use crate::proxies::admin_stream::decode_node;
 use crate::proxies::admission::ProxyAdmission;
 use crate::proxies::aux_stream::{AuxResponse, AuxSender, AuxStream};
@@ -45,7 +46,7 @@ impl ProxyTrafficService {
         acks: AuxSender<TrafficAck>,
     ) -> Result<(), Status> {
         let id = stream.id().clone();
-        let mut gateway = self.gateway_of(&id).await;
+        let mut gateway = gateway_of(&self.admission.engine, &id).await;
         let mut served = ServedNames::default();
         self.refresh(&mut served, &id).await;
         let health = &self.admission.engine.traffic_health;
@@ -61,7 +62,7 @@ impl ProxyTrafficService {
             if report.series.is_empty() {
                 continue;
             }
-            gateway = self.gateway_of(&id).await.or(gateway);
+            gateway = gateway_of(&self.admission.engine, &id).await.or(gateway);
             let gateway = gateway
                 .as_ref()
                 .ok_or_else(|| Status::failed_precondition(format!("{id} serves no gateway")))?;
@@ -92,20 +93,20 @@ impl ProxyTrafficService {
             served.update(gateway);
         }
     }
+}
 
-    /// Looks up the gateway instead of trusting the proxy, so that it cannot report for another.
-    async fn gateway_of(&self, id: &ProxyId) -> Option<CountedGateway> {
-        let id = id.clone();
-        let query = move |index: &Index| {
-            let is_kuma = index.view(&id)?.group.gateway.is_some();
-            Some(CountedGateway {
-                kind: if is_kuma { "MeshGateway" } else { "Gateway" },
-                mesh: id.mesh.to_string(),
-                name: index.served_gateway(&id)?.name,
-            })
-        };
-        self.admission.engine.query(query).await?
-    }
+/// Looks up the gateway instead of trusting the proxy, so that it cannot count for another.
+pub(super) async fn gateway_of(engine: &EngineHandle, id: &ProxyId) -> Option<CountedGateway> {
+    let id = id.clone();
+    let query = move |index: &Index| {
+        let is_kuma = index.view(&id)?.group.gateway.is_some();
+        Some(CountedGateway {
+            kind: if is_kuma { "MeshGateway" } else { "Gateway" },
+            mesh: id.mesh.to_string(),
+            name: index.served_gateway(&id)?.name,
+        })
+    };
+    engine.query(query).await?
 }
 
 #[tonic::async_trait]

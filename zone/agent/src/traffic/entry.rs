@@ -16,6 +16,19 @@ const BACKEND_FAILURES: [&str; 6] = [
     "response_timeout",
 ];
 
+/// Starts of the details with which a filter refuses a client. The status is 200 for gRPC, and can be a
+/// redirect to a login.
+const DENIALS: [&str; 6] = [
+    "rbac_access_denied",
+    "jwt_authn_access_denied",
+    "missing_api_key",
+    "unknown_api_key",
+    "ext_authz_denied",
+    "oauth.missing_credentials",
+];
+/// The details with which Envoy reports that a service of a policy failed.
+const POLICY_FAILURES: [&str; 3] = ["ext_authz_error", "ext_authz_invalid", "rate_limiter_error"];
+
 /// One request or TCP connection.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct TrafficEntry<'a> {
@@ -69,11 +82,19 @@ fn http_outcome(status: u16, details: &str, series: &str) -> Outcome {
         "via_upstream" => of_backend,
         "route_not_found" => Outcome::NoRoute,
         // A virtual host can have a catch-all route for the requests that match no other.
-        "direct_response" if matches!(split_series(series).2, "no-routes" | "no-match") => {
+        // The route `login` responds only if the login filter has not.
+        "direct_response"
+            if matches!(split_series(series).2, "no-routes" | "no-match" | "login") =>
+        {
             Outcome::NoRoute
         }
-        "local_rate_limited" => Outcome::RateLimited,
-        _ if details.starts_with("rbac_access_denied") => Outcome::Denied,
+        "local_rate_limited" | "request_rate_limited" => Outcome::RateLimited,
+        "ext_authz_denied" if status == 429 => Outcome::RateLimited,
+        _ if DENIALS.iter().any(|prefix| details.starts_with(prefix)) => Outcome::Denied,
+        "request_payload_too_large" => Outcome::Rejected,
+        // An injected fault or maintenance mode. For gRPC, the status is 200.
+        "fault_filter_abort" if status == 200 => Outcome::Failed,
+        _ if POLICY_FAILURES.contains(&details) => Outcome::Failed,
         _ if BACKEND_FAILURES
             .iter()
             .any(|prefix| details.starts_with(prefix)) =>
@@ -82,6 +103,8 @@ fn http_outcome(status: u16, details: &str, series: &str) -> Outcome {
         }
         // The client left, possibly during the response.
         _ if details.starts_with("downstream_") => of_backend,
+        // The details of a failed login are free text.
+        _ if status == 401 && details != "direct_response" => Outcome::Denied,
         _ => match of_backend {
             Outcome::ClientError => Outcome::Rejected,
             Outcome::ServerError => Outcome::Failed,
@@ -100,6 +123,7 @@ fn http_failure(outcome: Outcome, details: &str) -> Option<FailureCause> {
     let mut parts = details.split(['{', '|', ',', '}']);
     Some(match (parts.next()?, parts.next().unwrap_or("")) {
         ("fault_filter_abort", _) => FailureCause::Intended,
+        (name, _) if POLICY_FAILURES.contains(&name) => FailureCause::PolicyService,
         (name, _) if name.starts_with("http1.") => FailureCause::Intended,
         ("no_healthy_upstream" | "cluster_not_found", _) => FailureCause::NoHealthyUpstream,
         (_, "remote_connection_failure" | "local_connection_failure" | "connection_timeout") => {
@@ -144,6 +168,31 @@ mod tests {
                 Outcome::Denied,
             ),
             ("423 9 local_rate_limited 80 web r", Outcome::RateLimited),
+            (
+                "401 9 jwt_authn_access_denied{Jwt_is_missing} 80 - r",
+                Outcome::Denied,
+            ),
+            ("200 9 unknown_api_key 80 - r", Outcome::Denied),
+            ("401 9 missing_api_key 80 - r", Outcome::Denied),
+            ("302 9 ext_authz_denied 80 - r", Outcome::Denied),
+            ("429 9 ext_authz_denied 80 - r", Outcome::RateLimited),
+            ("200 9 ext_authz_error 80 - r", Outcome::Failed),
+            ("302 9 oauth.missing_credentials 80 - r", Outcome::Denied),
+            ("302 9 oauth.sign_out 80 - login", Outcome::Redirect),
+            (
+                "401 9 State_query_param_is_not_a_valid_JSON:_ 80 - login",
+                Outcome::Denied,
+            ),
+            ("404 9 direct_response 80 - login", Outcome::NoRoute),
+            ("401 9 direct_response 80 - r", Outcome::Rejected),
+            (
+                "200 9 direct_response 80 - acme-challenge",
+                Outcome::Success,
+            ),
+            ("500 9 direct_response 80 - not-enforced", Outcome::Failed),
+            ("200 9 request_rate_limited 80 - r", Outcome::RateLimited),
+            ("200 9 request_payload_too_large 80 - r", Outcome::Rejected),
+            ("200 9 fault_filter_abort 80 - r", Outcome::Failed),
             ("400 9 http1.codec_error 80 - -", Outcome::Rejected),
             ("500 9 direct_response 80 - r", Outcome::Failed),
             ("200 9 no_healthy_upstream 80 grpc r", Outcome::Failed),
@@ -170,6 +219,8 @@ mod tests {
             ("fault_filter_abort", FailureCause::Intended),
             ("http1.invalid_transfer_encoding", FailureCause::Intended),
             ("response_timeout", FailureCause::Timeout),
+            ("ext_authz_error", FailureCause::PolicyService),
+            ("rate_limiter_error", FailureCause::PolicyService),
             (
                 "upstream_reset_before_response_started{remote_connection_failure|TLS_error:}",
                 FailureCause::ConnectionFailure,

@@ -1,24 +1,25 @@
 //! Follows Envoy's delta xDS streams to know which resources it has, and answers its requests from
 //! the saved ones. Pure: no I/O, clock or randomness.
 
+mod from_disk;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use prost::Message as _;
-
-use torii_proto::envoy::config::route::v3::RouteConfiguration;
-use torii_proto::envoy::google::protobuf::Any;
+use torii_ir::name::LOGIN_SECRET_PREFIX;
 use torii_proto::envoy::service::discovery::v3::{
     DeltaDiscoveryRequest, DeltaDiscoveryResponse, Resource,
 };
 use torii_render::{TypeUrl, XdsResource};
 
 use super::protection::is_as_protected;
+use super::slots::{drop_outdated_slots, drop_outdated_tables};
 
 const LISTENER: &str = "type.googleapis.com/envoy.config.listener.v3.Listener";
 const CLUSTER: &str = "type.googleapis.com/envoy.config.cluster.v3.Cluster";
 const ROUTE: &str = "type.googleapis.com/envoy.config.route.v3.RouteConfiguration";
 const SCOPE: &str = "type.googleapis.com/envoy.config.route.v3.ScopedRouteConfiguration";
+const EXTENSION: &str = "type.googleapis.com/envoy.config.core.v3.TypedExtensionConfig";
 /// The types of which Envoy requests all resources. It requests the others by name.
 const WILDCARD_TYPES: [&str; 3] = [LISTENER, CLUSTER, SCOPE];
 /// A zone repeats a rejected version at least every five minutes. If it has not for this long, the
@@ -150,7 +151,26 @@ impl AcceptedConfig {
         self.has_listeners_of_zone
     }
 
+    /// Drops the saved resources that could leave a route unprotected together with those of the zone.
+    fn drop_outdated(&mut self, response: &DeltaDiscoveryResponse) {
+        let (other, drop_from): (_, fn(&_, &_, &mut _)) = match response.type_url.as_str() {
+            ROUTE => (EXTENSION, drop_outdated_slots),
+            EXTENSION => (ROUTE, drop_outdated_tables),
+            _ => return,
+        };
+        let Some(state) = self.types.get_mut(other) else {
+            return;
+        };
+        let mut others = std::mem::take(&mut state.saved);
+        let own = self.types.entry(response.type_url.clone()).or_default();
+        drop_from(response.resources.as_slice(), &own.saved, &mut others);
+        self.types.entry(other.to_owned()).or_default().saved = others;
+    }
+
     pub(super) fn record_response(&mut self, response: &DeltaDiscoveryResponse) {
+        if self.source == Source::Zone {
+            self.drop_outdated(response);
+        }
         let state = self.types.entry(response.type_url.clone()).or_default();
         // Envoy applies removals even if it rejects the response.
         for name in &response.removed_resources {
@@ -295,113 +315,6 @@ impl AcceptedConfig {
         });
     }
 
-    /// Records a request, and returns the saved resources that it asks for.
-    pub(super) fn respond(
-        &mut self,
-        request: &DeltaDiscoveryRequest,
-    ) -> Option<DeltaDiscoveryResponse> {
-        let type_url = request.type_url.as_str();
-        let is_first = self
-            .types
-            .get(type_url)
-            .is_none_or(|state| !state.is_requested_on_stream);
-        self.record_request(request);
-        let state = self.types.get(type_url)?;
-        let usable = state.saved.values().filter(|saved| !saved.is_superseded);
-        let usable = usable.map(|saved| Resource::clone(&saved.resource));
-        let mut response = DeltaDiscoveryResponse::default();
-        if self.is_revoked {
-            return None;
-        } else if self.has_listeners_of_zone {
-            // Everything else comes from the zone, and so follows the current policies.
-            if is_first && type_url == LISTENER {
-                response.resources = usable
-                    .filter(|listener| {
-                        self.fallbacks.contains(&listener.name)
-                            && self.rejected.contains_key(&listener.name)
-                    })
-                    .collect();
-            }
-        } else if WILDCARD_TYPES.contains(&type_url) {
-            if !is_first {
-                return None;
-            }
-            response.resources = usable.collect();
-            // A starting Envoy requests no listeners until these clusters are warm.
-            if type_url == CLUSTER
-                && !self
-                    .types
-                    .get(LISTENER)
-                    .is_some_and(|listeners| listeners.is_requested)
-            {
-                response
-                    .resources
-                    .retain(|cluster| !waits_for_backend(cluster));
-                self.has_deferred_clusters = response.resources.len() < state.saved.len();
-            }
-        } else {
-            let names = request.resource_names_subscribe.iter();
-            for name in names.filter(|name| !state.held.contains_key(*name)) {
-                match state.saved.get(name) {
-                    Some(saved) => response.resources.push(Resource::clone(&saved.resource)),
-                    // Envoy would wait for it, and start no listener.
-                    None if type_url == ROUTE => response.resources.push(empty_route_table(name)),
-                    None => response.removed_resources.push(name.clone()),
-                }
-            }
-        }
-        // Envoy's start needs a response for each wildcard type, even an empty one.
-        let is_awaited = is_first && !self.has_listeners && WILDCARD_TYPES.contains(&type_url);
-        if response.resources.is_empty() && response.removed_resources.is_empty() && !is_awaited {
-            return None;
-        }
-        Some(self.offer(type_url, response))
-    }
-
-    /// Returns the clusters that were left out, if `request` is the one for listeners. As in a zone,
-    /// the listeners then wait for them for a limited time.
-    pub(super) fn deferred_clusters(
-        &mut self,
-        request: &DeltaDiscoveryRequest,
-    ) -> Option<DeltaDiscoveryResponse> {
-        if request.type_url != LISTENER || !std::mem::take(&mut self.has_deferred_clusters) {
-            return None;
-        }
-        let saved = self
-            .types
-            .get(CLUSTER)?
-            .saved
-            .values()
-            .map(|saved| &*saved.resource);
-        let response = DeltaDiscoveryResponse {
-            resources: saved
-                .filter(|cluster| waits_for_backend(cluster))
-                .cloned()
-                .collect(),
-            ..DeltaDiscoveryResponse::default()
-        };
-        Some(self.offer(CLUSTER, response))
-    }
-
-    /// Returns whether Envoy has yet to acknowledge clusters, which it does when they are warm.
-    pub(super) fn has_warming_clusters(&self) -> bool {
-        self.types
-            .get(CLUSTER)
-            .is_some_and(|clusters| !clusters.offered.is_empty())
-    }
-
-    fn offer(
-        &mut self,
-        type_url: &str,
-        mut response: DeltaDiscoveryResponse,
-    ) -> DeltaDiscoveryResponse {
-        self.last_nonce += 1;
-        response.nonce = format!("saved-{}", self.last_nonce);
-        type_url.clone_into(&mut response.type_url);
-        self.record_response(&response);
-        response
-    }
-
     /// Returns whether Envoy has yet to get its listeners, or saved resources that they need.
     pub(super) fn lacks_saved_resources(&self) -> bool {
         let lacks = |(type_url, state): (&String, &TypeState)| {
@@ -440,6 +353,11 @@ impl AcceptedConfig {
             .types
             .get(SCOPE)
             .is_some_and(|scopes| awaits_first(scopes) || !scopes.offered.is_empty());
+        // It requests the secrets of a login only after it has processed the table.
+        let lacks_tables = self.types.get(ROUTE).is_some_and(|tables| {
+            let is_awaited = |name| lacks_scopes || tables.subscribed.contains(name);
+            tables.saved.keys().any(is_awaited)
+        });
         let mut resources = Vec::new();
         for (type_url, state) in &self.types {
             let offered = state.offered.iter().flat_map(|(_, resources)| resources);
@@ -450,6 +368,7 @@ impl AcceptedConfig {
                     || type_url == LISTENER && self.rejected.contains_key(name)
                     || type_url == SCOPE && awaits_first(state)
                     || type_url == ROUTE && lacks_scopes
+                    || name.starts_with(LOGIN_SECRET_PREFIX) && lacks_tables
             };
             let needed = state.saved.iter().filter(|(name, _)| is_needed(name));
             resources.extend(
@@ -469,27 +388,6 @@ fn is_resent_without_logs(listener: &Resource) -> bool {
     let body = listener.resource.as_ref().map(|any| any.value.clone());
     let listener = XdsResource::from_body(&listener.name, body.unwrap_or_default().into());
     torii_render::without_logs(TypeUrl::Listener, &listener).is_some()
-}
-
-fn empty_route_table(name: &str) -> Resource {
-    let table = RouteConfiguration {
-        name: name.to_owned(),
-        ..RouteConfiguration::default()
-    };
-    Resource {
-        name: name.to_owned(),
-        version: "empty".to_owned(),
-        resource: Some(Any {
-            type_url: ROUTE.to_owned(),
-            value: table.encode_to_vec(),
-        }),
-        ..Resource::default()
-    }
-}
-
-fn waits_for_backend(cluster: &Resource) -> bool {
-    let body = cluster.resource.as_ref().map(|any| &any.value[..]);
-    torii_render::backend_wait(body.unwrap_or_default()).is_some()
 }
 
 #[cfg(test)]

@@ -9,8 +9,10 @@ use torii_proto::envoy::extensions::filters::network::http_connection_manager::v
 use torii_proto::envoy::extensions::filters::network::http_connection_manager::v3::{HttpConnectionManager, http_filter};
 use torii_proto::envoy::service::discovery::v3::Resource;
 
-/// The packages of Envoy's network and HTTP filters that authenticate or authorize.
-const ACCESS_CONTROL: [&str; 6] = [
+/// The packages of Envoy's network and HTTP filters that authenticate or authorize. The first is
+/// that of the slot of the edge policies.
+const ACCESS_CONTROL: [&str; 7] = [
+    ".filter_chain.",
     ".rbac.",
     ".ext_authz.",
     ".jwt_authn.",
@@ -27,6 +29,8 @@ struct Protection {
     /// Network filters, except for HTTP connection managers. A TCP proxy names its backends.
     network_filters: Vec<Filter>,
     http_filters: Vec<http_filter::ConfigType>,
+    /// Decides which address the address rules see.
+    trusted_hops: u32,
     /// The zone keeps only the route tables of the newer version up to date.
     routes: Option<RouteSpecifier>,
 }
@@ -46,6 +50,8 @@ pub(super) fn is_as_protected(older: &Resource, newer: &Resource) -> bool {
     };
     older.address == newer.address
         && older.additional_addresses == newer.additional_addresses
+        // The PROXY protocol lets a client state its address.
+        && older.listener_filters.iter().all(|filter| newer.listener_filters.contains(filter))
         && older.filter_chain_matcher == newer.filter_chain_matcher
         && chains(&older)
             .zip(chains(&newer))
@@ -62,6 +68,7 @@ fn protection(chain: &FilterChain) -> Option<Protection> {
         tls: chain.transport_socket.clone(),
         network_filters: Vec::new(),
         http_filters: Vec::new(),
+        trusted_hops: 0,
         routes: None,
     };
     for filter in &chain.filters {
@@ -75,6 +82,7 @@ fn protection(chain: &FilterChain) -> Option<Protection> {
                     .into_iter()
                     .filter_map(|filter| filter.config_type);
                 protection.http_filters = configs.filter(controls_access).collect();
+                protection.trusted_hops = manager.xff_num_trusted_hops;
                 protection.routes = manager.route_specifier;
             }
             _ => protection.network_filters.push(filter.clone()),

@@ -1,6 +1,9 @@
+use prost::Message as _;
 use torii_proto::envoy::config::core::v3::TransportSocket;
 use torii_proto::envoy::config::listener::v3::{FilterChain, Listener};
+use torii_proto::envoy::google::protobuf::Any;
 use torii_proto::envoy::google::rpc::Status;
+use torii_render::slot::{self, SlotFilters};
 
 use super::*;
 
@@ -211,4 +214,62 @@ fn crash_during_start_keeps_scopes_and_their_routes() {
         ["s1", "empty"],
         "no scope has named the table"
     );
+}
+
+/// Returns a slot, or a table that configures the same filters.
+fn with_filters(type_url: &str, version: &str, filters: SlotFilters) -> Resource {
+    let body = slot::render("policies:web:authentication", filters)
+        .body
+        .to_vec();
+    let name = if type_url == ROUTE {
+        "web"
+    } else {
+        "policies:web:authentication"
+    };
+    resource(type_url, name, version, body)
+}
+
+#[test]
+fn restart_never_serves_table_with_slot_that_lacks_its_filters() {
+    let (none, all) = (SlotFilters::NONE, SlotFilters::ALL);
+    // The second Envoy stops when it has only one of the two.
+    for (before, after, received, expected) in [
+        (none, all, ROUTE, (vec!["new"], vec![])),
+        (all, none, EXTENSION, (vec!["empty"], vec!["new"])),
+        (none, all, EXTENSION, (vec!["old"], vec!["new"])),
+        (all, none, ROUTE, (vec!["new"], vec!["old"])),
+        (all, all, ROUTE, (vec!["new"], vec!["old"])),
+    ] {
+        let subscribed = |saved| {
+            let mut config = connected(saved);
+            accept(&mut config, listener("1", &[false]));
+            config.record_request(&request(ROUTE, &["web"]));
+            config.record_request(&request(EXTENSION, &["policies:web:authentication"]));
+            config
+        };
+        let mut first = subscribed(Vec::new());
+        accept(&mut first, with_filters(EXTENSION, "old", before));
+        accept(&mut first, with_filters(ROUTE, "old", before));
+        let mut second = subscribed(first.resources());
+        accept(&mut second, with_filters(received, "new", after));
+        let (table, slot) = expected;
+        assert_eq!(served_after_restart(&second, ROUTE, &["web"]), table);
+        let served = served_after_restart(&second, EXTENSION, &["policies:web:authentication"]);
+        assert_eq!(served, slot);
+    }
+}
+
+#[test]
+fn secrets_of_login_are_kept_with_their_saved_table() {
+    let secret = TypeUrl::Secret.as_str();
+    let mut first = connected(Vec::new());
+    first.record_request(&request(ROUTE, &["web"]));
+    accept(&mut first, resource(ROUTE, "web", "1", Vec::new()));
+    first.record_request(&request(secret, &["login:a"]));
+    accept(&mut first, resource(secret, "login:a", "1", Vec::new()));
+    let mut second = connected(first.resources());
+    second.record_request(&request(ROUTE, &["web"]));
+    assert_eq!(served_after_restart(&second, secret, &["login:a"]), ["1"]);
+    accept(&mut second, resource(ROUTE, "web", "2", Vec::new()));
+    assert!(served_after_restart(&second, secret, &["login:a"]).is_empty());
 }
