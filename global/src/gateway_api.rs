@@ -10,8 +10,9 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use torii_api_types::gateway_api::{GatewayInZone, StatusMap};
+use torii_api_types::gateway_api::{ApiObjectId, GatewayInZone, StatusMap};
 use torii_api_types::status::ReportedProblem;
+use torii_resource::gateway_api::status::ObjectStatus;
 use torii_store::{Store, View};
 
 use crate::status::gossip::SharedStatus;
@@ -61,6 +62,10 @@ impl SummedStatus {
             problems,
             is_starting: self.started.elapsed() < REPORT_WAIT && !summary.has_all_reports(),
         }
+    }
+
+    pub(crate) fn status(&self, id: &ApiObjectId) -> Option<Arc<ObjectStatus>> {
+        self.refreshed().statuses().get(id).cloned()
     }
 
     fn refreshed(&self) -> MutexGuard<'_, Summary> {

@@ -95,7 +95,7 @@ async fn list_secret_placements(
     request: AuthenticatedRequest,
 ) -> Result<Response, Problem> {
     let permissions = request.permissions();
-    for kind in ["Secret", "TLSSecret"] {
+    for kind in ["Secret", "TLSSecret", "OpaqueSecret"] {
         permissions.require(
             AccessVerb::Read,
             &Target::all(kind),

@@ -20,7 +20,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 use torii_ads::{ProxyStatus, ProxyStatusTable};
 use torii_api_types::gateway_api::{GatewayDeployment, StatusMap};
 use torii_index::ProxyId;
-use torii_resource::gateway_api::{GATEWAY_TAG, NamespacedName};
+use torii_resource::gateway_api::{GATEWAY_TAG, MESH_GROUP, NamespacedName};
 use torii_resource::kinds::Dataplane;
 use torii_resource::{Resource, Revision};
 use torii_runtime::clock;
@@ -200,8 +200,8 @@ impl GatewayApiStatus {
         });
     }
 
-    /// Returns the state of each Gateway's proxies. A proxy that has its latest snapshot has
-    /// everything up to `revision`.
+    /// Returns the state of each Gateway's proxies, and under `kuma.io/MESH` of those of a mesh's
+    /// MeshGateways. A proxy that has its latest snapshot has everything up to `revision`.
     fn proxies(
         &self,
         state: &mut State,
@@ -228,14 +228,18 @@ impl GatewayApiStatus {
                 dataplanes.insert(id.clone(), GatewayDataplane::new(resource));
             }
             let Some(GatewayDataplane {
-                gateway: Some(gateway),
-                address,
-                ..
+                gateway, address, ..
             }) = dataplanes.get(id)
             else {
                 continue;
             };
-            let proxies = gateways.entry(gateway.clone()).or_default();
+            let of_mesh = || NamespacedName::new(MESH_GROUP, &id.mesh);
+            let proxies = gateways
+                .entry(gateway.clone().unwrap_or_else(of_mesh))
+                .or_default();
+            if let Some(unapplied) = engine_status.unapplied_policies.get(id) {
+                proxies.health.unapplied.extend(unapplied.clone());
+            }
             // On Kubernetes, clients connect to the Service and not to the pods.
             if state.deployments.is_none() {
                 proxies.add_address(address);

@@ -16,7 +16,7 @@ use crate::{DEADLINE, with_envoy};
 
 const ZONES: [&str; 2] = ["east", "west"];
 
-fn gateway(zones: &str) -> String {
+pub(crate) fn gateway(zones: &str) -> String {
     format!(
         "\
 apiVersion: gateway.networking.k8s.io/v1
@@ -30,7 +30,7 @@ spec:
 }
 
 /// Returns a route for `/NAME`. Its Service stands for the mesh service of the demo application.
-fn route(name: &str, parent: &str, service: &str) -> String {
+pub(crate) fn route(name: &str, parent: &str, service: &str) -> String {
     format!(
         "\
 apiVersion: gateway.networking.k8s.io/v1
@@ -63,7 +63,7 @@ fn address(deployment: &LocalDeployment, zone: &str) -> String {
     deployment.layout().zone_address(index).to_string()
 }
 
-async fn start_proxy(deployment: &LocalDeployment, zone: &str) -> Server {
+pub(crate) async fn start_proxy(deployment: &LocalDeployment, zone: &str) -> Server {
     let dataplane = format!(
         "\
 type: Dataplane
@@ -82,7 +82,7 @@ networking:
 }
 
 /// Returns the body of a 200 response, or else the status or the error.
-async fn get(deployment: &LocalDeployment, zone: &str, path: &str) -> String {
+pub(crate) async fn get(deployment: &LocalDeployment, zone: &str, path: &str) -> String {
     let url = format!("http://{}:8081{path}", address(deployment, zone));
     match deployment.probe().get(&url, None).await {
         Ok(response) if response.status == 200 => response.body.trim().to_owned(),

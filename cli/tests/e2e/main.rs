@@ -17,6 +17,8 @@ mod console;
 mod cross_zone_failover;
 mod docs;
 mod dp_run;
+mod edge_agent;
+mod edge_status;
 mod endpoint_health;
 mod examples;
 mod fencing;

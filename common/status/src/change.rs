@@ -270,8 +270,9 @@ impl Change {
                 && (write != WriteKind::Unchanged || !self.changes_only_routes)
             {
                 verdict.required.insert(id);
-                // A deleted route of Gateway API has no conditions that could report a rejection.
-                if scope.uses_rejected(proxy) || write == WriteKind::Deleted && scope.is_api_route()
+                // A deleted object has no conditions that could report a rejection.
+                if scope.uses_rejected(proxy)
+                    || write == WriteKind::Deleted && scope.has_own_rejections()
                 {
                     verdict.required_in_sync.insert(id);
                 }
@@ -311,7 +312,7 @@ impl Change {
         }
         for (zone, proxies) in &evaluation.selected {
             if evidence.object(scope).is_none()
-                || !scope.needs_gateway()
+                || !scope.needs_gateway() && !scope.is_edge()
                 || !proxies.is_empty()
                 || evaluation.may_be_served_in(zone)
             {

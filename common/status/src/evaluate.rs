@@ -12,6 +12,7 @@ use torii_api_types::status::{
     Severity, ZoneKind,
 };
 use torii_resource::gateway_api::ParentRef;
+use torii_resource::gateway_api::status::{PROGRAMMED, ParentStatus, find};
 
 use crate::evidence::{ProxyHealth, report_error};
 use crate::{Evidence, ResourceScope};
@@ -114,6 +115,8 @@ impl<'a> Evaluation<'a> {
         evaluation.add_problems(parent);
         if scope.needs_gateway() {
             evaluation.check_has_gateway();
+        } else if scope.is_edge() {
+            evaluation.check_ancestors();
         } else {
             evaluation.check_effect();
         }
@@ -369,6 +372,27 @@ impl<'a> Evaluation<'a> {
         }
     }
 
+    /// An edge policy is not served if each of its targets is missing or has it overridden.
+    fn check_ancestors(&mut self) {
+        let has_effect = |ancestor: &ParentStatus| {
+            let programmed = find(&ancestor.conditions, PROGRAMMED);
+            !ancestor.gateway.is_empty()
+                && programmed.is_none_or(|own| own.reason != reason::OVERRIDDEN)
+        };
+        let status = self.evidence.object(self.scope);
+        if status.is_none_or(|status| status.parents.iter().any(has_effect)) {
+            return;
+        }
+        for finding in &mut self.findings {
+            finding.reason = match finding.problem.code {
+                ProblemCode::TargetNotFound => ServedReason::TargetNotFound,
+                ProblemCode::PolicyNotApplied => ServedReason::ConfigurationError,
+                _ => continue,
+            };
+            finding.state = ServedState::NotServed;
+        }
+    }
+
     /// Returns `false` for a policy that changes no proxy.
     pub(crate) fn has_effect(&self) -> bool {
         self.effect.is_none_or(|effect| effect.proxies > 0)
@@ -497,7 +521,7 @@ impl<'a> Evaluation<'a> {
             match evidence.health(proxy) {
                 ProxyHealth::Starting | ProxyHealth::JustDisconnected if has_replica() => {}
                 ProxyHealth::Rejecting if !self.is_rejected_by(proxy) => {}
-                ProxyHealth::Retrying if scope.is_api_route() => {}
+                ProxyHealth::Retrying if scope.has_own_rejections() => {}
                 ProxyHealth::Unresponsive if scope.is_uncertain(proxy) => {}
                 ProxyHealth::Starting | ProxyHealth::Retrying => pending.push(proxy),
                 ProxyHealth::Working => {

@@ -162,8 +162,13 @@ impl Evidence {
     }
 
     /// Completes the scope of a Gateway API route, or of a policy for one, with the Gateways in the
-    /// route's status.
+    /// route's status, and that of an edge policy with its ancestors.
     pub(crate) fn resolve<'a>(&self, scope: &'a ResourceScope) -> Cow<'a, ResourceScope> {
+        if scope.is_edge()
+            && let Some(status) = self.object(scope)
+        {
+            return Cow::Owned(scope.on_ancestors(&status.parents));
+        }
         self.on_parents(scope, |_| true)
     }
 
@@ -208,7 +213,7 @@ impl Evidence {
                 continue;
             }
             let selects = |proxy: &&ReportedProxy| scope.selects(&zone.name, proxy);
-            let proxies = if scope.needs_gateway() {
+            let proxies = if scope.needs_gateway() || scope.is_edge() {
                 gateways
                     .iter()
                     .map(|index| &zone.proxies[*index])

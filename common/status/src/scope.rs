@@ -1,5 +1,6 @@
 //! Determines which proxies and problems concern a resource.
 
+mod edge;
 mod rules;
 
 use std::sync::Arc;
@@ -7,6 +8,7 @@ use std::sync::Arc;
 use prost::Message;
 
 use torii_proto::kuma::mesh::v1alpha1::Selector;
+use torii_resource::gateway_api::status::ParentStatus;
 use torii_resource::gateway_api::{self, GATEWAY_TAG, NamespacedName, SourceMeta};
 use torii_resource::kinds::{
     Dataplane, Mesh, MeshGateway, MeshGatewayRoute, MeshHTTPRoute, MeshTCPRoute, Secret,
@@ -23,6 +25,7 @@ use torii_api_types::status::{
     ReportedProxyType, original_key,
 };
 
+use edge::EdgeGateways;
 use rules::{Tenant, api_rule, gateway_policy, gateway_target, selected_tags};
 
 const LISTENER_TYPE: &str = "type.googleapis.com/envoy.config.listener.v3.Listener";
@@ -61,6 +64,8 @@ enum SelectionRule {
     GatewayApi(Vec<String>),
     /// Another object of Gateway API, which any Gateway may use.
     GatewayApiReference,
+    /// An edge policy or ACMECertificate, or data that one reads.
+    Edge(EdgeGateways),
     /// A targetRef policy, with the name of its MeshGateway.
     MeshGatewayPolicy(String),
     /// A targetRef policy for Gateways, as `NAMESPACE/NAME`, or for their routes.
@@ -197,6 +202,24 @@ impl ResourceScope {
         }
     }
 
+    /// Returns the scope of an edge policy or ACMECertificate whose status has these ancestors.
+    pub(crate) fn on_ancestors(&self, ancestors: &[ParentStatus]) -> Self {
+        Self {
+            rule: SelectionRule::Edge(EdgeGateways::of_ancestors(ancestors)),
+            ..self.clone()
+        }
+    }
+
+    /// Returns whether the resource is an edge policy or an ACMECertificate.
+    pub(crate) fn is_edge(&self) -> bool {
+        self.object.as_ref().is_some_and(ApiObjectId::is_edge)
+    }
+
+    /// Returns whether its conditions say if it uses something that Envoy rejected.
+    pub(crate) fn has_own_rejections(&self) -> bool {
+        self.is_api_route() || matches!(&self.rule, SelectionRule::Edge(own) if own.is_complete)
+    }
+
     /// Returns the Gateway API routes whose Gateways are those of the resource: itself, or the target
     /// of a policy, which can be a zone's own or a global one.
     pub(crate) fn api_routes(&self) -> Vec<ApiObjectId> {
@@ -263,8 +286,9 @@ impl ResourceScope {
 
     /// Returns whether [`Self::selects`] only says that the resource might configure `proxy`.
     pub(crate) fn is_uncertain(&self, proxy: &ReportedProxy) -> bool {
-        match self.rule {
+        match &self.rule {
             SelectionRule::Security(_) => proxy.r#type == ReportedProxyType::BuiltinGateway,
+            SelectionRule::Edge(gateways) => !gateways.has(proxy),
             SelectionRule::RoutePolicy(_) => true,
             SelectionRule::Unknown => {
                 self.key.kind.as_str() != Dataplane::DESCRIPTOR.name
@@ -276,8 +300,7 @@ impl ResourceScope {
 
     /// Returns whether the resource may need what `proxy` has rejected.
     pub(crate) fn uses_rejected(&self, proxy: &ReportedProxy) -> bool {
-        // The zone knows which rejected resources such a route uses, and reports those.
-        if self.is_api_route() {
+        if self.has_own_rejections() {
             return false;
         }
         // Kuma names a listener `GATEWAY:PROTOCOL:PORT`.
@@ -355,6 +378,7 @@ impl ResourceScope {
             SelectionRule::GatewayApi(gateways) => {
                 api_gateway(proxy).is_some_and(|served| gateways.contains(served))
             }
+            SelectionRule::Edge(gateways) => gateways.may_have(proxy),
             SelectionRule::GatewayApiReference => {
                 api_gateway(proxy).is_some() && proxy.state != ProxyState::Disconnected
             }
@@ -396,7 +420,7 @@ impl ResourceScope {
     /// same name.
     pub(crate) fn owns(&self, problem: &ReportedProblem) -> bool {
         let has_namesake =
-            gateway_api::KINDS.contains(&self.key.kind.as_str()) && problem.is_about(&self.key);
+            gateway_api::is_object_kind(self.key.kind.as_str()) && problem.is_about(&self.key);
         (problem.zone.is_empty() || self.applies_to(&problem.zone))
             && (!has_namesake || problem.local == self.is_local)
     }
@@ -496,6 +520,7 @@ impl ResourceScope {
                 | SelectionRule::Security(_)
                 | SelectionRule::GatewayApi(_)
                 | SelectionRule::GatewayApiReference
+                | SelectionRule::Edge(_)
                 | SelectionRule::MeshGatewayPolicy(_)
                 | SelectionRule::GatewayPolicy(_)
                 | SelectionRule::RoutePolicy(_)

@@ -1,6 +1,7 @@
 //! Resources and reports for the tests. Unless a test changes it, everything is at [`REVISION`].
 
 mod change;
+mod edge;
 mod incremental;
 mod state;
 

@@ -5,22 +5,30 @@
 //! | Gateway | The zones of its mesh, narrowed by its `torii.io/zones` label |
 //! | ListenerSet, route | The zones of its Gateways |
 //! | TLSSecret | The zones of the Gateways that refer to it and are permitted to |
+//! | Edge policy | The zones of its targets, and of the routes that name it in a filter |
+//! | OpaqueSecret, ConfigMapData | The zones of the policies that refer to it |
+//! | ACMECertificate, ACMEStatus | The zones of the Gateways that use its Secret, or those of its `mesh` |
+//! | CABundle | Every zone that has a Gateway, and the zones of the policies that refer to it |
 //! | Other kinds, which hold no secrets | Every zone that has a Gateway |
 //!
 //! Only objects of the global control plane count, so a zone cannot ask for a certificate.
+
+mod edge;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Deserialize;
 
 use torii_resource::gateway_api::{
-    GROUP, Gateway, Listener, ListenerSet, NamespacedName, ObjectRef, ParentRef, ReferenceGrant,
-    SourceMeta,
+    EDGE_KINDS, GROUP, Gateway, Listener, ListenerSet, NamespacedName, ObjectRef, ParentRef,
+    ReferenceGrant, SourceMeta,
 };
 use torii_resource::kinds::Mesh;
 use torii_resource::meta::label;
 use torii_resource::{JsonKind, Resource, ResourceKey, ZoneSelection};
 use torii_store::View;
+
+use edge::EdgePlacement;
 
 /// The zones of one Gateway.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -42,7 +50,7 @@ impl GatewayZones {
     }
 }
 
-/// What decides the zones of all objects. It does not change with routes.
+/// What decides the zones of all objects. It changes only with routes that have a policy.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct GatewayPlacement {
     gateways: BTreeMap<NamespacedName, GatewayZones>,
@@ -50,6 +58,7 @@ pub(crate) struct GatewayPlacement {
     listener_sets: BTreeMap<NamespacedName, NamespacedName>,
     /// The Gateways that use each TLSSecret.
     secrets: BTreeMap<NamespacedName, BTreeSet<NamespacedName>>,
+    edge: EdgePlacement,
 }
 
 impl GatewayPlacement {
@@ -58,10 +67,9 @@ impl GatewayPlacement {
         let grants: Vec<_> = decode_all::<ReferenceGrant>(view).collect();
         for resource in view.list("Gateway") {
             let mesh = resource.label(label::MESH).unwrap_or("default");
-            let mesh = view.get(&ResourceKey::of::<Mesh>("", mesh));
             let zones = GatewayZones {
                 selected: ZoneSelection::from_labels(&resource.labels),
-                mesh: mesh.map(|mesh| ZoneSelection::from_labels(&mesh.labels)),
+                mesh: mesh_zones(view, mesh),
             };
             placement
                 .gateways
@@ -80,10 +88,12 @@ impl GatewayPlacement {
                 placement.listener_sets.insert(name, gateway);
             }
         }
+        placement.edge = EdgePlacement::new(view, &placement);
         placement
     }
 
-    /// Returns whether a change to a resource of this kind can change the placement.
+    /// Returns whether a change to a resource of this kind can change the placement. See also
+    /// [`Self::policies_depend_on`].
     pub(crate) fn depends_on(kind: &str) -> bool {
         ["Gateway", "ListenerSet", "ReferenceGrant", "Mesh"].contains(&kind)
     }
@@ -152,7 +162,16 @@ impl GatewayPlacement {
                 .iter()
                 .filter_map(|parent| Some(self.parent(parent, &name.namespace)?.1))
                 .collect(),
-            _ => self.gateways.values().collect(),
+            kind if EDGE_KINDS.contains(&kind)
+                || ["ACMEStatus", "ConfigMapData", "OpaqueSecret"].contains(&kind) =>
+            {
+                self.edge_zones(&resource.key).collect()
+            }
+            _ => self
+                .gateways
+                .values()
+                .chain(self.edge_zones(&resource.key))
+                .collect(),
         }
     }
 
@@ -174,6 +193,11 @@ pub(super) fn parent_refs(resource: &Resource) -> Vec<ParentRef> {
     let parents: Parents = serde_json::from_slice(&resource.spec).unwrap_or_default();
     let all = parents.parent_refs.into_iter().chain(parents.parent_ref);
     all.collect()
+}
+
+fn mesh_zones(view: &View, name: &str) -> Option<ZoneSelection> {
+    let mesh = view.get(&ResourceKey::of::<Mesh>("", name))?;
+    Some(ZoneSelection::from_labels(&mesh.labels))
 }
 
 fn certificates(listeners: &[Listener]) -> impl Iterator<Item = &ObjectRef> {

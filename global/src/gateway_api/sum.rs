@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use torii_api_types::gateway_api::{is_fault, is_negative, reason, unknown};
 use torii_resource::gateway_api::GatewayAddress;
 use torii_resource::gateway_api::status::{
-    ApiCondition, ApiConditionStatus, ListenerStatus, ObjectStatus, find,
+    ApiCondition, ApiConditionStatus, KEYS_CURRENT, ListenerStatus, ObjectStatus, find,
 };
 
 /// Kubernetes rejects the status of a Gateway with more addresses.
@@ -68,13 +68,18 @@ pub(super) fn conditions(
     types.into_iter().filter_map(sum).collect()
 }
 
+/// Returns whether a zone leaves out a condition of this type unless it has something to say.
+fn is_optional(r#type: &str) -> bool {
+    is_negative(r#type) || r#type == KEYS_CURRENT || r#type.ends_with("Affected")
+}
+
 /// Returns the condition that counts for one zone.
 pub(super) fn in_zone(
     answer: &ZoneAnswer<'_, &[ApiCondition]>,
     r#type: &str,
 ) -> Option<ApiCondition> {
     let reported = answer.value.and_then(|all| find(all, r#type)).cloned();
-    if is_negative(r#type) {
+    if is_optional(r#type) {
         return reported
             .filter(|condition| answer.freshness == Freshness::Current || !is_fault(condition));
     }
@@ -107,7 +112,7 @@ fn condition(r#type: &str, zones: &[(&str, ApiCondition)], total: usize) -> Opti
     zones.sort_by_key(|(_, condition)| (rank(condition), condition.message.is_empty()));
     let Some((_, first)) = zones.first() else {
         let message = "no zone that supports Gateway API is selected";
-        return (!is_negative(r#type)).then(|| unknown(r#type, reason::ZONE_UNAVAILABLE, message));
+        return (!is_optional(r#type)).then(|| unknown(r#type, reason::ZONE_UNAVAILABLE, message));
     };
     let holding = zones
         .iter()

@@ -1,6 +1,7 @@
 //! Keeps the summed status of every object, and recomputes only those that a change affects. Pure:
 //! no I/O, clock or randomness.
 
+mod edge;
 mod report;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -119,8 +120,12 @@ impl Summary {
     /// Recomputes the placement if it depends on a `changed` resource. Returns whether it differs.
     fn update_placement(&mut self, view: &View, changed: Option<&BTreeSet<&ResourceKey>>) -> bool {
         let may_differ = changed.is_none_or(|keys| {
-            keys.iter()
-                .any(|key| GatewayPlacement::depends_on(key.kind.as_str()))
+            keys.iter().any(|key| {
+                let before = self.view.as_ref().and_then(|old| old.get(key));
+                let [before, after] = [before, view.get(key)].map(|own| own.map(Arc::as_ref));
+                GatewayPlacement::depends_on(key.kind.as_str())
+                    || self.placement.policies_depend_on(key, before, after)
+            })
         });
         if !may_differ {
             return false;
@@ -138,11 +143,12 @@ impl Summary {
         match changed {
             Some(keys) => keys
                 .into_iter()
-                .filter(|key| gateway_api::KINDS.contains(&key.kind.as_str()))
+                .filter(|key| gateway_api::is_object_kind(key.kind.as_str()))
                 .cloned()
                 .collect(),
             None => gateway_api::KINDS
                 .iter()
+                .chain(&gateway_api::EDGE_KINDS)
                 .flat_map(|kind| view.list(kind))
                 .map(|resource| &resource.key)
                 .chain(self.ids.keys())
@@ -283,6 +289,7 @@ impl Summary {
             }
             "Gateway" | "ListenerSet" => status = sum::gateway(answers, &[ACCEPTED, PROGRAMMED]),
             "BackendTLSPolicy" => status.parents = ancestors(answers),
+            _ if id.is_edge() => status = self.sum_edge(id, object, answers),
             _ if id.is_route() => status.parents = self.route_parents(id, object),
             _ => return None,
         }

@@ -1,3 +1,5 @@
+mod edge;
+
 use serde_json::{Value, json};
 use tokio_util::sync::CancellationToken;
 

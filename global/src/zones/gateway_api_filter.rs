@@ -1,12 +1,12 @@
-//! Withholds from a zone the Gateway API objects that are not placed there. Pure: no I/O, clock or
-//! randomness.
+//! Withholds from a zone the Gateway API objects that are not placed there, and from a Kuma zone the
+//! gateways and routes that an edge policy restricts. Pure: no I/O, clock or randomness.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use torii_kds::WireKey;
 use torii_kds::scope::Variant;
 use torii_kds::sender::{FullSnapshot, PeerChanges};
-use torii_resource::{Resource, gateway_api};
+use torii_resource::{KindName, Resource, gateway_api};
 use torii_store::{Batch, View};
 
 use super::encode::scope;
@@ -17,20 +17,40 @@ use crate::gateway_api::placement::GatewayPlacement;
 pub(super) struct GatewayApiFilter {
     zone: String,
     placement: GatewayPlacement,
+    /// What the zone would serve without its policies. Empty for a Torii zone.
+    unenforceable: BTreeMap<KindName, BTreeSet<WireKey>>,
 }
 
 impl GatewayApiFilter {
-    pub(super) fn for_zone(zone: &str, view: &View) -> Self {
+    pub(super) fn for_zone(zone: &str, variant: Variant, view: &View) -> Self {
+        let placement = GatewayPlacement::new(view);
+        let mut unenforceable = BTreeMap::<_, BTreeSet<_>>::new();
+        for key in placement.protected().iter().filter(|_| !variant.is_torii()) {
+            let sent = view.get(key).and_then(|stored| scope(variant).key(stored));
+            unenforceable
+                .entry(key.kind.clone())
+                .or_default()
+                .extend(sent);
+        }
         Self {
             zone: zone.to_owned(),
-            placement: GatewayPlacement::new(view),
+            placement,
+            unenforceable,
         }
     }
 
     /// Returns whether the zone needs a new full snapshot. `view` must include the batch.
     pub(super) fn is_invalidated_by(&self, batch: &Batch, view: &View) -> bool {
         let mut kinds = batch.changes.iter().map(|change| change.key.kind.as_str());
-        kinds.any(GatewayPlacement::depends_on) && GatewayPlacement::new(view) != self.placement
+        let may_move_policy = batch.changes.iter().any(|change| {
+            let (before, after) = (change.before.as_deref(), change.after.as_deref());
+            self.placement
+                .policies_depend_on(&change.key, before, after)
+        });
+        // A later batch may have undone the move. This one would then send a route without its policy.
+        may_move_policy && view.revision() != batch.revision
+            || (may_move_policy || kinds.any(GatewayPlacement::depends_on))
+                && GatewayPlacement::new(view) != self.placement
     }
 
     /// Filters the snapshot of `view`.
@@ -39,6 +59,11 @@ impl GatewayApiFilter {
             if gateway_api::is_kind(kind.as_str()) {
                 let placed = self.placed(view.list(kind.as_str()).map(|resource| &**resource));
                 let kept = entries.iter().filter(|entry| placed.contains(&entry.key));
+                *entries = kept.cloned().collect();
+            } else if let Some(withheld) = self.unenforceable.get(kind) {
+                let kept = entries
+                    .iter()
+                    .filter(|entry| !withheld.contains(&entry.key));
                 *entries = kept.cloned().collect();
             }
         }
@@ -59,6 +84,11 @@ impl GatewayApiFilter {
                 changes
                     .removals
                     .extend(withheld.map(|resource| resource.key.clone()));
+                changed.shared.remove(kind);
+            } else if let Some(withheld) = self.unenforceable.get(kind) {
+                changes
+                    .upserts
+                    .retain(|entry| !withheld.contains(&entry.key));
                 changed.shared.remove(kind);
             }
         }

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use torii_api_types::status::{ProblemCode, ReportedProblem, SecretPlacement, Severity};
 use torii_kds::WireKey;
 use torii_kds::scope::Variant;
-use torii_resource::gateway_api::TLSSecret;
+use torii_resource::gateway_api::{OpaqueSecret, TLSSecret};
 use torii_resource::kinds::{MeshGateway, Secret, Zone};
 use torii_resource::meta::label;
 use torii_resource::secret_refs::referenced_by;
@@ -19,8 +19,8 @@ use super::scope_filter::ExcludedResources;
 use super::zone_type::was_torii;
 use crate::gateway_api::placement::GatewayPlacement;
 
-/// Lists every Secret and TLSSecret with the zones that receive it. A Torii zone that receives only the public
-/// part of a signing key is not listed.
+/// Lists every Secret, TLSSecret and OpaqueSecret with the zones that receive it. A Torii zone that receives
+/// only the public part of a signing key is not listed.
 pub(crate) fn secret_placements(view: &View) -> Vec<SecretPlacement> {
     let zones = view.list(Zone::DESCRIPTOR.name).map(|zone| {
         let name = zone.key.name.as_str();
@@ -44,23 +44,29 @@ pub(crate) fn secret_placements(view: &View) -> Vec<SecretPlacement> {
             sent.is_some_and(|sent| !excluded.contains(&secret.key.kind, &sent))
         });
         SecretPlacement {
+            kind: secret.key.kind.to_string(),
             mesh: secret.key.mesh.clone(),
             name: secret.key.name.clone(),
             zones: receivers.map(|(name, ..)| (*name).to_owned()).collect(),
         }
     });
     let gateways = GatewayPlacement::new(view);
-    let tls_secrets = view.list(TLSSecret::DESCRIPTOR.name).map(|secret| {
-        let receivers = zones
-            .iter()
-            .filter(|(zone, scope, _)| scope.includes(secret) && gateways.includes(zone, secret));
-        SecretPlacement {
-            mesh: String::new(),
-            name: secret.key.name.clone(),
-            zones: receivers.map(|(name, ..)| (*name).to_owned()).collect(),
-        }
-    });
-    placements.chain(tls_secrets).collect()
+    let kinds = [TLSSecret::DESCRIPTOR.name, OpaqueSecret::DESCRIPTOR.name];
+    let namespaced = kinds
+        .into_iter()
+        .flat_map(|kind| view.list(kind))
+        .map(|secret| {
+            let receivers = zones.iter().filter(|(zone, scope, _)| {
+                scope.includes(secret) && gateways.includes(zone, secret)
+            });
+            SecretPlacement {
+                kind: secret.key.kind.to_string(),
+                mesh: String::new(),
+                name: secret.key.name.clone(),
+                zones: receivers.map(|(name, ..)| (*name).to_owned()).collect(),
+            }
+        });
+    placements.chain(namespaced).collect()
 }
 
 /// Returns a problem for each Secret that a zone needs but does not receive: certificates

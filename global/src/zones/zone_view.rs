@@ -39,7 +39,7 @@ impl ZoneView {
             }),
             remote_zones,
             excluded,
-            gateway_api: GatewayApiFilter::for_zone(zone, view),
+            gateway_api: GatewayApiFilter::for_zone(zone, variant, view),
             services: (!variant.is_torii())
                 .then(|| ServiceInsights::from_resources(variant, view.iter())),
         }

@@ -163,6 +163,9 @@ fn port_conflict(conflict: &PortConflict) -> Problem {
     }
 }
 
+/// The cause by proxy and policy.
+pub(crate) type UnappliedPolicies = BTreeMap<ProxyId, BTreeMap<ResourceKey, String>>;
+
 /// Rendering errors, deduplicated across the proxies that they affect.
 #[derive(Debug, Default)]
 pub(crate) struct ConfigErrors {
@@ -199,6 +202,7 @@ impl ErrorKey {
         match self.category {
             Category::Configuration if is_mtls => ProblemCode::InvalidMtls,
             Category::Configuration => ProblemCode::InvalidConfiguration,
+            Category::NotApplied => ProblemCode::PolicyNotApplied,
             Category::NoEffect => ProblemCode::NoMatchingListener,
             Category::Endpoints => ProblemCode::NoEndpoints,
             Category::NoRoutes => ProblemCode::ListenerWithoutRoutes,
@@ -248,6 +252,20 @@ impl ConfigErrors {
             }
         }
         true
+    }
+
+    /// Returns, for each proxy, why edge policies have no effect on some of its listeners or routes.
+    pub(crate) fn unapplied_policies(&self) -> UnappliedPolicies {
+        let mut all = UnappliedPolicies::new();
+        for (error, affected) in &self.affected {
+            if error.category == Category::NotApplied {
+                for id in affected {
+                    let own = all.entry(id.clone()).or_default();
+                    own.insert(error.resource.clone(), error.reason.clone());
+                }
+            }
+        }
+        all
     }
 
     fn problems(&self) -> impl Iterator<Item = Problem> {

@@ -10,7 +10,7 @@ use torii_store::{Batch, View};
 
 use super::Engine;
 use super::render::RenderedProxy;
-use crate::engine::problems::ProblemSources;
+use crate::engine::problems::{ProblemSources, UnappliedPolicies};
 use crate::gateway_api::ResolvedStatuses;
 use crate::health::endpoint_health::{DegradedService, degraded_services, failing_backends};
 use crate::metrics;
@@ -25,6 +25,8 @@ pub(crate) struct EngineStatus {
     pub(crate) sidecars: BTreeSet<ProxyId>,
     /// Resources that are not served as written.
     pub(crate) problems: Vec<Problem>,
+    /// The edge policies that have no effect on some listener or route.
+    pub(crate) unapplied_policies: UnappliedPolicies,
     /// What each policy changes. It remains the same `Arc` until a count changes.
     pub(crate) policy_effects: Arc<PolicyEffects>,
 }
@@ -119,10 +121,12 @@ impl Engine {
                 .sum(),
         );
         let problems = self.problems.list(&self.config_errors);
+        let unapplied = self.config_errors.unapplied_policies();
         self.status.send_if_modified(|status| {
-            let changed = status.problems != problems;
+            let changed = status.problems != problems || status.unapplied_policies != unapplied;
             if changed {
-                Arc::make_mut(status).problems = problems;
+                let status = Arc::make_mut(status);
+                (status.problems, status.unapplied_policies) = (problems, unapplied);
             }
             changed
         });

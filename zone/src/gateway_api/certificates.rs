@@ -139,6 +139,7 @@ mod tests {
             certificates: vec![Arc::new(certificate)],
             client_validation: None,
             tls_options: None,
+            policies: Arc::default(),
             routes: imbl::OrdMap::new(),
         }
     }

@@ -6,10 +6,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use torii_ads::ProxyStatus;
 use torii_api_types::gateway_api::{CONFIGURED, GatewayDeployment, reason, unknown};
 use torii_index::ProxyId;
+use torii_ir::name::SLOT_PREFIX;
 use torii_render::TypeUrl;
-use torii_resource::Revision;
 use torii_resource::gateway_api::status::{ApiCondition, PROGRAMMED};
-use torii_resource::gateway_api::{GATEWAY_TAG, GatewayAddress, NamespacedName};
+use torii_resource::gateway_api::{GATEWAY_TAG, GatewayAddress, MESH_GROUP, NamespacedName};
+use torii_resource::{ResourceKey, Revision};
 
 /// Kubernetes rejects the status of a Gateway with more addresses.
 const MAX_ADDRESSES: usize = 16;
@@ -60,6 +61,8 @@ pub(super) struct ProxyHealth {
     missing: BTreeSet<(TypeUrl, String)>,
     /// Why the Kubernetes cluster runs no proxy.
     deployment_problem: String,
+    /// Why edge policies have no effect on some listener or route.
+    pub(super) unapplied: BTreeMap<ResourceKey, String>,
 }
 
 /// The proxies of a Gateway, as far as they concern one of its objects.
@@ -69,6 +72,9 @@ pub(super) struct ObjectDelivery<'a> {
     progress: GatewayProgress,
     /// The first rejection of a resource that the object uses.
     rejection: Option<&'a str>,
+    /// The first of a route table or slot. Its protected routes answer 500, even those that Envoy had
+    /// accepted before.
+    pub(super) closing_rejection: Option<&'a str>,
 }
 
 impl GatewayProxies {
@@ -132,11 +138,12 @@ impl GatewayProxies {
         addresses.collect()
     }
 
-    /// Returns the state for an object that uses the listeners, route configurations, clusters and
-    /// endpoints whose names `uses` accepts. Every object counts as using resources of other types.
+    /// Returns the state for an object that uses the listeners, route configurations, slots, clusters
+    /// and endpoints whose names `uses` accepts. Every object counts as using resources of other types.
     pub(super) fn delivery(&self, uses: impl Fn(&str) -> bool) -> ObjectDelivery<'_> {
         let is_used = |(type_url, name): &(TypeUrl, String)| match type_url {
             TypeUrl::Listener | TypeUrl::Route | TypeUrl::Cluster | TypeUrl::Endpoint => uses(name),
+            TypeUrl::ExtensionConfig if name.starts_with(SLOT_PREFIX) => uses(name),
             _ => true,
         };
         let rejection = self
@@ -144,8 +151,12 @@ impl GatewayProxies {
             .rejections
             .iter()
             .find(|(resource, _)| is_used(resource));
+        let closing = self.health.rejections.iter().find(|(resource, _)| {
+            matches!(resource.0, TypeUrl::Route | TypeUrl::ExtensionConfig) && is_used(resource)
+        });
         ObjectDelivery {
             proxies: self,
+            closing_rejection: closing.map(|(_, message)| &**message),
             progress: if rejection.is_some() || self.health.missing.iter().any(is_used) {
                 self.applied
             } else {
@@ -198,6 +209,20 @@ impl ObjectDelivery<'_> {
         }
     }
 
+    /// Returns `Programmed` for an edge policy that changed at `since`. One proxy without it would let
+    /// requests pass, so all must have it.
+    pub(super) fn enforced(&self, gateway: &NamespacedName, since: Revision) -> ApiCondition {
+        let is_acknowledged = self.all_have(since);
+        match self
+            .closing_rejection
+            .or_else(|| self.rejection.filter(|_| !is_acknowledged))
+        {
+            Some(rejection) => ApiCondition::new(PROGRAMMED, false, reason::REJECTED, rejection),
+            None if is_acknowledged => ApiCondition::ok(PROGRAMMED),
+            None => self.unconfirmed(PROGRAMMED, reason::NO_PROXY, gateway),
+        }
+    }
+
     fn unconfirmed(&self, r#type: &str, no_proxy: &str, gateway: &NamespacedName) -> ApiCondition {
         let health = &self.proxies.health;
         if let Some(rejection) = self.rejection {
@@ -208,6 +233,12 @@ impl ObjectDelivery<'_> {
             return unknown(r#type, reason::PENDING, message);
         }
         let message = match health.deployment_problem.as_str() {
+            "" if &*gateway.namespace == MESH_GROUP => {
+                format!(
+                    "no proxy of a MeshGateway in mesh {} is connected",
+                    gateway.name
+                )
+            }
             "" => format!(
                 "no proxy of Gateway {gateway} is connected. Check its pods or, on a VM, start a builtin gateway with the tags {GATEWAY_TAG}: {gateway} and kuma.io/service: {}",
                 torii_resource::gateway_api::service_name(gateway)

@@ -1,18 +1,23 @@
 //! Keeps the complete status of every object, and recomputes only those that a change affects.
 //! Pure: no I/O, clock or randomness.
 
+mod edge;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use imbl::OrdMap;
 
-use torii_api_types::gateway_api::{ApiObjectId, CONFIGURED, StatusMap, changed_entries, reason};
+use torii_api_types::gateway_api::{
+    ApiObjectId, CONFIGURED, StatusMap, changed_entries, reason, unknown,
+};
 use torii_gateway_api::{ResolvedGateway, RouteKind};
 use torii_ir::ResourceRef;
 use torii_resource::gateway_api::status::{
-    ACCEPTED, ApiCondition, ObjectStatus, PROGRAMMED, ParentStatus, RESOLVED_REFS, find,
+    ACCEPTED, ApiCondition, ApiConditionStatus, ISSUED, ObjectStatus, PROGRAMMED, ParentStatus,
+    RESOLVED_REFS, find,
 };
-use torii_resource::gateway_api::{ListenerSet, NamespacedName, SourceMeta};
+use torii_resource::gateway_api::{EDGE_KINDS, ListenerSet, NamespacedName, SourceMeta};
 use torii_resource::{Resource, ResourceKey, Revision};
 
 use torii_translate::{listener_uses, route_uses};
@@ -45,13 +50,17 @@ struct TrackedObject {
     generation: i64,
     /// The Gateways whose proxies serve it, and the ListenerSets that it is attached to.
     parents: Vec<Parent>,
-    /// The local revision at which `generation` or `parents` changed. Other changes, such as a
-    /// Gateway's number of routes, do not make it wait for Envoy again.
+    /// Whether it is an ACMECertificate that has yet to get its first certificate.
+    is_ordering: bool,
+    /// The local revision at which the fields above changed, or a listener got its first certificate.
+    /// Other changes, such as a Gateway's number of routes, do not make it wait for Envoy again.
     since: Revision,
+    can_be_overridden: bool,
 }
 
-/// The names of the listeners of a Gateway or ListenerSet that the resolver refused.
-type InvalidListeners = Vec<String>;
+/// The names of the listeners of a Gateway or ListenerSet that the resolver refused, each with whether it
+/// only waits for its ACME certificate.
+type InvalidListeners = BTreeMap<String, bool>;
 
 /// See the module documentation.
 #[derive(Debug, Default)]
@@ -116,9 +125,14 @@ impl StatusTracker {
         let id = ApiObjectId::of(&SourceMeta::of(resource));
         let parents = parents(&id, resource, status);
         let generation = status.observed_generation;
+        let mut conditions = status.parents.iter().flat_map(|parent| &parent.conditions);
+        let is_ordering = conditions.any(|own| own.r#type == ISSUED && is_unknown(own));
+        let invalid = invalid_listeners(status);
+        self.wait_for_certificates(&id, invalid.as_ref(), revision);
         let previous = self.unlink(&key);
         let same = previous.as_ref().filter(|previous| {
             (&previous.id, previous.generation, &previous.parents) == (&id, generation, &parents)
+                && previous.is_ordering == is_ordering
         });
         let since = same.map_or(revision, |same| same.since);
         if let Some(previous) = previous.filter(|previous| previous.id != id) {
@@ -128,15 +142,44 @@ impl StatusTracker {
             let dependents = self.dependents.entry(parent.clone()).or_default();
             dependents.insert(Arc::clone(&key));
         }
-        self.set_invalid_listeners(&id, invalid_listeners(status));
+        self.set_invalid_listeners(&id, invalid);
         let object = TrackedObject {
             id,
             generation,
             parents,
+            is_ordering,
             since,
+            can_be_overridden: edge::can_be_overridden(resource),
         };
         self.objects.insert(Arc::clone(&key), object);
         self.dirty.insert(key);
+    }
+
+    /// Makes a parent and its routes wait for Envoy again if a listener has just got its first certificate.
+    fn wait_for_certificates(
+        &mut self,
+        id: &ApiObjectId,
+        invalid: Option<&InvalidListeners>,
+        revision: Revision,
+    ) {
+        let mut before = self.invalid_listeners.get(id).into_iter().flatten();
+        let is_usable = |name| invalid.is_none_or(|invalid| !invalid.contains_key(name));
+        if !before.any(|(name, is_pending): (&String, _)| *is_pending && is_usable(name)) {
+            return;
+        }
+        let parent = to_parent(&id.kind, id.name.clone());
+        let dependents = parent.and_then(|parent| self.dependents.get(&parent));
+        let own = self.objects.iter().filter(|(_, own)| own.id == *id);
+        let keys: Vec<_> = own
+            .map(|(key, _)| key)
+            .chain(dependents.into_iter().flatten())
+            .cloned()
+            .collect();
+        for key in keys {
+            if let Some(object) = self.objects.get_mut(&key) {
+                object.since = revision;
+            }
+        }
     }
 
     fn forget(&mut self, key: &ResourceKey) {
@@ -205,14 +248,37 @@ impl StatusTracker {
                     continue;
                 };
                 let section = parent.parent_ref.section_name.as_deref();
+                let resolved = gateways.get(&gateway).map(Arc::as_ref);
                 let configured = self
-                    .unusable_listener(key, id, parent, gateways.get(&gateway).map(Arc::as_ref))
-                    .map_or_else(
-                        || delivery(&gateway, section).configured(&gateway, since),
-                        |message| ApiCondition::new(CONFIGURED, false, reason::INVALID, message),
-                    );
+                    .unusable_listener(key, id, parent, resolved)
+                    .unwrap_or_else(|| {
+                        let delivery = delivery(&gateway, section);
+                        let closed = delivery.closing_rejection.filter(|_| {
+                            let found = resolved.zip(route_ref(key));
+                            found.is_some_and(|(gateway, route)| edge::has_policy(gateway, &route))
+                        });
+                        closed.map_or_else(
+                            || delivery.configured(&gateway, since),
+                            |cause| ApiCondition::new(CONFIGURED, false, reason::REJECTED, cause),
+                        )
+                    });
                 parent.conditions.reserve_exact(1);
                 parent.conditions.push(configured);
+            }
+        } else if id.is_edge() {
+            for ancestor in &mut status.parents {
+                let programmed = match accepting_gateway(ancestor) {
+                    Some(gateway) => {
+                        let enforced = delivery(&gateway, None).enforced(&gateway, since);
+                        let unapplied = proxies_of(&gateway).health.unapplied.get(&**key);
+                        match unapplied.filter(|_| enforced.holds()) {
+                            Some(cause) => edge::not_applied(object.can_be_overridden, cause),
+                            None => enforced,
+                        }
+                    }
+                    None => edge::not_accepted(ancestor),
+                };
+                ancestor.conditions.push(programmed);
             }
         } else if let Some((_, gateway)) = object.parents.first() {
             let warnings = self.listener_warnings.get(&**key);
@@ -256,15 +322,15 @@ impl StatusTracker {
         }
     }
 
-    /// Returns why clients cannot reach a route through a parent: all its listeners are invalid, or
-    /// they reject the certificate of one.
+    /// Returns why clients cannot reach a route through a parent: all its listeners are invalid or
+    /// wait for a certificate, or they reject the certificate of one.
     fn unusable_listener(
         &self,
         key: &ResourceKey,
         route: &ApiObjectId,
         parent: &ParentStatus,
         gateway: Option<&ResolvedGateway>,
-    ) -> Option<String> {
+    ) -> Option<ApiCondition> {
         if self.invalid_listeners.is_empty() && self.listener_warnings.is_empty() {
             return None;
         }
@@ -276,8 +342,7 @@ impl StatusTracker {
             self.invalid_listeners
                 .get(&ApiObjectId { kind, name, global })
         });
-        let is_invalid =
-            |name: &str| invalid.is_some_and(|invalid| invalid.iter().any(|own| own == name));
+        let is_invalid = |name: &str| invalid.is_some_and(|invalid| invalid.contains_key(name));
         let mut usable = gateway
             .iter()
             .flat_map(|gateway| &gateway.listeners)
@@ -286,10 +351,23 @@ impl StatusTracker {
                     && listener.routes.contains_key(&reference)
                     && !is_invalid(&listener.name)
             });
-        if invalid.is_some() && usable.clone().next().is_none() {
-            return Some(format!(
-                "its listener is invalid; see the status of {kind} {name}"
-            ));
+        let unusable = |cause: &str| {
+            let message = format!("{cause}; see the status of {kind} {name}");
+            ApiCondition::new(CONFIGURED, false, reason::INVALID, message)
+        };
+        if let Some(invalid) = invalid.filter(|_| usable.clone().next().is_none()) {
+            let mut own = invalid
+                .iter()
+                .filter(|(name, _)| section.is_none_or(|section| section == *name));
+            return Some(if own.any(|(_, is_pending)| *is_pending) {
+                unknown(
+                    CONFIGURED,
+                    reason::PENDING,
+                    "its listener waits for its certificate",
+                )
+            } else {
+                unusable("its listener is invalid")
+            });
         }
         let rejected = usable.find(|listener| {
             let warnings = self.listener_warnings.get(&listener.source.resource.key());
@@ -297,10 +375,10 @@ impl StatusTracker {
                 .and_then(|all| all.get(&listener.name))
                 .is_some_and(|warning| warning.is_rejected)
         })?;
-        Some(format!(
-            "clients reject the certificate of listener {}; see the status of {kind} {name}",
+        Some(unusable(&format!(
+            "clients reject the certificate of listener {}",
             rejected.name
-        ))
+        )))
     }
 }
 
@@ -315,6 +393,9 @@ fn route_ref(key: &ResourceKey) -> Option<ResourceRef> {
 /// Returns whether an object uses an xDS resource of `gateway`. If `name` is set, only the listeners
 /// with that name count.
 fn uses(gateway: &ResolvedGateway, key: &ResourceKey, name: Option<&str>, xds: &str) -> bool {
+    if EDGE_KINDS.contains(&key.kind.as_str()) {
+        return edge::uses(gateway, key, xds);
+    }
     let mut listeners = gateway
         .listeners
         .iter()
@@ -340,6 +421,10 @@ fn is_accepted(conditions: &[ApiCondition]) -> bool {
     find(conditions, ACCEPTED).is_some_and(ApiCondition::holds)
 }
 
+fn is_unknown(condition: &ApiCondition) -> bool {
+    condition.status == ApiConditionStatus::Unknown
+}
+
 fn accepting_gateway(parent: &ParentStatus) -> Option<NamespacedName> {
     NamespacedName::parse(&parent.gateway).filter(|_| is_accepted(&parent.conditions))
 }
@@ -358,6 +443,10 @@ fn parents(id: &ApiObjectId, resource: &Resource, status: &ObjectStatus) -> Vec<
             });
             return Vec::from_iter(BTreeSet::from_iter(accepted.flatten()));
         }
+        _ if id.is_edge() => {
+            let accepted = status.parents.iter().filter_map(accepting_gateway);
+            return Vec::from_iter(BTreeSet::from_iter(accepted.map(|name| (GATEWAY, name))));
+        }
         _ if !is_accepted(&status.conditions) => None,
         GATEWAY => Some(id.name.clone()),
         LISTENER_SET => serde_json::from_slice::<ListenerSet>(&resource.spec)
@@ -370,11 +459,11 @@ fn parents(id: &ApiObjectId, resource: &Resource, status: &ObjectStatus) -> Vec<
 
 /// The resolver sets `Programmed` only on listeners that cannot be served.
 fn invalid_listeners(status: &ObjectStatus) -> Option<InvalidListeners> {
-    let invalid = status
-        .listeners
-        .iter()
-        .filter(|listener| find(&listener.conditions, PROGRAMMED).is_some());
-    let names: Vec<String> = invalid.map(|listener| listener.name.clone()).collect();
+    let invalid = status.listeners.iter().filter_map(|listener| {
+        let programmed = find(&listener.conditions, PROGRAMMED)?;
+        Some((listener.name.clone(), is_unknown(programmed)))
+    });
+    let names: InvalidListeners = invalid.collect();
     (!names.is_empty()).then_some(names)
 }
 

@@ -18,6 +18,7 @@ use torii_store::View;
 
 use super::{Evaluated, StatusEvaluator, json_lines};
 use crate::authn::request::AuthenticatedRequest;
+use crate::resources::edge_policies;
 use crate::server::problem::Problem;
 use crate::{Api, UrlPath};
 
@@ -243,6 +244,20 @@ impl Wait {
         let is_hidden = resources
             .values()
             .any(|(resource, _)| !permissions.can_read(resource));
+        // A Secret or ConfigMap is in effect when the policies that read it are.
+        let readers = Vec::from_iter(resources.iter().flat_map(|(key, (_, write))| {
+            let is_changed = *write != WriteKind::Unchanged;
+            edge_policies::readers(view, key)
+                .into_iter()
+                .map(move |policy| (policy, is_changed))
+        }));
+        for (policy, is_changed) in readers {
+            let entry = resources.entry(policy.key.clone());
+            let (_, write) = entry.or_insert_with(|| (Arc::clone(policy), WriteKind::Unchanged));
+            if is_changed {
+                *write = WriteKind::Changed;
+            }
+        }
         let scopes: Vec<_> = resources
             .into_values()
             .filter(|(resource, _)| permissions.can_read(resource))

@@ -9,7 +9,7 @@ use torii_resource::tags::{SERVICE, Tags};
 use torii_resource::targetref::{PolicyRole, TargetKind, TargetRef};
 use torii_resource::{Resource, registry};
 
-use super::SelectionRule;
+use super::{EdgeGateways, SelectionRule};
 
 /// The namespace of a policy that does not apply to the whole mesh.
 #[derive(Clone, Debug)]
@@ -83,6 +83,9 @@ pub(super) fn api_rule(resource: &Resource, id: &ApiObjectId) -> SelectionRule {
         #[serde(default)]
         parent_refs: Vec<ParentRef>,
         parent_ref: Option<ParentRef>,
+    }
+    if let Some(gateways) = EdgeGateways::of(resource) {
+        return SelectionRule::Edge(gateways);
     }
     if &*id.kind == "Gateway" {
         return SelectionRule::GatewayApi(vec![id.name.to_string()]);

@@ -26,6 +26,9 @@ impl Summary {
         let zones = self.placement.zones_of(&object.resource);
         let answers = self.answers(id, object, &zones);
         let mut problems = self.parent_problems(id, object);
+        if id.is_edge() {
+            problems.extend(self.edge_problems(id, object));
+        }
         for answer in &answers {
             problems.extend(zone_problems(id, object, answer));
         }
@@ -101,7 +104,7 @@ fn zone_problems(
             let reason = format!("zone {zone} could not read it; see the problems of that zone");
             problems.push(error(object, reason));
         }
-        (Freshness::Behind, _) if is_gateway(id) || id.is_route() => {
+        (Freshness::Behind, _) if is_gateway(id) || id.is_route() || id.is_edge() => {
             problems.push(waiting_problem(zone, id));
         }
         // A missing mesh is reported once for the Gateway, and not for each zone.

@@ -205,3 +205,46 @@ async fn set_is_recomputed_only_for_relevant_changes() {
     assert!(change(vec![anywhere]).await);
     fixture.store.shutdown().await;
 }
+
+#[tokio::test]
+async fn kuma_zone_loses_a_gateway_while_a_policy_restricts_it() {
+    use torii_kds::scope::Variant;
+
+    use crate::zones::encode::Encoder;
+    use crate::zones::zone_view::ZoneView;
+
+    let fixture = Fixture::new().await;
+    let mesh = resource("{type: Mesh, name: m}", &[]);
+    let stored = [mesh, gateway("edge", "*", "a"), gateway("open", "*", "a")];
+    fixture.commit(stored.map(create).into()).await;
+    let encoder = Encoder::new(fixture.store.clone());
+    let load = |variant| {
+        let (view, mut snapshot) = encoder.snapshot(variant, "cluster");
+        let zone = ZoneView::for_zone("east", variant, &view);
+        zone.adapt_snapshot(&view, &mut snapshot);
+        let sent = &snapshot.types[&torii_resource::KindName::new("MeshGateway")];
+        (zone, sent.iter().count())
+    };
+    let (mut zone, count) = load(Variant::Hashed);
+    assert_eq!(count, 2);
+
+    let policy = "{type: BodyLimitPolicy, name: small.shop, spec: {targetRefs: [{kind: MeshGateway, mesh: m, name: edge}], maxRequestSize: 1Mi}}";
+    let batch = fixture.commit(vec![create(resource(policy, &[]))]).await;
+    assert!(zone.apply_batch(&batch, &fixture.store.view()));
+    assert_eq!(load(Variant::Torii).1, 2);
+    let (mut zone, count) = load(Variant::Hashed);
+    assert_eq!(count, 1);
+
+    // An update does not bring it back.
+    let edited = gateway("edge", "*", "b");
+    let edit = Change {
+        expect: torii_store::KeyPrecondition::Any,
+        ..create(edited)
+    };
+    let batch = fixture.commit(vec![edit]).await;
+    assert!(!zone.apply_batch(&batch, &fixture.store.view()));
+    let mut changed = encoder.changes(Variant::Hashed, "cluster", &batch);
+    zone.adapt_changes(&batch, &mut changed);
+    assert!(changed.shared.is_empty() && changed.types.values().all(|own| own.upserts.is_empty()));
+    fixture.store.shutdown().await;
+}

@@ -284,3 +284,78 @@ fn global_gateway_needs_an_address_and_does_not_affect_a_local_one_with_its_name
     assert_eq!(fixture.update(proxies), ["edge False"]);
     assert_eq!(fixture.last("edge").reason, reason::ADDRESS_NOT_ASSIGNED);
 }
+
+/// Returns the status of a policy on the Gateway, whose `Accepted` is `True` or else pending.
+fn policy(is_accepted: bool) -> ObjectStatus {
+    let mut status = route();
+    if !is_accepted {
+        status.parents[0].conditions = vec![unknown(ACCEPTED, reason::PENDING, "fetching keys")];
+    }
+    status
+}
+
+#[test]
+fn policy_is_programmed_once_every_proxy_has_its_keys() {
+    let mut fixture = Fixture::served();
+    fixture.put("AuthenticationPolicy", "jwt", policy(false));
+    assert_eq!(fixture.update(connected(&[Some(3)])), ["jwt Unknown"]);
+    fixture.put("AuthenticationPolicy", "jwt", policy(true));
+    assert_eq!(
+        fixture.update(connected(&[Some(4), Some(3)])),
+        ["jwt Unknown"]
+    );
+    assert_eq!(fixture.update(connected(&[Some(4), Some(4)])), ["jwt True"]);
+
+    let mut proxies = connected(&[Some(4)]);
+    let key = ResourceKey::new("AuthenticationPolicy", "", "jwt.shop");
+    proxies
+        .health
+        .unapplied
+        .insert(key, "not overridable".to_owned());
+    assert_eq!(fixture.update(proxies), ["jwt False"]);
+    assert_eq!(fixture.last("jwt").reason, reason::OVERRIDDEN);
+}
+
+#[test]
+fn rejected_slot_ends_programmed_of_an_acknowledged_policy() {
+    let mut fixture = Fixture::served();
+    fixture.put("BodyLimitPolicy", "small", policy(true));
+    assert_eq!(fixture.update(connected(&[Some(3)])), ["small True"]);
+    let status = ProxyStatus {
+        rejections: vec![Rejection {
+            type_url: TypeUrl::ExtensionConfig,
+            resource: "policies:table".to_owned(),
+            message: "bad".to_owned(),
+            revision: Revision::ZERO,
+        }],
+        ..proxy_status(Some(3), Some(4), &[])
+    };
+    let mut proxies = GatewayProxies::default();
+    proxies.add_connected(&id("gw"), status);
+    assert_eq!(fixture.update(proxies), ["small False"]);
+    assert_eq!(fixture.last("small").reason, reason::REJECTED);
+}
+
+#[test]
+fn route_waits_until_envoy_has_the_first_certificate_of_its_listener() {
+    let mut fixture = Fixture::default();
+    let mut ordering = gateway(1, 1);
+    ordering.listeners[0]
+        .conditions
+        .push(unknown(PROGRAMMED, reason::PENDING, "ordering"));
+    fixture.put(GATEWAY, "edge", ordering);
+    fixture.put("HTTPRoute", "a", route());
+    assert_eq!(
+        fixture.update(connected(&[Some(2)])),
+        ["edge True", "a Unknown"]
+    );
+    fixture.put(GATEWAY, "edge", gateway(1, 1));
+    assert_eq!(
+        fixture.update(connected(&[Some(2)])),
+        ["edge Unknown", "a Unknown"]
+    );
+    assert_eq!(
+        fixture.update(connected(&[Some(3)])),
+        ["edge True", "a True"]
+    );
+}

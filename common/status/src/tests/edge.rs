@@ -1,0 +1,108 @@
+//! The states of edge policies, and `--wait` for them.
+
+use torii_api_types::gateway_api::unknown;
+use torii_api_types::status::ProxyState::{Acknowledged, Disconnected, Pending};
+use torii_resource::gateway_api::status::{ACCEPTED, ISSUED, KEYS_CURRENT, PROGRAMMED};
+
+use super::*;
+
+fn policy() -> Resource {
+    let spec = br#"{"targetRefs":[{"kind":"HTTPRoute","name":"shop"}]}"#;
+    stored(
+        ResourceKey::new("AuthenticationPolicy", "", "jwt.team"),
+        spec,
+    )
+}
+
+fn with_ancestor(zone: ReportedZone, gateway: &str, conditions: Vec<ApiCondition>) -> Reports {
+    let mut reports = Reports::new([zone]);
+    let ancestor = ParentStatus {
+        gateway: gateway.to_owned(),
+        conditions,
+        ..parent("edge")
+    };
+    reports.set_parents(&policy(), vec![ancestor]);
+    reports
+}
+
+#[test]
+fn policy_needs_only_the_proxies_of_its_ancestors() {
+    let mut of_mesh = gateway("kuma", "b", Disconnected);
+    of_mesh.tags[0].remove(GATEWAY_TAG);
+    for (ancestor, proxy, done) in [
+        ("team/edge", gateway("edge", "b", Acknowledged), true),
+        ("team/edge", gateway("edge", "b", Pending), false),
+        ("team/edge", gateway("edge", "b", Disconnected), false),
+        ("team/edge", gateway("internal", "b", Disconnected), true),
+        ("team/edge", of_mesh.clone(), true),
+        ("kuma.io/default", of_mesh, false),
+    ] {
+        let reports = with_ancestor(
+            east_with_proxy(proxy),
+            ancestor,
+            vec![ApiCondition::ok(PROGRAMMED)],
+        );
+        let status = reports.wait_for(&policy());
+        assert_eq!(status.done, done, "{ancestor}: {status:?}");
+        assert_eq!(
+            reports.evaluate(&policy()).state == ServedState::Served,
+            done
+        );
+    }
+}
+
+#[test]
+fn conditions_decide_whether_a_wait_ends_and_how() {
+    use ServedState::{NotServed, Served};
+    let fault = |r#type, reason| ApiCondition::new(r#type, false, reason, "the cause");
+    for (gateway, condition, expected) in [
+        (
+            "team/edge",
+            unknown(ACCEPTED, "Pending", "the cause"),
+            (ServedState::Pending, false, false),
+        ),
+        (
+            "team/edge",
+            unknown(ISSUED, "Pending", "the cause"),
+            (ServedState::Pending, false, false),
+        ),
+        (
+            "team/edge",
+            fault(ACCEPTED, "Invalid"),
+            (NotServed, false, true),
+        ),
+        (
+            "team/edge",
+            fault(PROGRAMMED, "Rejected"),
+            (NotServed, false, true),
+        ),
+        (
+            "team/edge",
+            fault(KEYS_CURRENT, "FetchFailed"),
+            (Served, true, true),
+        ),
+        (
+            "team/edge",
+            fault(ISSUED, "RenewalFailed"),
+            (Served, true, true),
+        ),
+        (
+            "",
+            fault(ACCEPTED, "TargetNotFound"),
+            (NotServed, true, true),
+        ),
+    ] {
+        let reports = with_ancestor(east(), gateway, vec![condition]);
+        let status = reports.wait_for(&policy());
+        assert_eq!(
+            (status.state, status.done, status.settled),
+            expected,
+            "{status:?}"
+        );
+        assert!(
+            status.problems[0].reason.contains("the cause"),
+            "{status:?}"
+        );
+        assert_eq!(reports.evaluate(&policy()).state, expected.0);
+    }
+}

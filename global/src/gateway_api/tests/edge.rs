@@ -1,0 +1,187 @@
+//! The zones and the summed status of edge policies.
+
+use torii_api_types::status::ProblemCode;
+use torii_proto::kuma::mesh::v1alpha1 as kuma;
+use torii_resource::gateway_api::ParentRef;
+use torii_resource::gateway_api::status::ParentStatus;
+use torii_resource::kinds::MeshGateway;
+
+use super::*;
+
+async fn with_two_gateways() -> Fixture {
+    let global = Fixture::new().await;
+    let https = json!({ "listeners": listeners(json!([{ "name": "tls" }])) });
+    global
+        .create("Gateway", "edge.shop", Some("east"), https)
+        .await;
+    global
+        .create("Gateway", "other.shop", Some("west"), json!({}))
+        .await;
+    global
+}
+
+fn target(kind: &str, name: &str) -> Value {
+    json!([{ "kind": kind, "name": name }])
+}
+
+#[tokio::test]
+async fn policies_and_their_data_reach_only_the_zones_of_their_targets() {
+    let global = with_two_gateways().await;
+    let filter = json!({ "extensionRef": { "group": "torii.io", "kind": "ErrorPagePolicy", "name": "pages" } });
+    let named = json!({ "parentRefs": [{ "name": "other" }], "rules": [{ "filters": [filter] }] });
+    let secret = json!({ "secretRef": { "name": "keys" } });
+    for (kind, name, spec) in [
+        (
+            "HTTPRoute",
+            "a.shop",
+            json!({ "parentRefs": [{ "name": "edge" }] }),
+        ),
+        ("HTTPRoute", "b.shop", named),
+        (
+            "AuthenticationPolicy",
+            "invalid.shop",
+            json!({ "targetRefs": target("HTTPRoute", "a"), "apiKey": secret, "typo": 1 }),
+        ),
+        (
+            "BodyLimitPolicy",
+            "lost.shop",
+            json!({ "targetRefs": target("HTTPRoute", "gone") }),
+        ),
+        (
+            "ErrorPagePolicy",
+            "pages.shop",
+            json!({ "pages": [{ "body": { "configMapRef": { "name": "html" } } }] }),
+        ),
+        (
+            "ACMECertificate",
+            "order.shop",
+            json!({ "secretName": "tls", "externalAccount": { "secretRef": { "name": "mac" } } }),
+        ),
+        ("ACMEStatus", "order.shop", json!({})),
+        ("ConfigMapData", "html.shop", json!({})),
+        ("OpaqueSecret", "keys.shop", json!({})),
+        ("OpaqueSecret", "keys.bank", json!({})),
+        ("OpaqueSecret", "mac.shop", json!({})),
+    ] {
+        global.create(kind, name, None, spec).await;
+    }
+    let east = ["a", "edge", "invalid", "keys", "order", "order"];
+    assert_eq!(
+        global.placed("east"),
+        east.map(|name| format!("{name}.shop"))
+    );
+    let west = ["b", "html", "other", "pages"];
+    assert_eq!(
+        global.placed("west"),
+        west.map(|name| format!("{name}.shop"))
+    );
+    assert_eq!(global.placed("north"), [""; 0]);
+
+    // Only a route that has a policy makes a zone compute the placement again.
+    let view = global.summed.store.view();
+    let placement = GatewayPlacement::new(&view);
+    let route = |name| &**view.get(&ResourceKey::new("HTTPRoute", "", name)).unwrap();
+    let (targeted, naming) = (route("a.shop"), route("b.shop"));
+    let moves = |name, before, after| {
+        placement.policies_depend_on(&ResourceKey::new("HTTPRoute", "", name), before, after)
+    };
+    assert!(moves("gone.shop", None, Some(targeted)) && moves("b.shop", Some(naming), None));
+    assert!(
+        !moves("a.shop", Some(targeted), Some(targeted))
+            && !moves("new.shop", None, Some(targeted))
+    );
+    global.summed.store.shutdown().await;
+}
+
+#[tokio::test]
+async fn ancestors_are_summed_and_a_missing_target_is_a_warning() {
+    let global = Fixture::new().await;
+    global.create("Gateway", "edge.shop", None, json!({})).await;
+    let targets =
+        json!([{ "kind": "Gateway", "name": "edge" }, { "kind": "HTTPRoute", "name": "gone" }]);
+    global
+        .create(
+            "BodyLimitPolicy",
+            "small.shop",
+            None,
+            json!({ "targetRefs": targets }),
+        )
+        .await;
+    global.connect("east", "torii").await;
+    global.connect("west", "torii").await;
+    let id = ApiObjectId {
+        kind: "BodyLimitPolicy".into(),
+        name: NamespacedName::new("shop", "small"),
+        global: true,
+    };
+    let report = |zone| {
+        let status = ObjectStatus {
+            parents: vec![ParentStatus {
+                parent_ref: ParentRef::default(),
+                gateway: "shop/edge".to_owned(),
+                conditions: vec![ApiCondition::ok(ACCEPTED), ApiCondition::ok(PROGRAMMED)],
+            }],
+            ..ObjectStatus::default()
+        };
+        let (view, objects) = (
+            global.summed.store.view(),
+            StatusMap::unit(id.clone(), Arc::new(status)),
+        );
+        let report = ZoneReport {
+            sequence: 1,
+            epoch: view.epoch(),
+            revision: view.revision().0,
+            gateway_api: Some(next_report(&mut None, &objects, usize::MAX)),
+            ..ZoneReport::default()
+        };
+        global.summed.shared.apply_report(zone, report);
+    };
+    let reasons = || {
+        let status = Arc::clone(&global.summed.report().objects[&id]);
+        let last = status
+            .parents
+            .iter()
+            .filter_map(|own| own.conditions.last());
+        Vec::from_iter(last.map(|condition| condition.reason.clone()))
+    };
+    report("east");
+    assert_eq!(reasons(), ["ZoneUnavailable", "TargetNotFound"]);
+    report("west");
+    assert_eq!(reasons(), ["Programmed", "TargetNotFound"]);
+    let mut problems = global.summed.report().problems;
+    problems.retain(|problem| problem.is_about(&id.key()));
+    let found = Vec::from_iter(problems.iter().map(|own| (own.is_error(), &own.code)));
+    assert_eq!(found, [(false, &ProblemCode::TargetNotFound)]);
+    global.summed.store.shutdown().await;
+}
+
+#[tokio::test]
+async fn status_names_the_kuma_zone_that_does_not_get_a_restricted_gateway() {
+    let global = Fixture::new().await;
+    let gateways = ["edge", "open"]
+        .map(|name| Resource::new::<MeshGateway>("default", name, &kuma::MeshGateway::default()));
+    let proposal = Proposal {
+        changes: gateways.map(create).into(),
+        ..Proposal::default()
+    };
+    global.summed.store.propose(proposal).await.unwrap();
+    for (kind, name) in [
+        ("AuthorizationPolicy", "edge"),
+        ("CompressionPolicy", "open"),
+    ] {
+        let spec = json!({ "targetRefs": target("MeshGateway", name) });
+        global
+            .create(kind, &format!("{name}.shop"), None, spec)
+            .await;
+    }
+    assert_eq!(global.placed("east"), ["edge.shop", "open.shop"]);
+    let store = &global.summed.store;
+    global.connect("old", "kuma").await;
+    let problems = global.summed.report().problems;
+    let expected = "zone old cannot enforce edge policies, and therefore does not receive MeshGateway default/edge";
+    assert!(
+        problems.iter().any(|own| own.reason.starts_with(expected)),
+        "{problems:?}"
+    );
+    store.shutdown().await;
+}
