@@ -25,3 +25,29 @@
 {type: CABundle, name: example.default, spec: {certificates: example}}
 ---
 {type: KubernetesNamespace, name: example, spec: {labels: {team: shop}}}
+---
+{type: OpaqueSecret, name: example.default, spec: {data: {example: example}}}
+---
+{type: ConfigMapData, name: example.default, spec: {data: {example: example}}}
+---
+{type: ACMECertificate, name: example.default, spec: {dnsNames: [example.com], secretName: acme, directory: 'https://127.0.0.1:1/', acceptTerms: true}}
+---
+{type: AuthenticationPolicy, name: example.default, spec: {none: {}}}
+---
+{type: AuthorizationPolicy, name: example.default, spec: {sourceIPs: {deny: [192.0.2.0/24]}}}
+---
+{type: BodyLimitPolicy, name: example.default, spec: {maxRequestSize: 1Mi}}
+---
+{type: CORSPolicy, name: example.default, spec: {allowOrigins: ['https://example.com']}}
+---
+{type: ClientTrafficPolicy, name: example.default, spec: {targetRefs: [{kind: Gateway, name: example}], http3: {}}}
+---
+{type: CompressionPolicy, name: example.default, spec: {encodings: [gzip]}}
+---
+{type: ErrorPagePolicy, name: example.default, spec: {maintenance: {}}}
+---
+{type: HTTPRouteFilter, name: example.default, spec: {directResponse: {statusCode: 204}}}
+---
+{type: RateLimitPolicy, name: example.default, spec: {requests: 1, interval: 1m, key: [{header: x-example}]}}
+---
+{type: SessionPersistencePolicy, name: example.default, spec: {}}

@@ -18,12 +18,12 @@ use torii_resource::{
 use torii_store::View;
 
 use crate::authn::request::AuthenticatedRequest;
-use crate::resources::gateway_warnings;
 use crate::resources::owner_label::{self, BatchOwner, PruneScope};
 use crate::resources::plan::{IntentError, WriteIntent, WriteOp};
 use crate::resources::precondition::{Precondition, idempotency_key};
 use crate::resources::read::with_revision;
 use crate::resources::write::{self, BatchError, CommittedWrite, DryRunResult, MetadataUpdates};
+use crate::resources::{edge_policies, gateway_warnings};
 use crate::server::http_errors::{self, RequestRejection};
 use crate::server::problem::{Parameter, Problem};
 use crate::tokens::key_usage;
@@ -94,7 +94,7 @@ pub(crate) async fn execute(
         if let Ok(results) = &results {
             let outcomes = results.iter().map(|result| (&result.key, result.outcome));
             batch.add_outcomes(request, &before, outcomes);
-            batch.add_gateway_warnings(request).await;
+            batch.add_gateway_warnings(request, &before, true).await;
             if !skips_references && batch.violations.is_empty() {
                 let changes = results
                     .iter()
@@ -125,7 +125,7 @@ pub(crate) async fn execute(
                 // would miscount the omitted ones.
                 truncate_list(&mut unassigned, |omitted| format!("and {omitted} more"));
                 batch.warnings.extend(unassigned);
-                batch.add_gateway_warnings(request).await;
+                batch.add_gateway_warnings(request, &before, false).await;
                 let keys = batch.intents.iter().map(WriteIntent::key);
                 let replica_warning = request.wait_for_replica(keys.zip(&written)).await;
                 batch.warnings.extend(replica_warning);
@@ -381,8 +381,19 @@ impl ParsedBatch {
         self.warnings.extend(warnings);
     }
 
-    async fn add_gateway_warnings(&mut self, request: &AuthenticatedRequest) {
+    async fn add_gateway_warnings(
+        &mut self,
+        request: &AuthenticatedRequest,
+        before: &View,
+        is_dry_run: bool,
+    ) {
         let mut warnings = gateway_warnings::for_intents(request, &self.intents).await;
+        warnings.extend(edge_policies::warnings(
+            request,
+            before,
+            &self.intents,
+            is_dry_run,
+        ));
         truncate_list(&mut warnings, |omitted| format!("and {omitted} more"));
         self.warnings.extend(warnings);
     }

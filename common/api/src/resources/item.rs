@@ -13,7 +13,7 @@ use crate::resources::plan::WriteIntent;
 use crate::resources::precondition::{Precondition, etag, idempotency_key};
 use crate::resources::read::with_revision;
 use crate::resources::write::{self, CommittedWrite, MetadataUpdates, WriteRequest};
-use crate::resources::{batch, gateway_warnings, owner_label};
+use crate::resources::{batch, edge_policies, gateway_warnings, owner_label};
 use crate::server::http_errors::{self, RequestRejection};
 use crate::tokens::key_usage;
 use crate::{resources::decode, resources::ownership, resources::probe_warning, server::json};
@@ -43,6 +43,12 @@ pub(crate) async fn put(
     let labels = document.resource.labels.clone();
     let before = request.api.store.view().get(&key).cloned();
     warnings.extend(authz::write::warnings(&request.api.store.view(), &intents));
+    warnings.extend(edge_policies::warnings(
+        request,
+        &request.api.store.view(),
+        &intents,
+        false,
+    ));
     let write_request = WriteRequest {
         resource: document.resource,
         precondition,
@@ -87,6 +93,8 @@ pub(crate) async fn delete(
     let before = request.api.store.view().get(&key).cloned();
     let intents = [WriteIntent::delete(key.clone())];
     let access_warnings = authz::write::warnings(&request.api.store.view(), &intents);
+    let edge_warnings =
+        edge_policies::warnings(request, &request.api.store.view(), &intents, false);
     let written = write::delete(
         &request.api,
         &request.principal,
@@ -106,6 +114,7 @@ pub(crate) async fn delete(
             .into_iter()
             .flatten()
             .chain(access_warnings)
+            .chain(edge_warnings)
             .collect(),
     ))
 }

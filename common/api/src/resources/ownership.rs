@@ -1,6 +1,7 @@
 //! Decides which control plane may modify a kind or a stored resource (control-plane-api §5.6,
 //! choices §2). Authorization of callers is separate.
 
+use torii_api_types::gateway_api::is_written_by_control_plane;
 pub use torii_api_types::messages::{READ_ONLY_ON_GLOBAL, READ_ONLY_ON_ZONE};
 use torii_auth::TokenFamily;
 use torii_auth::keys::KeySecretRole;
@@ -20,6 +21,12 @@ pub(crate) enum Verb {
 
 /// Rejects a kind that is read-only on this control plane.
 pub(crate) fn check_kind(mode: &Mode, descriptor: &Descriptor) -> Result<(), Problem> {
+    if is_written_by_control_plane(descriptor.name) {
+        return Err(Problem::not_allowed(format!(
+            "only the control plane writes {}; change the ACMECertificate or policy that it belongs to",
+            descriptor.name
+        )));
+    }
     if descriptor.sync.writable_in(mode) {
         return Ok(());
     }

@@ -20,6 +20,7 @@ use torii_resource::{
 use torii_store::{Change, KeyPrecondition, Op, Proposal, View};
 
 use crate::api::{AdmissionHooks, PlannedWrite};
+use crate::resources::edge_policies::{self, Author};
 use crate::resources::owner_label::{self, BatchOwner};
 use crate::resources::ownership::{self, Verb};
 use crate::resources::precondition::Precondition;
@@ -99,6 +100,7 @@ pub(crate) struct PlanInput<'a> {
     pub(crate) admission_hooks: &'a dyn AdmissionHooks,
     /// The caller, who must not be locked out by the write.
     pub(crate) writer: &'a Principal,
+    pub(crate) author: Author,
     pub(crate) now: Timestamp,
     /// The owner that applies the intents, if any.
     pub(crate) owner: Option<&'a BatchOwner>,
@@ -227,7 +229,8 @@ impl ProposalBuilder {
         if let (Some(owner), Some(stored)) = (input.owner, stored) {
             owner.check_put(stored)?;
         }
-        let resource = admit_resource(input.mode, parsed, stored)?;
+        let mut resource = admit_resource(input.mode, parsed, stored)?;
+        edge_policies::admit(&mut resource, stored, input.author, after)?;
         if let Some(mesh) = after.get(&ResourceKey::of::<Mesh>("", &resource.key.mesh)) {
             membership::check(&resource.key, &resource.labels, &resource.spec, mesh)
                 .map_err(|violations| Problem::invalid(title::PROCESS, violations))?;

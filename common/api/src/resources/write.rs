@@ -19,6 +19,7 @@ use torii_store::{
 
 use crate::api::{Api, NoopAdmissionHooks};
 use crate::authn::authz::{self, write::WriteContext};
+use crate::resources::edge_policies::{self, Author};
 use crate::resources::owner_label::{self, BatchOwner, PruneScope};
 use crate::resources::plan::{IntentError, PlanInput, WriteIntent, WriteOp, plan};
 use crate::resources::precondition::Precondition;
@@ -306,6 +307,7 @@ pub(crate) async fn dry_run(
     if !can_write {
         // Hooks look at secrets and generate keys, which a reader must not make them do.
         input.admission_hooks = &NoopAdmissionHooks;
+        input.author = Author::Reader;
     }
     let proposal = plan(input, intents).map_err(BatchError::Intents)?;
     // A proposal starts with the requested changes, in order.
@@ -394,8 +396,8 @@ fn write_context<'a>(
 
 /// Returns whether the intents must be planned against the latest state, because their validation
 /// reads resources that the proposal's preconditions do not cover. This applies to deletes, the
-/// mutually exclusive ExternalService and RateLimit, user token keys, roles and bindings, and
-/// zone-scoped resources.
+/// mutually exclusive ExternalService and RateLimit, user token keys, roles and bindings, edge policies
+/// and their data, and zone-scoped resources.
 fn needs_latest_state(intents: &[WriteIntent]) -> bool {
     let exclusive = [ExternalService::DESCRIPTOR.name, RateLimit::DESCRIPTOR.name];
     let is_scoped = |op: &WriteOp| match op {
@@ -407,6 +409,7 @@ fn needs_latest_state(intents: &[WriteIntent]) -> bool {
             || exclusive.contains(&intent.key().kind.as_str())
             || lockout::affects_user_auth(intent.key())
             || access_role::is_kind(intent.key().kind.as_str())
+            || edge_policies::is_cross_checked(intent.key().kind.as_str())
     })
 }
 
@@ -421,6 +424,10 @@ fn plan_input<'a>(
         view,
         admission_hooks: &*api.admission_hooks,
         writer: principal,
+        author: edge_policies::author(
+            &api.access.at(view).permissions(principal.identity()),
+            &api.mode,
+        ),
         now: Timestamp::now(),
         owner,
     }

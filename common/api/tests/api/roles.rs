@@ -1,6 +1,7 @@
 //! AccessRoles and AccessRoleBindings: what each user may read, write and grant.
 
 mod cascade;
+mod edge;
 mod granting;
 mod kong_mesh;
 mod prune;

@@ -15,13 +15,23 @@ use super::grant::{Grant, Rule};
 use super::permissions::Permissions;
 use super::{ADMIN, AUTHENTICATED, Identity};
 
-/// The kinds that the shipped role `route-editor` writes.
-const ROUTE_KINDS: [&str; 8] = [
+/// The kinds that the shipped role `route-editor` writes. A policy for a gateway also needs the right to
+/// update that gateway.
+const ROUTE_KINDS: [&str; 17] = [
+    "AuthenticationPolicy",
+    "AuthorizationPolicy",
+    "BodyLimitPolicy",
+    "CORSPolicy",
+    "CompressionPolicy",
+    "ErrorPagePolicy",
     "GRPCRoute",
     "HTTPRoute",
+    "HTTPRouteFilter",
     "MeshGatewayRoute",
     "MeshHTTPRoute",
     "MeshTCPRoute",
+    "RateLimitPolicy",
+    "SessionPersistencePolicy",
     "TCPRoute",
     "TLSRoute",
     "UDPRoute",

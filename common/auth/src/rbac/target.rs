@@ -78,8 +78,12 @@ impl<'a> Target<'a> {
     }
 
     /// Returns the targets that stand for every secret that a gateway of `mesh` can receive.
-    pub fn gateway_secrets(mesh: &'a str) -> [Self; 2] {
-        [Self::all("Secret").in_mesh(mesh), Self::all("TLSSecret")]
+    pub fn gateway_secrets(mesh: &'a str) -> [Self; 3] {
+        [
+            Self::all("Secret").in_mesh(mesh),
+            Self::all("TLSSecret"),
+            Self::all("OpaqueSecret"),
+        ]
     }
 
     /// Returns the target that stands for any resource with this key.

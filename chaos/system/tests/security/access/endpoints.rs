@@ -51,6 +51,7 @@ pub(crate) const SERVICES: &[(&str, ServerPort)] = &[
     (PROXY_ADMIN, ServerPort::Xds),
     (PROXY_TRAFFIC, ServerPort::Xds),
     (PROXY_TOKENS, ServerPort::Xds),
+    (PROXY_RATE_LIMITS, ServerPort::Xds),
     ("torii.traffic.v1.ZoneTraffic", ServerPort::Kds),
     ("torii.traffic.v1.TrafficPeer", ServerPort::Peers),
 ];
@@ -62,6 +63,8 @@ pub(crate) const HDS: &str = "envoy.service.health.v3.HealthDiscoveryService";
 
 /// The service on which agents offer the Envoy admin API.
 pub(crate) const PROXY_ADMIN: &str = "torii.status.v1.ProxyAdmin";
+/// The service on which agents ask about shared rate limits.
+pub(crate) const PROXY_RATE_LIMITS: &str = "torii.traffic.v1.ProxyRateLimits";
 /// The service on which agents renew their tokens.
 pub(crate) const PROXY_TOKENS: &str = "torii.status.v1.ProxyTokens";
 /// The service on which agents report their traffic.

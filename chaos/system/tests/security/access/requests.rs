@@ -14,12 +14,12 @@ use torii_proto::envoy::service::health::v3::{
 use torii_proto::envoy::service::load_stats::v3::LoadStatsRequest;
 use torii_proto::torii::status::v1::AdminResponse;
 use torii_proto::torii::status::v1::admin_response::Content;
-use torii_proto::torii::traffic::v1::ProxyTrafficReport;
+use torii_proto::torii::traffic::v1::{ProxyTrafficReport, RateLimitBatch};
 
 use super::callers::{Caller, PROXY};
 use super::endpoints::{
-    HDS, LRS, PROXY_ADMIN, PROXY_TOKENS, PROXY_TRAFFIC, ROUTES, SERVICES, ServerPort, Transport,
-    kind_routes,
+    HDS, LRS, PROXY_ADMIN, PROXY_RATE_LIMITS, PROXY_TOKENS, PROXY_TRAFFIC, ROUTES, SERVICES,
+    ServerPort, Transport, kind_routes,
 };
 use super::expectations::{Outcome, expected_outcome};
 
@@ -198,6 +198,13 @@ pub(super) fn first_message(path: &str, name: &str) -> Vec<u8> {
         let first = ProxyTrafficReport {
             node: node.iter().flat_map(Node::encode_to_vec).collect(),
             ..ProxyTrafficReport::default()
+        };
+        return first.encode_to_vec();
+    }
+    if path.starts_with(&format!("/{PROXY_RATE_LIMITS}/")) {
+        let first = RateLimitBatch {
+            node: node.iter().flat_map(Node::encode_to_vec).collect(),
+            ..RateLimitBatch::default()
         };
         return first.encode_to_vec();
     }

@@ -7,7 +7,9 @@ use torii_local::LocalDeployment;
 
 use super::Ports;
 use super::callers::{PROXY, ZONE};
-use super::endpoints::{ADS, HDS, LRS, PROXY_ADMIN, PROXY_TRAFFIC, ServerPort, Transport};
+use super::endpoints::{
+    ADS, HDS, LRS, PROXY_ADMIN, PROXY_RATE_LIMITS, PROXY_TRAFFIC, ServerPort, Transport,
+};
 use super::requests::first_message;
 use torii_system_tests::raw_client::{Port, full_body, grpc_frame, unfinished_body};
 use torii_system_tests::support::{DEADLINE, without_envoy};
@@ -120,6 +122,7 @@ async fn long_lived_streams_close_when_token_is_revoked() {
         (HDS, "StreamHealthCheck"),
         (PROXY_ADMIN, "StreamAdminRequests"),
         (PROXY_TRAFFIC, "ReportProxyTraffic"),
+        (PROXY_RATE_LIMITS, "CheckRateLimits"),
     ] {
         let path = format!("/{service}/{method}");
         let first = first_message(&path, PROXY);

@@ -252,6 +252,11 @@ impl ReportFilter {
         if let RequestOutcome::NotServed { reason } = &mut explanation.outcome {
             *reason = format!("`torii describe` shows the problems of the route; {HIDDEN}");
         }
+        for trace in &mut explanation.policies {
+            if parse_title(&trace.policy).is_some_and(|key| !self.shows(&key, zone)) {
+                "you may not read this policy".clone_into(&mut trace.effect);
+            }
+        }
         explanation.listener.others.clear();
         explanation.filter_chain.others.clear();
         explanation.virtual_host.others.clear();

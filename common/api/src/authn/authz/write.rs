@@ -3,6 +3,8 @@
 //! A denial describes only what the request contains, and is the same whether or not the resource
 //! exists.
 
+mod edge;
+
 use std::cell::LazyCell;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -278,7 +280,9 @@ impl<'a> Checker<'a> {
             AccessVerb::Create
         };
         if !self.allows(verb, &target)
-            || stored.is_some_and(|stored| !self.allows_stored(verb, stored))
+            || stored.is_some_and(|stored| {
+                !self.allows_stored(verb, stored) || !self.may_remove_policy(stored)
+            })
         {
             return Err(denied());
         }
@@ -320,6 +324,7 @@ impl<'a> Checker<'a> {
                 return Err(permissions.denied(&action(), hint));
             }
         }
+        self.edge_put(new)?;
         self.secrets(new, target.namespace.unwrap_or_default(), stored)
     }
 
@@ -375,7 +380,9 @@ impl<'a> Checker<'a> {
     ) -> Result<(), PermissionDenied> {
         let (permissions, target) = (self.permissions, Target::key(key));
         let is_allowed = match stored {
-            Some(stored) => self.allows_stored(AccessVerb::Delete, stored),
+            Some(stored) => {
+                self.allows_stored(AccessVerb::Delete, stored) && self.may_remove_policy(stored)
+            }
             None => {
                 permissions.allows(AccessVerb::Delete, &target)
                     || permissions.allows_some(AccessVerb::Delete, key.kind.as_str())

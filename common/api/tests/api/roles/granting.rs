@@ -199,8 +199,9 @@ async fn rule_for_tokens_of_named_service_needs_its_keys_to_be_granted() {
     let (admin, lead) = (User::admin(&fixture), User::new(&fixture, "lead", &[]));
     let any = "{access: [GENERATE_DATAPLANE_TOKEN]}";
     let named = "{access: [GENERATE_DATAPLANE_TOKEN], mesh: default, when: [{dpToken: {tags: [{name: kuma.io/service, value: edge}]}}]}";
-    let with_keys =
-        format!("{any}, {{access: [USE], mesh: default}}, {{access: [USE], types: [TLSSecret]}}");
+    let with_keys = format!(
+        "{any}, {{access: [USE], mesh: default}}, {{access: [USE], types: [TLSSecret, OpaqueSecret]}}"
+    );
     let roles = "{access: [CREATE, UPDATE], types: [AccessRole, AccessRoleBinding]}";
     let granted = role_for("ci", &format!("[{named}]"));
     for (rules, status) in [(any, 403), (named, 200), (&*with_keys, 200)] {

@@ -95,6 +95,7 @@ async fn list_history_and_get_show_only_readable_resources() {
     for path in [
         "/gateways",
         "/tlssecrets",
+        "/opaquesecrets",
         "/secrets",
         "/torii/hostnames",
         "/torii/audit",

@@ -178,14 +178,14 @@ async fn dry_run_reports_failing_rules_and_refused_attachments() {
     admin
         .applies(&GATEWAY.replace("port:", "hostname: '*.example.com', port:"))
         .await;
-    let host = "filters: [{type: RequestHeaderModifier, requestHeaderModifier: {set: [{name: Host, value: a}]}}], backendRefs:";
+    let host = "filters: [{type: RequestHeaderModifier, requestHeaderModifier: {add: [{name: Host, value: a}]}}], backendRefs:";
     for kind in ["HTTPRoute", "GRPCRoute"] {
         let route = ROUTES[0]
             .replace("HTTPRoute", kind)
             .replace("name: edge", "name: edge, namespace: blog");
         let valid = admin.dry_run(&route).await;
         for (from, to, expected) in [
-            ("backendRefs:", host, "set[0].name: cannot modify the Host"),
+            ("backendRefs:", host, "add[0].name: cannot modify the Host"),
             ("orders", "orders, weight: 0", "all weights are 0"),
             ("rules: [", "rules: [{}, ", "rules[0].backendRefs: is empty"),
             ("www.blog", "www.shop", "routes from namespace shop"),

@@ -9,12 +9,21 @@ use torii_resource::registry::{KINDS, by_name};
 use torii_resource::{Access, Descriptor, Scope};
 
 /// The kinds that the role `route-editor` is meant to write.
-const ROUTE_KINDS: [&str; 8] = [
+const ROUTE_KINDS: [&str; 17] = [
+    "AuthenticationPolicy",
+    "AuthorizationPolicy",
+    "BodyLimitPolicy",
+    "CORSPolicy",
+    "CompressionPolicy",
+    "ErrorPagePolicy",
     "GRPCRoute",
     "HTTPRoute",
+    "HTTPRouteFilter",
     "MeshGatewayRoute",
     "MeshHTTPRoute",
     "MeshTCPRoute",
+    "RateLimitPolicy",
+    "SessionPersistencePolicy",
     "TCPRoute",
     "TLSRoute",
     "UDPRoute",

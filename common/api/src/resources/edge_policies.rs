@@ -1,0 +1,285 @@
+//! The admission of edge policies that depends on their author or on other resources (decision 041).
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use serde_json::Value;
+use torii_auth::{AccessVerb, Permissions, Target};
+use torii_resource::edge::{self, ACME_OPTION, ClientTrafficPolicy, DataReference, EdgeTarget};
+use torii_resource::gateway_api::label::{GENERATION, TENANT};
+use torii_resource::gateway_api::{ConfigMapData, EDGE_KINDS, OpaqueSecret, TLSSecret};
+use torii_resource::kinds::Secret;
+use torii_resource::labels::Labels;
+use torii_resource::meta::label::CLUSTER;
+use torii_resource::{JsonKind as _, Mode, Resource, ResourceKey, Stamp, Violations};
+use torii_store::View;
+
+use crate::authn::request::AuthenticatedRequest;
+use crate::resources::plan::{WriteIntent, WriteOp};
+use crate::resources::projected_state::ProjectedState;
+use crate::server::problem::{Problem, title};
+
+const DATA_KINDS: [&str; 2] = [
+    OpaqueSecret::DESCRIPTOR.name,
+    ConfigMapData::DESCRIPTOR.name,
+];
+
+/// Who requests a write.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Author {
+    /// They may update all MeshGateways.
+    Administrator,
+    /// They may make the write, but not update all MeshGateways.
+    Tenant,
+    /// They only preview a write that somebody else would make.
+    Reader,
+}
+
+/// Classifies a caller who may make a write on this control plane.
+pub(crate) fn author(permissions: &Permissions, mode: &Mode) -> Author {
+    let mut all = Target::all("MeshGateway").with_hostnames(["*".to_owned()].into());
+    if let Mode::Zone(zone) = mode {
+        all.zone = Some(zone);
+    }
+    if permissions.allows(AccessVerb::Update, &all) {
+        Author::Administrator
+    } else {
+        Author::Tenant
+    }
+}
+
+/// Returns whether the admission of this kind reads other resources.
+pub(crate) fn is_cross_checked(kind: &str) -> bool {
+    EDGE_KINDS.contains(&kind) || DATA_KINDS.contains(&kind)
+}
+
+/// Sets the label `torii.io/tenant` where it is due, and checks a policy against its data.
+///
+/// # Errors
+/// Returns 400 with the field of each reference whose data is unusable. It quotes no credential.
+pub(crate) fn admit(
+    resource: &mut Resource,
+    stored: Option<&Resource>,
+    author: Author,
+    after: &ProjectedState<'_>,
+) -> Result<(), Problem> {
+    let is_tenant = match author {
+        Author::Administrator => false,
+        Author::Tenant => true,
+        Author::Reader => stored.is_some_and(edge::is_tenant),
+    };
+    if is_tenant
+        && (EDGE_KINDS.contains(&resource.key.kind.as_str())
+            || !ordered_secrets(&resource.key, &resource.spec).is_empty())
+    {
+        resource.labels.insert(TENANT, "true");
+    }
+    // A reader must learn nothing about a Secret. The rejection of a cluster's object would reach
+    // nobody, and would leave the previous credentials in use.
+    if author == Author::Reader || is_from_cluster(&resource.labels) {
+        return Ok(());
+    }
+    let violations = data_violations(resource, after);
+    if violations.is_empty() {
+        Ok(())
+    } else {
+        Err(Problem::invalid(title::PROCESS, violations))
+    }
+}
+
+fn is_from_cluster(labels: &Labels) -> bool {
+    labels.contains_key(GENERATION) || labels.contains_key(CLUSTER)
+}
+
+/// Data that does not exist is no violation. The policy then fails closed until it does.
+fn data_violations(resource: &Resource, after: &ProjectedState<'_>) -> Violations {
+    let (key, mut violations) = (&resource.key, Violations::new());
+    let check = |reference: &DataReference, data: &ResourceKey| {
+        let spec = after
+            .get(data)
+            .filter(|_| DATA_KINDS.contains(&reference.kind))?;
+        let mut spec: Value = serde_json::from_slice(spec).ok()?;
+        let entries: BTreeMap<String, String> = spec
+            .get_mut("data")
+            .and_then(|data| serde_json::from_value(data.take()).ok())
+            .unwrap_or_default();
+        edge::check_data(reference, &entries).err()
+    };
+    for (reference, data) in references(key, &resource.spec) {
+        if let Some(cause) = check(&reference, &data) {
+            violations.add(
+                format!("spec.{}", reference.field),
+                format!("invalid {data}: {cause}"),
+            );
+        }
+    }
+    if DATA_KINDS.contains(&key.kind.as_str()) {
+        let policies = EDGE_KINDS.iter().flat_map(|kind| after.list_in(kind, ""));
+        for (policy, spec) in policies.filter(|(policy, _)| namespace(policy) == namespace(key)) {
+            for (reference, data) in references(policy, spec) {
+                if data == *key
+                    && let Some(cause) = check(&reference, key)
+                {
+                    let field = &reference.field;
+                    violations.add(
+                        "spec.data",
+                        format!("cannot be used for spec.{field} of {policy}: {cause}"),
+                    );
+                }
+            }
+        }
+    }
+    violations
+}
+
+/// For a zone's copy of a global object, this includes the suffix, so that it leads to other copies.
+fn namespace(key: &ResourceKey) -> &str {
+    key.name
+        .rsplit_once('.')
+        .map_or("", |(_, namespace)| namespace)
+}
+
+/// Returns the references of an edge policy or ACMECertificate, each with the key of its data.
+fn references(key: &ResourceKey, spec: &[u8]) -> Vec<(DataReference, ResourceKey)> {
+    if !EDGE_KINDS.contains(&key.kind.as_str()) {
+        return Vec::new();
+    }
+    let all = edge::references(&serde_json::from_slice(spec).unwrap_or_default());
+    let with_key = |reference: DataReference| {
+        let data = reference.resource(namespace(key));
+        (reference, data)
+    };
+    all.into_iter().map(with_key).collect()
+}
+
+/// Returns the policies that read `data`.
+pub(crate) fn readers<'a>(view: &'a View, data: &ResourceKey) -> Vec<&'a Arc<Resource>> {
+    let kind = data.kind.as_str();
+    if !DATA_KINDS.contains(&kind) && kind != "CABundle" {
+        return Vec::new();
+    }
+    let policies = EDGE_KINDS.iter().flat_map(|kind| view.list(kind));
+    let reads = |policy: &&Arc<Resource>| {
+        namespace(&policy.key) == namespace(data)
+            && references(&policy.key, &policy.spec)
+                .iter()
+                .any(|(_, own)| own == data)
+    };
+    policies.filter(reads).collect()
+}
+
+/// Returns the Secrets that an ACMECertificate, or the listeners with the ACME option, have Torii write.
+pub(crate) fn ordered_secrets(key: &ResourceKey, spec: &[u8]) -> Vec<ResourceKey> {
+    fn items(value: &Value) -> impl Iterator<Item = &Value> {
+        value.as_array().into_iter().flatten()
+    }
+
+    if !["ACMECertificate", "Gateway", "ListenerSet"].contains(&key.kind.as_str()) {
+        return Vec::new();
+    }
+    let spec: Value = serde_json::from_slice(spec).unwrap_or_default();
+    let of_listeners = items(&spec["listeners"])
+        .map(|listener| &listener["tls"])
+        .filter(|tls| tls["options"].get(ACME_OPTION).is_some())
+        .flat_map(|tls| items(&tls["certificateRefs"]))
+        .map(|reference| &reference["name"]);
+    let names = of_listeners
+        .chain([&spec["secretName"]])
+        .filter_map(Value::as_str);
+    let mesh = spec["mesh"]
+        .as_str()
+        .filter(|_| key.kind.as_str() == "ACMECertificate");
+    let secret = |name: &str| match mesh {
+        Some(mesh) => ResourceKey::of::<Secret>(mesh, name),
+        None => ResourceKey::new(
+            TLSSecret::DESCRIPTOR.name,
+            "",
+            &format!("{name}.{}", namespace(key)),
+        ),
+    };
+    names.map(secret).collect()
+}
+
+/// Returns the targets that a written policy will have. The labels of a request are not trusted.
+pub(crate) fn written_targets(
+    key: &ResourceKey,
+    spec: &bytes::Bytes,
+    is_tenant: bool,
+) -> Vec<EdgeTarget> {
+    if edge::policy_kind(key.kind.as_str()).is_none() {
+        return Vec::new();
+    }
+    edge::targets(&Resource {
+        key: key.clone(),
+        labels: is_tenant.then_some((TENANT, "true")).into_iter().collect(),
+        spec: spec.clone(),
+        created: Stamp::default(),
+        modified: Stamp::default(),
+    })
+}
+
+/// Warns about policies that are left without a target, and about connections that are drained. `view` is
+/// the state before the write. A dry run has its own check of the references to objects of Gateway API.
+pub(crate) fn warnings(
+    request: &AuthenticatedRequest,
+    view: &View,
+    intents: &[WriteIntent],
+    is_dry_run: bool,
+) -> Vec<String> {
+    let permissions = request.permissions();
+    let is_tenant = !is_dry_run && author(&permissions, &request.api.mode) == Author::Tenant;
+    let after = ProjectedState::new(view, intents.iter().map(WriteIntent::key_and_spec));
+    let is_missing = |target: &EdgeTarget| {
+        (target.is_kuma() || !is_dry_run)
+            && after.get(&target.key).is_none()
+            && permissions.can_see_absence(&Target::key(&target.key))
+    };
+    let mut warnings = Vec::new();
+    for intent in intents {
+        let (key, spec) = intent.key_and_spec();
+        let settings = |spec: &[u8]| ClientTrafficPolicy::decode(spec).ok();
+        if key.kind.as_str() == ClientTrafficPolicy::DESCRIPTOR.name
+            && spec.and_then(settings) != view.get(key).and_then(|stored| settings(&stored.spec))
+        {
+            warnings.push(format!(
+                "{key}: this change drains the connections of the listeners that it targets"
+            ));
+        }
+        let WriteOp::Put(put) = &intent.op else {
+            continue;
+        };
+        if is_from_cluster(&put.labels) {
+            continue;
+        }
+        for target in written_targets(key, &put.spec, is_tenant) {
+            let (field, name) = (target.field(), &target.key);
+            if target.is_forbidden {
+                warnings.push(format!("{key}: {field}: has no effect, because only an administrator of all MeshGateways may target {name}"));
+            } else if is_missing(&target) {
+                warnings.push(format!("{key}: {field}: has no effect, because {name} is not found: create it, or correct the reference"));
+            }
+        }
+    }
+    // A batch that both deletes and writes may be renaming a route.
+    let is_delete = |intent: &WriteIntent| matches!(intent.op, WriteOp::Delete(_));
+    if intents.iter().any(is_delete) && !intents.iter().all(is_delete) {
+        let is_written = |key: &ResourceKey| intents.iter().any(|intent| intent.key() == key);
+        for policy in EDGE_KINDS.iter().flat_map(|kind| view.list(kind)) {
+            for target in edge::targets(policy) {
+                if is_missing(&target)
+                    && view.get(&target.key).is_some()
+                    && !is_written(&policy.key)
+                    && permissions.can_read(policy)
+                {
+                    warnings.push(format!(
+                        "{}: {}: {} is deleted. If it was renamed, it is now served without this policy: correct the reference",
+                        policy.key,
+                        target.field(),
+                        target.key
+                    ));
+                }
+            }
+        }
+    }
+    warnings
+}
