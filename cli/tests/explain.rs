@@ -82,6 +82,24 @@ fn exit_code_reports_whether_route_matches() {
     }
 }
 
+const POLICIES: &str = "
+{type: AuthorizationPolicy, name: office.shop, spec: {targetRefs: [{kind: MeshGateway, name: edge}], sourceIPs: {allow: [192.0.2.0/24]}}}
+---
+{type: AuthenticationPolicy, name: api.shop, spec: {targetRefs: [{kind: MeshGateway, name: edge}], jwt: {providers: [{issuer: 'https://id.example'}]}}}
+---
+{type: AuthorizationPolicy, name: admins.shop, spec: {targetRefs: [{kind: MeshGatewayRoute, name: all}], allow: [{claims: [{claim: [groups], anyOf: [admin]}]}]}}
+";
+
+#[test]
+fn explain_names_policy_that_denies() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&file, POLICIES).unwrap();
+    let path = file.path().to_str().unwrap();
+    let output = explain(&["-f", path, "http://any.com/", "--client-ip", "192.0.2.7"]);
+    assert_eq!(output.status.code(), Some(3), "{}", text(&output.stderr));
+    insta::assert_snapshot!(text(&output.stdout));
+}
+
 /// The specification's cross-mesh gateway, and a client in another mesh without a transparent proxy.
 const CROSS_MESH: &str = "
 {type: Mesh, name: default, mtls: {enabledBackend: ca, backends: [{name: ca, type: builtin}]}}

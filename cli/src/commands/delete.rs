@@ -29,8 +29,8 @@ Examples:
   torii delete httproutes -l team=shop --dry-run
   torii delete all -A -l torii.io/owner=shop  delete what `torii apply --owner shop` applied
 
-Each resource is deleted in its own revision. With --selector, KIND can also be comma-separated kinds, or all for every
-kind except Meshes, Zones and credentials.";
+Each resource is deleted in its own revision, and edge policies last. With --selector, KIND can also be comma-separated
+kinds, or all for every kind except Meshes, Zones and credentials.";
 
 /// Delete resources
 #[derive(Args, Debug)]
@@ -69,6 +69,14 @@ pub(crate) struct Delete {
     connection: ConnectionFlags,
 }
 
+/// Puts edge policies after the routes that they protect, and their data after them.
+fn deletion_order(key: &ResourceKey) -> u8 {
+    match key.kind.as_str() {
+        "OpaqueSecret" | "ConfigMapData" => 2,
+        kind => u8::from(gateway_api::EDGE_KINDS.contains(&kind)),
+    }
+}
+
 /// Result of deleting one resource.
 enum DeleteOutcome {
     /// Deleted at this revision, if the control plane reported it.
@@ -79,17 +87,18 @@ enum DeleteOutcome {
 
 impl Delete {
     pub(crate) async fn run(self, terminal: Terminal) -> Result<Exit, Failure> {
-        let (keys, client) = if let (Some(kinds), Some(selector)) = (&self.resource, &self.selector)
-        {
-            let target = GetTarget::parse(&kinds.kind, kinds.name.as_deref())?;
-            let client = connect(&self.connection, terminal)?;
-            (
-                self.select(&client, &target, selector, terminal).await?,
-                client,
-            )
-        } else {
-            (self.keys(terminal)?, connect(&self.connection, terminal)?)
-        };
+        let (mut keys, client) =
+            if let (Some(kinds), Some(selector)) = (&self.resource, &self.selector) {
+                let target = GetTarget::parse(&kinds.kind, kinds.name.as_deref())?;
+                let client = connect(&self.connection, terminal)?;
+                (
+                    self.select(&client, &target, selector, terminal).await?,
+                    client,
+                )
+            } else {
+                (self.keys(terminal)?, connect(&self.connection, terminal)?)
+            };
+        keys.sort_by_key(deletion_order);
         if self.dry_run {
             for warning in client.preview_delete(&keys).await? {
                 error::warn(&warning, terminal);

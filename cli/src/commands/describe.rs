@@ -77,11 +77,15 @@ impl Describe {
             ))?;
         }
         // A ReferenceGrant has no status.
-        if gateway_api::KINDS.contains(&kind.name) && kind.name != "ReferenceGrant" {
+        if gateway_api::is_object_kind(kind.name) && kind.name != "ReferenceGrant" {
             let is_global =
                 status.role == ControlPlaneRole::Global || resource["labels"][ORIGIN] == "global";
             let lines = conditions::read(&client, &key, is_global).await?;
             print(&format_section("Status", "none", &lines))?;
+        }
+        let policies = conditions::policies(&client, &key).await?;
+        if !policies.is_empty() {
+            print(&format_section("Edge policies", "none", &policies))?;
         }
         let problems = match &state {
             Some(state) => issue::without_name(&state.problems, &key),
@@ -118,7 +122,7 @@ async fn zones_with_keys(
         let placements = client.secret_placements().await?;
         let placement = placements
             .iter()
-            .find(|candidate| candidate.mesh == key.mesh && candidate.name == key.name);
+            .find(|own| own.kind == kind.name && own.mesh == key.mesh && own.name == key.name);
         let has_secret = |zone: &&ReportedZone| {
             placement.is_some_and(|placement| placement.zones.contains(&zone.name))
         };

@@ -2,6 +2,7 @@
 
 mod evaluator;
 
+use std::net::IpAddr;
 use std::path::PathBuf;
 
 use clap::Args;
@@ -25,6 +26,7 @@ const EXAMPLES: &str = "\
 Examples:
   torii explain https://foo.example.com/api?x=1 --gateway edge-gateway
   torii explain http://foo.example.com/api -X POST -H 'content-type: application/json' -f deploy/
+  torii explain https://foo.example.com/admin --client-ip 192.0.2.7 -H 'authorization: Bearer x'
   torii explain http://backend.mesh --from web-1
   torii explain https://127.0.0.1:8443/ --sni foo.example.com -H 'host: bar.example.com' -o json
 
@@ -35,7 +37,8 @@ query the zone directly with --context ZONE. With -f, only the given files are u
 
 The outcome accounts for proxies that are down, TrafficPermissions, the hostnames and dates of certificates, what a
 ProxyTemplate removes, backends that fail according to Envoy's load reports, and routes whose requests mostly fail.
-Other ProxyTemplate changes are only listed.
+Other ProxyTemplate changes are only listed. Edge policies are listed in order, with the one that denies the request.
+Credentials only have to be present: they are not verified, and no authorization service or rate limit is asked.
 A URL without a port selects the gateway's port 80 or 443, or else its only HTTP or HTTPS port.
 With --from, the request comes from the application behind a sidecar and can use mesh hostnames. It is followed
 into a cross-mesh gateway.
@@ -63,6 +66,11 @@ pub(crate) struct Explain {
     #[arg(long, value_name = "NAME")]
     sni: Option<String>,
 
+    /// Address from which the client connects, for address rules; if it is a trusted proxy,
+    /// X-Forwarded-For is evaluated
+    #[arg(long, value_name = "ADDRESS")]
+    client_ip: Option<IpAddr>,
+
     /// MeshGateway that receives the request, or a Gateway API Gateway as NAMESPACE/NAME
     #[arg(long, value_name = "NAME")]
     gateway: Option<String>,
@@ -76,7 +84,7 @@ pub(crate) struct Explain {
     proxy: Option<String>,
 
     /// Explain an outbound request through this sidecar instead of a gateway
-    #[arg(long, value_name = "[MESH/]NAME", conflicts_with_all = ["gateway", "proxy", "sni"])]
+    #[arg(long, value_name = "[MESH/]NAME", conflicts_with_all = ["gateway", "proxy", "sni", "client_ip"])]
     from: Option<String>,
 
     /// Use resources from this file or directory (- for standard input) instead of a control plane
@@ -222,6 +230,7 @@ impl Explain {
     fn request(&self) -> GatewayRequest {
         let mut request = self.request.clone();
         request.method.clone_from(&self.method);
+        request.client_ip = self.client_ip;
         for (name, value) in &self.headers {
             // As in curl, a `Host` header overrides the URL's host.
             if name.eq_ignore_ascii_case("host") {

@@ -23,6 +23,7 @@ use super::resource_arg::{ScopeArgs, read, split};
 
 mod column;
 mod columns;
+mod edge_columns;
 mod gateway_columns;
 mod hostnames;
 mod live_state;
@@ -291,11 +292,16 @@ async fn add_secret_zones(client: &RestClient, secrets: &mut [Value]) {
     let placements = client.secret_placements().await.unwrap_or_default();
     let mut zones: BTreeMap<_, _> = placements
         .into_iter()
-        .map(|placement| ((placement.mesh, placement.name), placement.zones))
+        .map(|placement| {
+            (
+                [placement.kind, placement.mesh, placement.name],
+                placement.zones,
+            )
+        })
         .collect();
     let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
     for secret in secrets {
-        let key = (text(&secret["mesh"]), text(&secret["name"]));
+        let key = ["type", "mesh", "name"].map(|field| text(&secret[field]));
         if let Some(zones) = zones.remove(&key) {
             secret[ZONES] = zones.into();
         }

@@ -41,7 +41,7 @@ pub(super) fn has_namespace(kind: &Descriptor) -> bool {
 
 /// Returns whether the global control plane lists the zones that receive each resource of a kind.
 pub(super) fn has_placement(kind: &Descriptor) -> bool {
-    ["Secret", "TLSSecret"].contains(&kind.name)
+    ["Secret", "TLSSecret", "OpaqueSecret"].contains(&kind.name)
 }
 
 /// Returns all kinds that users can read.

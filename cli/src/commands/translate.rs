@@ -64,7 +64,7 @@ pub(crate) struct Translate {
     #[arg(long, conflicts_with = "show_secrets")]
     ir: bool,
 
-    /// Print private keys instead of masking them
+    /// Print private keys and credentials instead of masking them
     #[arg(long)]
     show_secrets: bool,
 }
@@ -102,10 +102,11 @@ impl Translate {
         } else {
             RedactionMode::Masked
         };
-        let document =
+        let mut document =
             ConfigDocument::from_snapshot(&translated.snapshot, redaction).map_err(|error| {
                 Failure::Other(format!("failed to serialize the configuration: {error}"))
             })?;
+        document.inline_slots();
         warn(&translated.warnings);
         print_document(&document, self.output.into())?;
         Ok(Exit::Success)

@@ -7,7 +7,8 @@ use std::fmt::Write as _;
 
 use torii_api_types::explain::{
     BackendTrace, Choice, EditKind, EditTrace, EndpointTrace, Explanation, Forwarded, LocalReply,
-    MirrorTrace, RequestLimits, RequestOutcome, ResponseSource, RouteChoice, TraceStep,
+    MirrorTrace, PolicyResult, PolicyTrace, RequestLimits, RequestOutcome, ResponseSource,
+    RouteChoice, TraceStep,
 };
 
 use super::terminal::TextStyle;
@@ -43,6 +44,7 @@ pub(crate) fn render(explanation: &Explanation, color: bool) -> String {
         writer.line("route", &format_route_location(route), Some(&route.reason));
         writer.line("", &format!("if {}", route.condition), None);
     }
+    writer.policies(&explanation.policies);
     writer.outcome(&explanation.outcome);
     writer.alternatives(explanation);
     writer.list("notes", explanation.notes.iter().cloned());
@@ -77,6 +79,24 @@ impl ExplanationWriter {
     fn step(&mut self, label: &str, step: &TraceStep) {
         if let Some(chosen) = &step.chosen {
             self.line(label, &chosen.name, Some(&chosen.reason));
+        }
+    }
+
+    fn policies(&mut self, policies: &[PolicyTrace]) {
+        for (index, trace) in policies.iter().enumerate() {
+            let style = match trace.result {
+                PolicyResult::Passes => TextStyle::Good,
+                PolicyResult::Denies => TextStyle::Bad,
+                PolicyResult::NotChecked | PolicyResult::Unknown => TextStyle::Warning,
+                PolicyResult::Applies | PolicyResult::NotReached => TextStyle::Faint,
+            };
+            let result = style.apply(&format!("{:13}", trace.result), self.color);
+            let separator = if trace.policy.is_empty() { "" } else { ": " };
+            self.line(
+                if index == 0 { "policies" } else { "" },
+                &format!("{result}{}{separator}{}", trace.policy, trace.effect),
+                Some(trace.reason.as_str()).filter(|reason| !reason.is_empty()),
+            );
         }
     }
 
@@ -129,7 +149,11 @@ impl ExplanationWriter {
 
     fn local_reply(&mut self, local_reply: &LocalReply) {
         let (source, style) = match local_reply.by {
+            ResponseSource::Route if local_reply.status >= 500 => {
+                ("direct response from the route", TextStyle::Bad)
+            }
             ResponseSource::Route => ("direct response from the route", TextStyle::Good),
+            ResponseSource::Policy => ("denied", TextStyle::Bad),
             ResponseSource::Gateway => ("the gateway's default response", TextStyle::Bad),
             ResponseSource::Unknown => (UNKNOWN_VALUE, TextStyle::Warning),
             ResponseSource::Envoy => ("empty local reply from Envoy", TextStyle::Bad),

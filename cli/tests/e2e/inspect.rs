@@ -190,7 +190,8 @@ async fn global_forwards_queries_to_proxy_zone() {
     deployment.stop().await;
 }
 
-/// Removes the unused rate limit filters and their ECDS resources, which `torii translate` omits.
+/// Removes the ECDS resources and the unused rate limit filters, which `torii translate` omits. It prints
+/// the contents of the slots in their filters.
 fn remove_rate_limit_filters(config: &mut Value) {
     let extensions = config.as_object_mut().unwrap().remove("extensionConfigs");
     let extensions = extensions.expect("the config should have ECDS resources");
@@ -198,10 +199,15 @@ fn remove_rate_limit_filters(config: &mut Value) {
     for listener in config["listeners"].as_object_mut().unwrap().values_mut() {
         let filters = listener.pointer_mut(http_filters_pointer).unwrap();
         let filters = filters.as_array_mut().unwrap();
-        let before = filters.len();
-        filters.retain(|filter| extensions.get(filter["name"].as_str().unwrap()).is_none());
-        let extension_count = extensions.as_object().unwrap().len();
-        assert_eq!(before - filters.len(), extension_count);
+        filters.retain_mut(|filter| {
+            let name = filter["name"].as_str().unwrap();
+            let (extension, is_slot) = (extensions.get(name), name.starts_with("policies:"));
+            if let Some(slot) = extension.filter(|_| is_slot) {
+                filter.as_object_mut().unwrap().remove("configDiscovery");
+                filter["typedConfig"] = slot["typedConfig"].clone();
+            }
+            extension.is_none() || is_slot
+        });
     }
 }
 

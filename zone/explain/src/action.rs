@@ -9,6 +9,7 @@ use torii_api_types::explain::{
 use torii_ir::header::TAGS;
 use torii_ir::name::{service_of_cluster, trim_trailing_dot};
 use torii_ir::{self as ir, Action, HostRewrite, PathMatch, PathRewrite, RedirectPort, Upstream};
+use torii_resource::edge::RegexRewrite;
 
 use crate::backend::{self, BackendFailure};
 use crate::headers::Headers;
@@ -46,6 +47,14 @@ impl MatchedRoute<'_> {
             Action::Forward(forward) => {
                 RequestOutcome::Forwarded(self.forward(forward, headers, notes))
             }
+            Action::Respond(response) => RequestOutcome::Answered(LocalReply {
+                by: ResponseSource::Route,
+                response_edits: self.response_edits(headers),
+                ..LocalReply::by_envoy(
+                    response.status,
+                    format!("{} answers", response.source.resource),
+                )
+            }),
             Action::Fail(failed) => RequestOutcome::Answered(LocalReply {
                 by: ResponseSource::Route,
                 response_edits: self.response_edits(headers),
@@ -81,11 +90,11 @@ impl MatchedRoute<'_> {
     /// Returns the response header mutations. `headers` are the request headers at the time of the
     /// response.
     fn response_edits(&self, headers: &Headers) -> Vec<EditTrace> {
-        let own = self.first_backend_edits();
-        let own = own.map_or(&self.route.rule.response, |edits| &edits.response);
+        let of_backend = self.first_backend_edits().map(|edits| &edits.response);
         let cors = self.route.cors().into_iter();
-        [&self.host.response, own]
+        [&self.host.response, &self.route.rule.response]
             .into_iter()
+            .chain(of_backend)
             .flat_map(|edits| header_mutation::evaluate_response(edits, headers))
             .chain(cors.flat_map(|rules| cors::response_edits(rules, headers)))
             .collect()
@@ -94,7 +103,7 @@ impl MatchedRoute<'_> {
     fn first_backend_edits(&self) -> Option<&ir::BackendEdits> {
         match &self.route.rule.action {
             Action::Forward(forward) => forward.backends.first()?.edits.as_deref(),
-            Action::Redirect(_) | Action::Fail(_) => None,
+            Action::Redirect(_) | Action::Respond(_) | Action::Fail(_) => None,
         }
     }
 
@@ -121,10 +130,12 @@ impl MatchedRoute<'_> {
         header_mutation::apply(&request_edits, headers);
         let own = self.first_backend_edits();
         let own = own.map_or(&self.route.rule.request, |edits| &edits.request);
-        let rule_edits = header_mutation::evaluate_request(own, headers);
-        header_mutation::apply(&rule_edits, headers);
-        notes.extend(rule_edits.iter().filter_map(skipped_edit_note));
-        request_edits.extend(rule_edits);
+        for edits in [&self.host.request, own] {
+            let edits = header_mutation::evaluate_request(edits, headers);
+            header_mutation::apply(&edits, headers);
+            notes.extend(edits.iter().filter_map(skipped_edit_note));
+            request_edits.extend(edits);
+        }
         // Envoy rewrites the host and path after the header mutations.
         let cluster = first.and_then(|target| self.gateway.clusters.get(target.cluster()));
         if let Some(host) = rewritten_host(forward, cluster.map(|cluster| &cluster.upstream)) {
@@ -222,6 +233,17 @@ fn rewrite_path(route: &ir::Route, path: &str) -> String {
     let (without_query, query) = path.split_at(path.find('?').unwrap_or(path.len()));
     let rewritten = match (&route.rewrite, &route.matcher.path) {
         (None, _) => return path.to_owned(),
+        (
+            Some(PathRewrite::Regex {
+                pattern,
+                substitution,
+            }),
+            _,
+        ) => RegexRewrite {
+            pattern: pattern.clone(),
+            substitution: substitution.clone(),
+        }
+        .apply(without_query),
         (Some(PathRewrite::Prefix(rewritten)), PathMatch::Prefix(root)) => {
             let suffix = without_query.get(root.len()..).unwrap_or_default();
             let suffix = if without_query == "/" { "" } else { suffix };

@@ -8,8 +8,10 @@ use torii_api_types::explain::{
 use torii_ir::{self as ir, Action, Fallback, PatchTarget, Traffic};
 
 use crate::action::{self, MatchedRoute};
+use crate::edge::{self, PolicyCheck};
+use crate::headers::Headers;
 use crate::select::{self, Selected};
-use crate::{backend, cors, normalize};
+use crate::{backend, client, normalize, query};
 
 /// The nodes of the IR that a request reaches.
 #[derive(Debug, Default)]
@@ -94,6 +96,13 @@ fn evaluate_connection<'a>(
     explanation
         .notes
         .extend(chain.client_validation.as_ref().map(client_validation_note));
+    let check = PolicyCheck {
+        chain,
+        client: request.client_ip,
+    };
+    if let Some(reason) = check.connection(&mut explanation.policies) {
+        return RequestOutcome::Closed { reason };
+    }
     match &chain.traffic {
         Traffic::Closed(reason) => RequestOutcome::Closed {
             reason: (*reason).to_owned(),
@@ -115,7 +124,9 @@ fn evaluate_connection<'a>(
         Traffic::Http { route_table } => {
             reached.route_table = Some(route_table);
             match gateway.route_tables.get(route_table) {
-                Some(table) => evaluate_request(gateway, table, request, explanation, reached),
+                Some(table) => {
+                    evaluate_request(gateway, chain, table, request, explanation, reached)
+                }
                 None => not_found("the route table does not exist"),
             }
         }
@@ -125,16 +136,22 @@ fn evaluate_connection<'a>(
 /// Selects the virtual host and the route, and applies the route's action.
 fn evaluate_request<'a>(
     gateway: &'a ir::Gateway,
+    chain: &ir::Chain,
     table: &'a ir::RouteTable,
     request: &GatewayRequest,
     explanation: &mut Explanation,
     reached: &mut Reached<'a>,
 ) -> RequestOutcome {
-    let mut headers = match normalize::normalize_request(request) {
+    let mut headers = match normalize::normalize_request(request, &chain.client) {
         Ok(headers) => headers,
         Err(reply) => return RequestOutcome::Answered(reply),
     };
     explanation.request.path.clone_from(&headers.path);
+    explanation.notes.extend(client::remove_forwarded_headers(
+        request,
+        chain,
+        &mut headers,
+    ));
     let Selected { step, value: found } = select::host(&headers.authority, table);
     explanation.virtual_host = step;
     let Some(host) = found else {
@@ -151,48 +168,48 @@ fn evaluate_request<'a>(
     explanation
         .notes
         .extend(faults.map(|faults| format!("faults for every request: {faults}")));
-    let rejected_upgrade = normalize::reject_upgrade(request).map(RequestOutcome::Answered);
-    // These hosts have a route for every request.
-    if (host.fallback.is_some() || !host.faults.is_empty())
-        && let Some(outcome) = rejected_upgrade
-    {
-        return outcome;
-    }
-    match host.fallback {
-        Some(Fallback::Misdirected) => {
-            let reason = "misdirected request: another listener on this port serves this host, so the client must open a new connection";
-            return RequestOutcome::Answered(LocalReply::by_envoy(421, reason));
-        }
-        Some(Fallback::NotFound) => {
-            return RequestOutcome::Answered(action::no_routes_reply(host, &headers));
-        }
-        None => {}
-    }
-    // The user may have expected a shadowed route to apply.
-    let shadowed = ir::shadowed_routes(&host.domain, &host.routes).into_iter();
-    explanation.notes.extend(shadowed.map(|(route, reason)| {
-        let ir::Source { resource, field } = &route.source;
-        let name = torii_resource::gateway_api::original_name(resource.kind, &resource.name);
-        format!("{field} of {name} {reason}")
-    }));
-    let (step, found) = select::route(&host.routes, &headers, &mut explanation.notes);
-    explanation.route = step;
-    let Some(route) = found else {
-        return not_found("no route in the virtual host matches");
+    // Challenges and the paths of logins come before the host's other routes.
+    let challenge = edge::challenge_reply(host, &headers);
+    let login = host
+        .login_paths()
+        .get(query::without(&headers.path))
+        .copied();
+    let has_own_route = challenge.is_some() || login.is_some() || host.fallback.is_some();
+    let route = if has_own_route {
+        None
+    } else {
+        select_route(host, &headers, explanation)
     };
-    if let Some(outcome) = rejected_upgrade {
-        return outcome;
-    }
-    reached.route = Some(route);
-    explanation
-        .notes
-        .extend(crate::other_policies::notes(&route.rule));
-    if let Some(reply) = route
-        .cors()
-        .and_then(|rules| cors::preflight_reply(rules, &headers))
+    let has_catch_all = !host.faults.is_empty() || *host.policies != ir::HttpPolicies::default();
+    let is_routed = has_own_route || has_catch_all || route.is_some();
+    if let Some(reply) = normalize::reject_upgrade(request)
+        .filter(|_| is_routed)
+        .or(challenge)
     {
         return RequestOutcome::Answered(reply);
     }
+    reached.route = route;
+    explanation.notes.extend(
+        route
+            .into_iter()
+            .flat_map(|route| crate::other_policies::notes(&route.rule)),
+    );
+    let policies = login
+        .or_else(|| route.map(|route| &route.rule.policies))
+        .unwrap_or(&host.policies);
+    let check = PolicyCheck {
+        chain,
+        client: client::address(request, chain, &headers),
+    };
+    let reply = check.request(policies, &mut headers, &mut explanation.policies);
+    // The query may have held an API key.
+    explanation.request.path.clone_from(&headers.path);
+    if let Some(reply) = reply {
+        return RequestOutcome::Answered(reply);
+    }
+    let Some(route) = route else {
+        return unmatched(host, &headers);
+    };
     if let Action::Forward(forward) = &route.rule.action {
         reached.backends = &forward.backends;
     }
@@ -205,11 +222,44 @@ fn evaluate_request<'a>(
     matched.evaluate(&mut headers, &mut explanation.notes)
 }
 
+fn select_route<'a>(
+    host: &'a ir::VirtualHost,
+    headers: &Headers,
+    explanation: &mut Explanation,
+) -> Option<&'a ir::Route> {
+    // The user may have expected a shadowed route to apply.
+    let shadowed = ir::shadowed_routes(&host.domain, &host.routes).into_iter();
+    explanation.notes.extend(shadowed.map(|(route, reason)| {
+        let ir::Source { resource, field } = &route.source;
+        let name = torii_resource::gateway_api::original_name(resource.kind, &resource.name);
+        format!("{field} of {name} {reason}")
+    }));
+    let (step, found) = select::route(&host.routes, headers, &mut explanation.notes);
+    explanation.route = step;
+    found
+}
+
+/// Returns the response to a request that matches none of a host's routes.
+fn unmatched(host: &ir::VirtualHost, headers: &Headers) -> RequestOutcome {
+    match host.fallback {
+        Some(Fallback::Misdirected) => {
+            let reason = "misdirected request: another listener on this port serves this host, so the client must open a new connection";
+            RequestOutcome::Answered(LocalReply::by_envoy(421, reason))
+        }
+        Some(Fallback::NotFound) => {
+            RequestOutcome::Answered(action::no_routes_reply(host, headers))
+        }
+        None => not_found("no route in the virtual host matches"),
+    }
+}
+
 fn client_validation_note(validation: &ir::ClientVerification) -> String {
     let note = if validation.insecure_fallback {
         "the listener asks for a client certificate, but also accepts an invalid one or none"
+    } else if validation.is_optional {
+        "the listener asks for a client certificate, and accepts a valid one or none"
     } else {
-        "the TLS handshake fails unless the client presents a certificate from a CA in spec.tls.frontend of the Gateway"
+        "the TLS handshake fails unless the client presents a certificate from a CA in spec.tls.frontend of the Gateway, or in caRef of its ClientTrafficPolicy"
     };
     note.to_owned()
 }

@@ -46,6 +46,9 @@ pub(crate) fn apply(edits: &[EditTrace], headers: &mut Headers) {
             (EditKind::Remove, _) => headers.remove(&edit.name),
             (EditKind::Set, Some(value)) => headers.set(&edit.name, value),
             (EditKind::Add, Some(value)) => headers.add(&edit.name, value),
+            (EditKind::Default, Some(value)) if headers.values(&edit.name).is_empty() => {
+                headers.add(&edit.name, value)
+            }
             _ => {}
         }
     }

@@ -7,8 +7,8 @@
 //!
 //! [`Observations`] add what the IR does not show, such as a disconnected proxy or a failing backend.
 //!
-//! The model assumes HTTP/1.1 and has no client address, so it does not cover headers that Envoy
-//! generates per connection or request (`x-forwarded-for`, `x-request-id`, …).
+//! The model assumes HTTP/1.1, and does not cover headers that Envoy generates per connection or
+//! request (`x-forwarded-for`, `x-request-id`, …). It verifies no credential and asks no service.
 //!
 //! Pure: no I/O, clock or randomness. This crate imports no Kuma or Envoy message. Only `view` and
 //! `outbound` read the index.
@@ -16,7 +16,9 @@
 mod action;
 mod backend;
 mod certificate;
+mod client;
 mod cors;
+mod edge;
 mod gateway;
 mod header_mutation;
 mod header_value;

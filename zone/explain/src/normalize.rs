@@ -3,7 +3,8 @@
 
 use torii_api_types::explain::LocalReply;
 use torii_api_types::explain::{GatewayRequest, host_and_port};
-use torii_resource::http_path;
+use torii_ir::edge::{ClientSettings, EscapedSlashes, Underscores};
+use torii_resource::http_path::{self, NormalizedPath};
 
 use crate::headers::Headers;
 
@@ -23,13 +24,16 @@ const HOP_BY_HOP_HEADERS: [&str; 4] = [
 
 /// Returns the headers that route matching sees, or the local reply with which Envoy rejects or
 /// redirects the request.
-pub(crate) fn normalize_request(request: &GatewayRequest) -> Result<Headers, LocalReply> {
+pub(crate) fn normalize_request(
+    request: &GatewayRequest,
+    settings: &ClientSettings,
+) -> Result<Headers, LocalReply> {
     let reject = |reason: &str| Err(LocalReply::by_envoy(400, reason));
     if !METHODS.split(' ').any(|method| method == request.method) {
         return reject("unknown HTTP/1.1 method");
     }
     for (name, value) in &request.headers {
-        if let Some(reason) = header_error(name, value) {
+        if let Some(reason) = header_error(name, value, settings) {
             return reject(&format!("header {name}: {reason}"));
         }
     }
@@ -43,7 +47,7 @@ pub(crate) fn normalize_request(request: &GatewayRequest) -> Result<Headers, Loc
         let reason = "gateway routes do not match requests without a path";
         return Err(LocalReply::by_envoy(404, reason));
     }
-    let canonical = match http_path::normalize(&request.target) {
+    let canonical = match normalize_path(&request.target, settings.escaped_slashes) {
         Ok(canonical) => canonical,
         Err(reason) => return reject(reason),
     };
@@ -58,13 +62,40 @@ pub(crate) fn normalize_request(request: &GatewayRequest) -> Result<Headers, Loc
     let upgrade = upgrade_protocol(request);
     let mut headers = Headers::from_request(request, canonical.path);
     for (name, value) in &request.headers {
-        if is_forwarded(name, value, upgrade.is_some()) {
+        let is_dropped = name.contains('_') && settings.underscores == Some(Underscores::Drop);
+        if !is_dropped && is_forwarded(name, value, upgrade.is_some()) {
             headers.add(name, value.trim_matches([' ', '\t']));
         }
     }
     headers.set("x-forwarded-proto", request.scheme());
     headers.authority = strip_trailing_dot(&request.authority);
     Ok(headers)
+}
+
+fn normalize_path(
+    target: &str,
+    slashes: Option<EscapedSlashes>,
+) -> Result<NormalizedPath, &'static str> {
+    let normalized = http_path::normalize(target)?;
+    match slashes.filter(|_| normalized.redirect) {
+        None => Ok(normalized),
+        Some(EscapedSlashes::Reject) => {
+            Err("the path contains escaped slashes, which the ClientTrafficPolicy rejects")
+        }
+        Some(EscapedSlashes::Keep) => {
+            // Normalization keeps `%25`, so escaping these once more hides them from it.
+            let hidden = ["%25", "%2F", "%2f", "%5C", "%5c"]
+                .into_iter()
+                .fold(target.to_owned(), |path, escape| {
+                    path.replace(escape, &escape.replace('%', "%25"))
+                });
+            let path = http_path::normalize(&hidden)?.path.replace("%25", "%");
+            Ok(NormalizedPath {
+                path,
+                redirect: false,
+            })
+        }
+    }
 }
 
 /// Returns the reply to a request for an unsupported upgrade. Envoy sends it only if a route matches.
@@ -83,12 +114,12 @@ fn strip_trailing_dot(authority: &str) -> String {
 }
 
 /// Returns the reason why Envoy rejects a header, if any.
-fn header_error(name: &str, value: &str) -> Option<&'static str> {
+fn header_error(name: &str, value: &str, settings: &ClientSettings) -> Option<&'static str> {
     let is_token_char = |b: u8| b.is_ascii_alphanumeric() || b"!#$%&'*+-.^_`|~".contains(&b);
     if name.is_empty() || !name.bytes().all(is_token_char) {
         return Some("invalid header name");
     }
-    if name.contains('_') {
+    if name.contains('_') && settings.underscores.is_none() {
         return Some(
             "header names with underscores are rejected (headers_with_underscores_action)",
         );

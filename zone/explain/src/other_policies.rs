@@ -6,16 +6,26 @@ use serde_json::Value;
 use torii_ir::{self as ir, Action};
 
 /// The serialized fields of a rule and of its traffic policy that have their own description.
-const DESCRIBED: [&str; 10] = [
+const DESCRIBED: [&str; 20] = [
     "action",
+    "addresses",
+    "authentication",
+    "bodyLimit",
+    "compression",
     "cors",
+    "errorPages",
+    "externalAuthorization",
     "fault",
     "hash",
+    "identityHeaders",
+    "identityRules",
     "rateLimit",
     "request",
     "requestTimeout",
     "response",
     "retry",
+    "sessionPersistence",
+    "sharedRateLimits",
     "streamIdleTimeout",
 ];
 
@@ -37,7 +47,7 @@ pub(crate) fn names(rule: &ir::Rule) -> Vec<String> {
 fn parents(rule: &ir::Rule) -> impl Iterator<Item = Value> {
     let traffic = match &rule.action {
         Action::Forward(forward) => Some(serde_json::to_value(&*forward.traffic)),
-        Action::Redirect(_) | Action::Fail(_) => None,
+        Action::Redirect(_) | Action::Respond(_) | Action::Fail(_) => None,
     };
     [serde_json::to_value(rule)]
         .into_iter()
@@ -51,6 +61,14 @@ fn other_nodes(parent: &Value) -> impl Iterator<Item = (&String, &Value)> {
         .into_iter()
         .flatten()
         .filter(|(name, _)| !DESCRIBED.contains(&name.as_str()))
+        .flat_map(|(name, node)| {
+            // Each entry of a list of policies has its own source.
+            let policies = node
+                .as_array()
+                .filter(|all| all.iter().all(Value::is_object));
+            let nodes = policies.map_or_else(|| std::slice::from_ref(node), Vec::as_slice);
+            nodes.iter().map(move |node| (name, node))
+        })
 }
 
 fn describe(parent: &Value) -> Vec<String> {
@@ -80,11 +98,16 @@ mod tests {
         let source = json!({"resource": "MeshBuffer default/uploads", "field": "spec.to[0]"});
         let traffic = json!({
             "buffer": {"source": source, "maxBytes": 1024},
+            "quotas": [{"source": source, "bytes": 1}, {"bytes": 2}],
             "rateLimit": {"source": source, "requests": 1},
         });
         assert_eq!(
             describe(&traffic),
-            [r#"buffer: {"maxBytes":1024} (MeshBuffer default/uploads)"#]
+            [
+                r#"buffer: {"maxBytes":1024} (MeshBuffer default/uploads)"#,
+                r#"quotas: {"bytes":1} (MeshBuffer default/uploads)"#,
+                r#"quotas: {"bytes":2}"#
+            ]
         );
     }
 }

@@ -12,6 +12,22 @@ pub(crate) fn first_value<'a>(path: &'a str, name: &str) -> Option<&'a str> {
         .map(|(_, value)| value)
 }
 
+/// Returns a path without its query.
+pub(crate) fn without(path: &str) -> &str {
+    path.split_once('?').map_or(path, |(path, _)| path)
+}
+
+/// Returns a path without any occurrence of a parameter.
+pub(crate) fn remove(path: &str, name: &str) -> String {
+    let pairs = path
+        .split_once('?')
+        .into_iter()
+        .flat_map(|(_, query)| query.split('&'));
+    let kept = Vec::from_iter(pairs.filter(|pair| pair.split('=').next() != Some(name)));
+    let separator = if kept.is_empty() { "" } else { "?" };
+    format!("{}{separator}{}", without(path), kept.join("&"))
+}
+
 #[cfg(test)]
 mod tests {
     use super::first_value;

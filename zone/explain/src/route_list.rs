@@ -9,13 +9,14 @@ use torii_api_types::gateway_routes::{
 use torii_ir::{self as ir, Action, DownstreamTls, PathMatch, Traffic};
 use torii_resource::gateway_api::original_name;
 
+use crate::edge::PolicyNode;
 use crate::matching::describe_conditions;
 use crate::{backend, other_policies};
 
 /// A route that is not yet described.
 enum Entry<'a> {
-    /// A virtual host and the index of one of its routes.
-    Http(&'a ir::VirtualHost, usize),
+    /// A chain, one of its virtual hosts, and the index of one of that host's routes.
+    Http(&'a ir::Chain, &'a ir::VirtualHost, usize),
     /// A chain that does not inspect its traffic, and its backends.
     Tcp(&'a ir::Chain, &'a [ir::Backend]),
 }
@@ -46,7 +47,7 @@ pub fn list_routes(gateway: &ir::Gateway, search: &str, page: Range<usize>) -> G
         if page.contains(&list.total) {
             let route = match entry {
                 Entry::Tcp(chain, backends) => describe_tcp(gateway, chain, backends),
-                Entry::Http(host, index) => {
+                Entry::Http(chain, host, index) => {
                     if shadowed.0.is_none_or(|last| !std::ptr::eq(last, host)) {
                         let found = ir::shadowed_routes(&host.domain, &host.routes)
                             .into_iter()
@@ -55,7 +56,7 @@ pub fn list_routes(gateway: &ir::Gateway, search: &str, page: Range<usize>) -> G
                     }
                     ListedRoute {
                         shadowed: shadowed.1.remove(&host.routes[index].id),
-                        ..describe_http(gateway, host, index)
+                        ..describe_http(gateway, chain, host, index)
                     }
                 }
             };
@@ -74,7 +75,9 @@ fn entries<'a>(gateway: &'a ir::Gateway, chain: &'a ir::Chain) -> impl Iterator<
         Traffic::Closed(_) => (None, Some(Entry::Tcp(chain, &[]))),
     };
     let hosts = table.into_iter().flat_map(|table| table.all_hosts());
-    let http = hosts.flat_map(|host| (0..host.routes.len()).map(|index| Entry::Http(host, index)));
+    let http = hosts.flat_map(move |host| {
+        (0..host.routes.len()).map(move |index| Entry::Http(chain, host, index))
+    });
     http.chain(tcp)
 }
 
@@ -89,7 +92,7 @@ impl Entry<'_> {
         match self {
             _ if text.is_empty() => true,
             Self::Tcp(chain, backends) => chain.server_name.contains(text) || any_backend(backends),
-            Self::Http(host, index) => {
+            Self::Http(_, host, index) => {
                 let route = &host.routes[*index];
                 let (PathMatch::Exact(path) | PathMatch::Prefix(path) | PathMatch::Regex(path)) =
                     &route.matcher.path;
@@ -125,6 +128,7 @@ fn describe_tcp(gateway: &ir::Gateway, chain: &ir::Chain, backends: &[ir::Backen
         position: 1,
         resource: resource(source.unwrap_or(&chain.source)),
         condition: "all connections".to_owned(),
+        policies: edge_policies(PolicyNode::of_chain(chain)),
         response: match chain.traffic {
             Traffic::Closed(reason) => Some(format!("closed: {reason}")),
             _ => None,
@@ -134,7 +138,12 @@ fn describe_tcp(gateway: &ir::Gateway, chain: &ir::Chain, backends: &[ir::Backen
     }
 }
 
-fn describe_http(gateway: &ir::Gateway, host: &ir::VirtualHost, index: usize) -> ListedRoute {
+fn describe_http(
+    gateway: &ir::Gateway,
+    chain: &ir::Chain,
+    host: &ir::VirtualHost,
+    index: usize,
+) -> ListedRoute {
     let route = &host.routes[index];
     let mut listed = ListedRoute {
         host: host.domain.clone(),
@@ -143,13 +152,19 @@ fn describe_http(gateway: &ir::Gateway, host: &ir::VirtualHost, index: usize) ->
         resource: resource(&route.source),
         rule: route.id.rule,
         condition: describe_conditions(&route.matcher),
-        policies: policies(host, route),
+        policies: policies(chain, host, route),
         ..ListedRoute::default()
     };
     match &route.rule.action {
         Action::Forward(forward) => {
             listed.backends =
                 backend::traces(gateway, &forward.backends, backend::closed_connection);
+        }
+        Action::Respond(response) => {
+            listed.response = Some(format!(
+                "{}: {} answers",
+                response.status, response.source.resource
+            ))
         }
         Action::Fail(rule) => listed.response = Some(format!("{}: {}", rule.status, rule.reason)),
         Action::Redirect(redirect) => {
@@ -160,8 +175,20 @@ fn describe_http(gateway: &ir::Gateway, host: &ir::VirtualHost, index: usize) ->
 }
 
 /// Lists what acts on a request, in about the order in which it does.
-fn policies(host: &ir::VirtualHost, route: &ir::Route) -> Vec<ListedPolicy> {
-    let mut all = Vec::new();
+fn policies(chain: &ir::Chain, host: &ir::VirtualHost, route: &ir::Route) -> Vec<ListedPolicy> {
+    let mut all = edge_policies(
+        [
+            PolicyNode::of_chain(chain),
+            PolicyNode::of_request(&route.rule.policies),
+        ]
+        .concat(),
+    );
+    if let Action::Respond(response) = &route.rule.action {
+        all.push(ListedPolicy {
+            effect: "direct response".to_owned(),
+            resource: Some(resource(&response.source)),
+        });
+    }
     let mut add = |effect: &str, source: Option<&ir::Source>| {
         all.push(ListedPolicy {
             effect: effect.to_owned(),
@@ -180,9 +207,6 @@ fn policies(host: &ir::VirtualHost, route: &ir::Route) -> Vec<ListedPolicy> {
     let unedited = ir::HeaderEdits::default();
     if route.rule.request != unedited || route.rule.response != unedited {
         add("headers", None);
-    }
-    if route.cors().is_some() {
-        add("CORS", None);
     }
     if let Action::Forward(forward) = &route.rule.action {
         let traffic = &forward.traffic;
@@ -212,6 +236,16 @@ fn policies(host: &ir::VirtualHost, route: &ir::Route) -> Vec<ListedPolicy> {
         add(&name, None);
     }
     all
+}
+
+fn edge_policies(nodes: Vec<PolicyNode<'_>>) -> Vec<ListedPolicy> {
+    let listed = nodes.into_iter().filter_map(|node| {
+        Some(ListedPolicy {
+            effect: node.label()?,
+            resource: node.source().map(resource),
+        })
+    });
+    listed.collect()
 }
 
 fn resource(source: &ir::Source) -> ListedResource {

@@ -271,6 +271,7 @@ mod tests {
             method: "GET".to_owned(),
             target: "/".to_owned(),
             headers: Vec::new(),
+            client_ip: None,
         };
         let found = super::matching_gateways(&index(), selector, |_| false);
         super::select_gateway(found, selector, &request).map(|view| view.proxy.id.name.clone())

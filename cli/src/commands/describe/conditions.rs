@@ -1,9 +1,12 @@
 //! The status of a Gateway API object, as `kubectl describe` would show it in a cluster.
 
+use torii_api_types::gateway_api::{StatusChange, parent_title};
 use torii_client::{ClientError, RestClient};
 use torii_resource::ResourceKey;
-use torii_resource::gateway_api::status::{ApiCondition, ObjectStatus};
-use torii_resource::gateway_api::{NamespacedName, original_name};
+use torii_resource::gateway_api::status::{
+    ApiCondition, ObjectStatus, ParentStatus, mesh_gateways,
+};
+use torii_resource::gateway_api::{EDGE_KINDS, NamespacedName, original_name};
 
 /// Returns the lines that describe the object's status. `is_global` is whether it was written at the
 /// global control plane.
@@ -16,19 +19,72 @@ pub(super) async fn read(
     is_global: bool,
 ) -> Result<Vec<String>, ClientError> {
     let kind = key.kind.as_str();
-    let mut changes = Vec::new();
-    let watch = client.watch_gateway_api_status(|event| {
-        changes = event.changes;
-        async { false }
-    });
-    watch.await?;
-    let own = changes.into_iter().find(|change| {
+    let own = statuses(client).await?.into_iter().find(|change| {
         let name = NamespacedName::new(&change.namespace, &change.name).resource_name();
         change.kind == kind && change.global == is_global && name == original_name(kind, &key.name)
     });
     Ok(lines(
         &own.and_then(|change| change.status).unwrap_or_default(),
     ))
+}
+
+/// Returns a line for each edge policy on a Gateway or its routes, or on one of Kuma's gateways and routes.
+/// The conditions of a Gateway API route name its own policies.
+///
+/// # Errors
+/// Fails if the request fails.
+pub(super) async fn policies(
+    client: &RestClient,
+    key: &ResourceKey,
+) -> Result<Vec<String>, ClientError> {
+    let kind = key.kind.as_str();
+    if ![
+        "Gateway",
+        "MeshGateway",
+        "MeshGatewayRoute",
+        "MeshHTTPRoute",
+    ]
+    .contains(&kind)
+    {
+        return Ok(Vec::new());
+    }
+    let name = original_name(kind, &key.name);
+    let is_own = |ancestor: &&ParentStatus| {
+        let reference = &ancestor.parent_ref;
+        if kind == "Gateway" {
+            NamespacedName::parse(&ancestor.gateway).is_some_and(|own| own.resource_name() == name)
+        } else {
+            ancestor.gateway == mesh_gateways(&key.mesh)
+                && reference.kind.as_deref() == Some(kind)
+                && reference.name == name
+        }
+    };
+    let all = statuses(client).await?;
+    let policies = all
+        .iter()
+        .filter(|change| EDGE_KINDS.contains(&&*change.kind));
+    let lines = policies.filter_map(|policy| {
+        let ancestor = policy.status.as_ref()?.parents.iter().find(is_own)?;
+        let conditions = Vec::from_iter(ancestor.conditions.iter().map(summary));
+        Some(format!(
+            "{} {}/{}: {}",
+            policy.kind,
+            policy.namespace,
+            policy.name,
+            conditions.join(", ")
+        ))
+    });
+    Ok(lines.collect())
+}
+
+async fn statuses(client: &RestClient) -> Result<Vec<StatusChange>, ClientError> {
+    let mut changes = Vec::new();
+    let watch = client.watch_gateway_api_status(|event| {
+        changes = event.changes;
+        async { false }
+    });
+    watch.await?;
+    Ok(changes)
 }
 
 fn lines(status: &ObjectStatus) -> Vec<String> {
@@ -46,8 +102,10 @@ fn lines(status: &ObjectStatus) -> Vec<String> {
     });
     let parents = status.parents.iter().map(|parent| {
         let title = match &parent.parent_ref.section_name {
-            Some(section) => format!("Gateway {}, listener {section}:", parent.gateway),
-            None => format!("Gateway {}:", parent.gateway),
+            Some(section) if !parent.gateway.is_empty() => {
+                format!("{}, listener {section}:", parent_title(parent))
+            }
+            _ => format!("{}:", parent_title(parent)),
         };
         (title, &parent.conditions)
     });
@@ -62,11 +120,16 @@ fn lines(status: &ObjectStatus) -> Vec<String> {
     lines
 }
 
-fn line(condition: &ApiCondition) -> String {
+fn summary(condition: &ApiCondition) -> String {
     let mut line = format!("{}={:?}", condition.r#type, condition.status);
     if !condition.r#type.ends_with(&condition.reason) {
         line.extend([" (", &condition.reason, ")"]);
     }
+    line
+}
+
+fn line(condition: &ApiCondition) -> String {
+    let mut line = summary(condition);
     if !condition.message.is_empty() {
         line.extend([": ", &condition.message]);
     }

@@ -165,7 +165,7 @@ pub(super) fn render_table(
     };
     headers.extend(kind_columns().map(|column| column.header));
     headers.push("AGE");
-    let is_secret = kind.access == Access::Admin;
+    let is_secret = kind.access == Access::Admin && kind.name != "OpaqueSecret";
     if is_secret {
         headers.push("EXPIRES IN");
     }

@@ -53,7 +53,7 @@ pub(super) fn columns(kind: &str) -> &'static [Column] {
             }
         }
         "BackendService" => &const { [column("PORTS (ENDPOINTS)", ports)] },
-        _ => &[],
+        kind => super::edge_columns::columns(kind),
     }
 }
 

@@ -1,6 +1,7 @@
 //! Parses the arguments of `torii get`: `KIND`, `KIND,KIND`, `KIND NAME`, `KIND/NAME` or `all`.
 
 use serde_json::Value;
+use torii_api_types::gateway_api::is_written_by_control_plane;
 use torii_client::{ClientError, RestClient};
 use torii_resource::gateway_api;
 use torii_resource::kind::Descriptor;
@@ -93,7 +94,10 @@ impl GetTarget {
         match self {
             Self::One(kind, _) => vec![kind],
             Self::Kinds(kinds) => kinds.clone(),
-            Self::All => kind_arg::readable().collect(),
+            // The output of `all` can be applied again.
+            Self::All => kind_arg::readable()
+                .filter(|kind| !is_written_by_control_plane(kind.name))
+                .collect(),
         }
     }
 }

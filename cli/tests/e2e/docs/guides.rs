@@ -5,7 +5,7 @@
 
 use torii_local::{LocalDeployment, LocalOptions};
 
-use crate::examples::runner::ExampleRunner;
+use crate::examples::runner::{ExampleRunner, find_files, repository_root};
 use crate::examples::stop_deployment;
 use crate::transparent_proxy::rerun_in_namespace;
 use crate::with_envoy;
@@ -45,8 +45,10 @@ guides! {
     proxies: "operations/proxies.md", one_zone;
     quorum_loss: "operations/quorum-loss.md", full_demo;
     undo: "operations/undo.md", one_zone;
+    authentication: "security/authentication.md", one_zone;
     https: "security/https.md", one_zone;
     mtls: "security/mtls.md", one_zone;
+    restrict_access: "security/restrict-access.md", one_zone;
     roles: "security/roles.md", one_zone;
     rotate_ca: "security/rotate-ca.md", full_demo;
     rotate_mesh_ca: "security/rotate-mesh-ca.md", one_zone;
@@ -59,10 +61,12 @@ guides! {
     fault_injection: "traffic/fault-injection.md", one_zone;
     grpc_and_websockets: "traffic/grpc-and-websockets.md", one_zone;
     health_checks: "traffic/health-checks.md", one_zone;
+    http3: "traffic/http3.md", one_zone;
     http_routing: "traffic/http-routing.md", one_zone;
     load_balancer: "traffic/load-balancer.md", one_zone;
     proxy_template: "traffic/proxy-template.md", one_zone;
     rate_limiting: "traffic/rate-limiting.md", one_zone;
+    responses: "traffic/responses.md", one_zone;
     reverse_tunnels: "traffic/reverse-tunnels.md", two_zones;
     rewrites_and_redirects: "traffic/rewrites-and-redirects.md", one_zone;
     tcp_and_tls: "traffic/tcp-and-tls.md", one_zone;
@@ -70,6 +74,28 @@ guides! {
     traffic_splitting: "traffic/traffic-splitting.md", one_zone;
     zone_egress: "traffic/zone-egress.md", one_zone;
     zone_ingress: "traffic/zone-ingress.md", two_zones;
+}
+
+/// The guides of the edge policies start with deploy/examples/gateway-api, and use the files in
+/// deploy/examples/edge-policies. What they print of those must be the same.
+#[test]
+fn guides_show_edge_policies_as_in_their_files() {
+    let root = repository_root();
+    let pages = PAGES
+        .iter()
+        .map(|page| std::fs::read_to_string(root.join(page)).unwrap());
+    let pages: String = pages.collect();
+    for file in find_files(&root.join("deploy/examples/edge-policies"), "yaml") {
+        let text = std::fs::read_to_string(&file).unwrap();
+        let policy = text
+            .split("---\n")
+            .find(|part| part.contains("torii.io/v1alpha1"));
+        assert!(
+            policy.is_none_or(|policy| pages.contains(policy)),
+            "no guide shows {}",
+            file.display()
+        );
+    }
 }
 
 /// This guide installs nftables rules, so it runs in its own network namespace, which requires

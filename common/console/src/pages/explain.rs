@@ -9,7 +9,7 @@ use maud::{Markup, html};
 use serde::Deserialize;
 use torii_api_types::explain::{
     Choice, EditTrace, ExplainRequest, Explanation, Forwarded, GatewayRequest, GatewaySelector,
-    RequestOutcome, RouteChoice,
+    PolicyResult, PolicyTrace, RequestOutcome, RouteChoice,
 };
 use torii_api_types::status::Status;
 
@@ -30,6 +30,8 @@ pub(super) struct ExplainForm {
     /// `MESH/NAME`, or empty if there is only one.
     gateway: String,
     zone: String,
+    /// Empty if unknown.
+    client_ip: String,
     /// One `NAME: VALUE` per line.
     headers: String,
 }
@@ -64,6 +66,7 @@ pub(super) async fn page(request: PageRequest, Query(form): Query<ExplainForm>) 
                     @for zone in &status.zones { option selected[zone.name == form.zone] { (zone.name) } }
                 }
             }
+            label { "Client address" input name="client_ip" value=(form.client_ip) placeholder="192.0.2.7"; }
             label.headers { "Headers, one per line" textarea name="headers" rows="2" placeholder="x-canary: true" spellcheck="false" { (form.headers) } }
             button.primary { "Explain" }
         }
@@ -84,6 +87,7 @@ pub(super) async fn page(request: PageRequest, Query(form): Query<ExplainForm>) 
         ("--mesh", mesh),
         ("--gateway", gateway),
         ("--zone", &form.zone),
+        ("--client-ip", form.client_ip.trim()),
     ];
     let flags = flags
         .into_iter()
@@ -109,6 +113,7 @@ pub(super) async fn submit(request: PageRequest, Form(form): Form<ExplainForm>) 
         ("method", &form.method),
         ("gateway", &form.gateway),
         ("zone", &form.zone),
+        ("client_ip", &form.client_ip),
     ];
     Redirect::to(&links::with_query("/gui/explain", &query)).into_response()
 }
@@ -159,6 +164,14 @@ fn request_body(form: &ExplainForm) -> Result<String, ConsoleError> {
     let mut request = request.map_err(|error| ConsoleError::bad_request(error.to_string()))?;
     if !form.method.is_empty() {
         request.method.clone_from(&form.method);
+    }
+    if !form.client_ip.trim().is_empty() {
+        let invalid = |_| {
+            ConsoleError::bad_request(
+                "invalid client address: write one IP address, such as 192.0.2.7".to_owned(),
+            )
+        };
+        request.client_ip = Some(form.client_ip.trim().parse().map_err(invalid)?);
     }
     for (line, number) in form
         .headers
@@ -235,6 +248,7 @@ fn render(explanation: &Explanation) -> Markup {
             (step("Filter chain", explanation.filter_chain.chosen.as_ref(), &explanation.filter_chain.others))
             (step("Host", explanation.virtual_host.chosen.as_ref(), &explanation.virtual_host.others))
             (step("Route", route.0.as_ref(), &route.1))
+            (policies(&explanation.policies))
             @if let RequestOutcome::Forwarded(forwarded) = outcome { li.good { h3 { "Filters and limits" } div { (limits(forwarded)) } } }
             @for backend in outcome.backends() {
                 li class=(if is_failing(backend) { "bad" } else { "good" }) {
@@ -270,6 +284,24 @@ fn step(title: &str, chosen: Option<&Choice>, others: &[Choice]) -> Markup {
                         div.loser { span.chip { "not chosen" } p { (other.name) small { (other.reason) } } }
                     }
                     @if others.len() > MAX_CANDIDATES { p.muted { "and " (others.len() - MAX_CANDIDATES) " more" } }
+                }
+            }
+        }
+    }
+}
+
+fn policies(traces: &[PolicyTrace]) -> Markup {
+    let is_denied = traces
+        .iter()
+        .any(|trace| trace.result == PolicyResult::Denies);
+    html! {
+        @if !traces.is_empty() {
+            li class=(if is_denied { "bad" } else { "good" }) {
+                h3 { "Policies" }
+                div {
+                    @for trace in traces {
+                        div.loser { span.chip { (trace.result) } p { strong { (trace.policy) } " " (trace.effect) small { (trace.reason) } } }
+                    }
                 }
             }
         }

@@ -7,6 +7,7 @@ use axum::response::Redirect;
 use maud::{Markup, html};
 use serde::Deserialize;
 use serde_json::{Value, json};
+use torii_api_types::gateway_api::is_written_by_control_plane;
 use torii_api_types::resources::{ResourceList, WriteResponse};
 use torii_api_types::status::{ResourceStatus, ServedState, WaitRequest, has_status};
 use torii_auth::AccessVerb;
@@ -70,6 +71,7 @@ pub(super) async fn page(request: PageRequest) -> PageResult {
     let is_foreign = origin == Some(if request.is_zone() { "global" } else { "zone" });
     let is_writable = request.can_write(address.kind.name)
         && !is_foreign
+        && !is_written_by_control_plane(address.kind.name)
         && address.kind.sync.writable_in(request.mode());
     let can_update = is_writable
         && request
@@ -262,7 +264,7 @@ fn mentions(field: &str, value: &Value, kind: &str, names: [&str; 2]) -> bool {
     match value {
         Value::String(text) if names.contains(&text.as_str()) => match field {
             "mesh" => kind == "Mesh",
-            _ => ["name", "secret", "kuma.io/service"].contains(&field),
+            _ => ["name", "secret", "secretName", "kuma.io/service"].contains(&field),
         },
         Value::Array(items) => items.iter().any(|item| mentions(field, item, kind, names)),
         Value::Object(fields) => fields

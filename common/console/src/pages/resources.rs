@@ -2,6 +2,7 @@
 
 use maud::{Markup, html};
 use serde_json::Value;
+use torii_api_types::gateway_api::is_written_by_control_plane;
 use torii_api_types::resources::ResourceList;
 use torii_api_types::status::{ResourceStatus, ServedState, has_status};
 use torii_resource::gateway_api::original_name;
@@ -23,7 +24,7 @@ const GROUPS: [&str; 3] = [
 fn group(kind: &KindEntry) -> &'static str {
     let name = kind.descriptor.name;
     if name.contains("Gateway")
-        || name == "ListenerSet"
+        || ["ACMECertificate", "HTTPRouteFilter", "ListenerSet"].contains(&name)
         || name.ends_with("Route") && name != "TrafficRoute"
     {
         GROUPS[0]
@@ -114,7 +115,7 @@ pub(super) async fn list(request: PageRequest) -> PageResult {
     };
     Ok(ConsolePage {
         actions: html! {
-            @if request.can_write(kind.name) { a.button.primary href=(links::with_query("/gui/edit", &[("kind", kind.name)])) { "New resource" } }
+            @if request.can_write(kind.name) && !is_written_by_control_plane(kind.name) { a.button.primary href=(links::with_query("/gui/edit", &[("kind", kind.name)])) { "New resource" } }
         },
         ..ConsolePage::new(
             "Resources",

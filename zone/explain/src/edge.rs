@@ -1,0 +1,317 @@
+//! Lists and describes the edge policies of a request (decision 041). No text contains a credential.
+
+mod check;
+#[cfg(test)]
+mod tests;
+
+use std::fmt::Display;
+
+use torii_ir::edge::{
+    AddressRule, AllowedIdentity, Authentication, AuthenticationMethod, ClientSettings,
+    Compression, ErrorPages, EscapedSlashes, ExternalAuthorization, IdentityRule, KeyLocation,
+    LimitKey, Maintenance, SessionPersistence, SharedRateLimit, Underscores,
+};
+use torii_ir::{Chain, CorsRules, HttpPolicies, Source, Sourced, Traffic};
+
+pub(crate) use check::{PolicyCheck, challenge_reply};
+
+/// Maximum number of entries of a list that are shown.
+const MAX_LISTED: usize = 8;
+
+/// A part of a policy that acts on a connection or request by itself.
+#[derive(Clone, Copy)]
+pub(crate) enum PolicyNode<'a> {
+    Client(&'a ClientSettings),
+    ErrorPages(&'a ErrorPages),
+    Compression(&'a Compression),
+    Addresses(&'a AddressRule),
+    Cors(&'a CorsRules),
+    IdentityHeaders(&'a [String]),
+    RateLimit(&'a SharedRateLimit),
+    BodyLimit(&'a Sourced<u64>),
+    Authentication(&'a Authentication),
+    External(&'a ExternalAuthorization),
+    Identity(&'a IdentityRule),
+    Maintenance(&'a Source, &'a Maintenance),
+    Session(&'a SessionPersistence),
+}
+
+impl<'a> PolicyNode<'a> {
+    /// Returns the policies that act on the connections of a chain.
+    pub(crate) fn of_chain(chain: &'a Chain) -> Vec<Self> {
+        let addresses = match &chain.traffic {
+            Traffic::Tcp(route) => &route.addresses[..],
+            _ => &[],
+        };
+        let client = chain
+            .client
+            .source
+            .iter()
+            .map(|_| Self::Client(&chain.client));
+        client
+            .chain(addresses.iter().map(Self::Addresses))
+            .collect()
+    }
+
+    /// Returns the policies of a request in the order of the slot's filters (`torii_render::slot`).
+    pub(crate) fn of_request(policies: &'a HttpPolicies) -> Vec<Self> {
+        let limits = |is_by_identity: bool| {
+            let all = policies.shared_rate_limits.iter();
+            all.filter(move |limit| limit.is_by_identity() == is_by_identity)
+                .map(|limit| Self::RateLimit(limit))
+        };
+        let pages = policies.error_pages.as_deref();
+        let removed = Some(&policies.identity_headers[..]).filter(|names| !names.is_empty());
+        let mut all = Vec::from_iter(
+            pages
+                .filter(|own| !own.pages.is_empty())
+                .map(Self::ErrorPages),
+        );
+        all.extend(policies.compression.as_deref().map(Self::Compression));
+        all.extend(policies.addresses.iter().map(Self::Addresses));
+        all.extend(policies.cors.as_deref().map(Self::Cors));
+        all.extend(removed.map(Self::IdentityHeaders));
+        all.extend(limits(false));
+        all.extend(policies.body_limit.as_ref().map(Self::BodyLimit));
+        all.extend(policies.authentication.as_deref().map(Self::Authentication));
+        all.extend(
+            policies
+                .external_authorization
+                .iter()
+                .map(|own| Self::External(own)),
+        );
+        all.extend(
+            policies
+                .identity_rules
+                .iter()
+                .map(|own| Self::Identity(own)),
+        );
+        all.extend(limits(true));
+        all.extend(
+            pages.and_then(|own| Some(Self::Maintenance(&own.source, own.maintenance.as_ref()?))),
+        );
+        all.extend(policies.session_persistence.as_ref().map(Self::Session));
+        all
+    }
+
+    /// Returns `None` if the rule itself or several policies are the source.
+    pub(crate) fn source(self) -> Option<&'a Source> {
+        match self {
+            Self::Client(ClientSettings { source, .. })
+            | Self::Cors(CorsRules { source, .. })
+            | Self::BodyLimit(Sourced { source, .. }) => source.as_ref(),
+            Self::ErrorPages(ErrorPages { source, .. })
+            | Self::Compression(Compression { source, .. })
+            | Self::Addresses(AddressRule { source, .. })
+            | Self::RateLimit(SharedRateLimit { source, .. })
+            | Self::Authentication(Authentication { source, .. })
+            | Self::External(ExternalAuthorization { source, .. })
+            | Self::Identity(IdentityRule { source, .. })
+            | Self::Session(SessionPersistence { source, .. })
+            | Self::Maintenance(source, _) => Some(source),
+            Self::IdentityHeaders(_) => None,
+        }
+    }
+
+    /// Returns a few words for a list of routes, or `None` if the node only follows from others.
+    pub(crate) fn label(self) -> Option<String> {
+        let label = match self {
+            Self::Client(_) => "client settings",
+            Self::ErrorPages(_) => "error pages",
+            Self::Compression(own) if own.encodings.is_empty() => "no compression",
+            Self::Compression(_) => "compression",
+            Self::Addresses(_) => "address rule",
+            Self::Cors(_) => "CORS",
+            Self::IdentityHeaders(_) => return None,
+            Self::RateLimit(limit) => {
+                return Some(format!(
+                    "shared limit {}/{}",
+                    limit.requests, limit.interval
+                ));
+            }
+            Self::BodyLimit(_) => "body limit",
+            Self::Authentication(own) => match own.method {
+                AuthenticationMethod::Jwt(_) => "JWT",
+                AuthenticationMethod::Oidc(_) => "login",
+                AuthenticationMethod::ApiKey(_) => "API key",
+                AuthenticationMethod::Basic(_) => "password",
+            },
+            Self::External(_) => "authorization service",
+            Self::Identity(_) => "identity rule",
+            Self::Maintenance(..) => "maintenance",
+            Self::Session(_) => "session",
+        };
+        Some(label.to_owned())
+    }
+
+    /// Says what the node requires or does.
+    fn describe(self) -> String {
+        match self {
+            Self::Client(settings) => describe_client(settings),
+            Self::ErrorPages(own) => {
+                let statuses = own.pages.iter().flat_map(|page| &page.statuses);
+                format!("error pages for {}", list(statuses, ", "))
+            }
+            Self::Compression(own) if own.encodings.is_empty() => "no compression".to_owned(),
+            Self::Compression(own) => {
+                let names = own
+                    .encodings
+                    .iter()
+                    .map(|name| format!("{name:?}").to_lowercase());
+                format!(
+                    "compresses responses from {} bytes with {}",
+                    own.min_bytes,
+                    list(names, " or ")
+                )
+            }
+            Self::Addresses(rule) => {
+                let parts = [("in", &rule.allow), ("outside", &rule.deny)].into_iter();
+                let parts = parts.filter(|(_, ranges)| !ranges.is_empty());
+                let parts = parts.map(|(place, ranges)| format!("{place} {}", list(ranges, ", ")));
+                format!("requires an address {}", list(parts, " and "))
+            }
+            Self::Cors(_) => "answers CORS preflights and sets CORS headers".to_owned(),
+            Self::IdentityHeaders(names) => format!(
+                "removes the client's {}, which only policies may set",
+                list(names, ", ")
+            ),
+            Self::RateLimit(limit) => describe_limit(limit),
+            Self::BodyLimit(limit) => format!("limits the body to {} bytes", limit.value),
+            Self::Authentication(own) => describe_authentication(&own.method),
+            Self::External(service) => {
+                let failure = if service.fails_open {
+                    "pass"
+                } else {
+                    "get 503"
+                };
+                format!(
+                    "asks {}; if that fails or takes {}, requests {failure}",
+                    service.cluster, service.timeout
+                )
+            }
+            Self::Identity(rule) => format!(
+                "requires {}",
+                list(rule.any_of.iter().map(describe_identity), "; or ")
+            ),
+            Self::Maintenance(_, own) if own.except.is_empty() => "maintenance".to_owned(),
+            Self::Maintenance(_, own) => {
+                format!("maintenance, except for {}", list(&own.except, ", "))
+            }
+            Self::Session(own) => format!(
+                "keeps a client with one endpoint by the cookie {}",
+                own.cookie
+            ),
+        }
+    }
+}
+
+fn list(items: impl IntoIterator<Item = impl Display>, separator: &str) -> String {
+    let mut items = items.into_iter();
+    let shown = Vec::from_iter(items.by_ref().take(MAX_LISTED).map(|item| item.to_string()))
+        .join(separator);
+    match items.count() {
+        0 => shown,
+        more => format!("{shown} and {more} more"),
+    }
+}
+
+fn describe_client(settings: &ClientSettings) -> String {
+    let trusted = settings.trusted_proxies.as_ref().map(|proxies| {
+        let by = if proxies.proxy_protocol {
+            "requires the PROXY protocol"
+        } else {
+            "trusts X-Forwarded-For"
+        };
+        format!("{by} from {}", list(&proxies.sources, ", "))
+    });
+    let slashes = settings.escaped_slashes.map(|slashes| match slashes {
+        EscapedSlashes::Keep => "keeps escaped slashes",
+        EscapedSlashes::Reject => "rejects escaped slashes",
+    });
+    let underscores = settings.underscores.map(|underscores| match underscores {
+        Underscores::Drop => "drops headers with underscores",
+        Underscores::Allow => "allows headers with underscores",
+    });
+    let size = settings
+        .max_header_kib
+        .map(|size| format!("limits the headers to {size} KiB"));
+    let parts = [
+        trusted.as_deref(),
+        slashes,
+        underscores,
+        size.as_deref(),
+        settings
+            .sets_forwarded_headers
+            .then_some("sets forwarded headers"),
+        settings
+            .forwards_certificate
+            .then_some("forwards the client's certificate"),
+        settings.http3_port.map(|_| "serves HTTP/3"),
+        settings
+            .min_tls
+            .or(settings.max_tls)
+            .map(|_| "sets the TLS versions"),
+    ];
+    match list(parts.into_iter().flatten(), "; ") {
+        text if text.is_empty() => "applies to the connection".to_owned(),
+        text => text,
+    }
+}
+
+fn describe_limit(limit: &SharedRateLimit) -> String {
+    let key = limit.key.iter().map(|part| match part {
+        LimitKey::ClientAddress => "client address".to_owned(),
+        LimitKey::Header(name) | LimitKey::Identity(name) => format!("header {name}"),
+        LimitKey::Claim(path) => format!("claim {}", path.join(".")),
+    });
+    let key = if limit.key.is_empty() {
+        "all clients".to_owned()
+    } else {
+        format!("each {}", list(key, " and "))
+    };
+    let excess = if limit.is_shadow {
+        "only counts the others"
+    } else {
+        "the others get 429"
+    };
+    format!(
+        "allows {} requests per {} for {key} in the zone; {excess}",
+        limit.requests, limit.interval
+    )
+}
+
+fn describe_authentication(method: &AuthenticationMethod) -> String {
+    let providers = method
+        .token()
+        .into_iter()
+        .flat_map(|token| &token.providers);
+    let issuers = list(providers.map(|provider| &provider.issuer), " or ");
+    match method {
+        AuthenticationMethod::Jwt(_) => format!("requires a bearer token from {issuers}"),
+        AuthenticationMethod::Oidc(_) => format!("requires a login at {issuers}"),
+        AuthenticationMethod::Basic(own) => {
+            format!("requires a user and password of the realm {}", own.realm)
+        }
+        AuthenticationMethod::ApiKey(own) => {
+            let places = own.locations.iter().map(|place| match place {
+                KeyLocation::Header(name) => format!("header {name}"),
+                KeyLocation::Query(name) => format!("query parameter {name}"),
+                KeyLocation::Cookie(name) => format!("cookie {name}"),
+            });
+            format!("requires an API key in the {}", list(places, " or "))
+        }
+    }
+}
+
+fn describe_identity(allowed: &AllowedIdentity) -> String {
+    let claims = allowed.claims.iter().map(|own| {
+        format!(
+            "the claim {} with {}",
+            own.claim.join("."),
+            list(&own.any_of, " or ")
+        )
+    });
+    let names = Some(&allowed.certificate_names).filter(|names| !names.is_empty());
+    let certificate = names.map(|names| format!("a certificate for {}", list(names, " or ")));
+    list(claims.chain(certificate), " and ")
+}
