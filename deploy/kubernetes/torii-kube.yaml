@@ -17,10 +17,10 @@ kind: ClusterRole
 metadata:
   name: torii-kube
 rules:
-  - apiGroups: [kuma.io]
+  - apiGroups: [kuma.io, torii.io]
     resources: ["*"]
     verbs: [get, list, watch]
-  - apiGroups: [kuma.io]
+  - apiGroups: [kuma.io, torii.io]
     resources: ["*/status"]
     verbs: [patch]
   - apiGroups: [gateway.networking.k8s.io]
@@ -30,7 +30,7 @@ rules:
   - apiGroups: [gateway.networking.k8s.io]
     resources: ["*/status"]
     verbs: [patch]
-  # For finding out which kinds of Gateway API are installed.
+  # For finding out which kinds of Gateway API and which edge policies are installed.
   - apiGroups: [apiextensions.k8s.io]
     resources: [customresourcedefinitions]
     verbs: [get, list, watch]
@@ -49,9 +49,6 @@ rules:
   - apiGroups: [gateway.networking.k8s.io]
     resources: [gateways]
     verbs: [create, update, delete]
-  - apiGroups: [torii.io]
-    resources: [gatewayparameters]
-    verbs: [get, list, watch]
   - apiGroups: [""]
     resources: [namespaces, pods]
     verbs: [get, list, watch]
@@ -157,7 +154,7 @@ webhooks:
         namespace: torii-system
         path: /validate
     rules:
-      - apiGroups: [kuma.io]
+      - apiGroups: [kuma.io, torii.io]
         apiVersions: [v1alpha1]
         operations: [CREATE, UPDATE]
         resources: ["*"]

@@ -32,7 +32,7 @@ pub(crate) use namespaces::NamespaceCache;
 pub(crate) use queue::{BatchQueue, MAX_CONCURRENT_WRITES, MAX_WRITES_PER_ROUND, Role};
 pub(crate) use scope::WatchScope;
 pub(crate) use watch::{
-    RECOVERY_TIME, ReadinessHold, WatchReadiness, watch, watch_config, watch_named,
+    RECOVERY_TIME, ReadinessHold, WatchReadiness, list_all, watch, watch_config, watch_named,
 };
 
 /// Field manager name for all writes.

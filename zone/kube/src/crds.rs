@@ -3,8 +3,10 @@
 //!
 //! The schemas of registry kinds declare only the fields that the API server needs, and preserve
 //! unknown fields. Validation is left to the webhook and the control plane, because tightening a
-//! schema makes existing objects that violate it impossible to delete (kubernetes §D).
+//! schema makes existing objects that violate it impossible to delete (kubernetes §D). Those of
+//! the edge kinds also declare the types of their fields.
 
+mod edge;
 #[cfg(test)]
 pub(crate) mod fields;
 mod group;
@@ -15,7 +17,7 @@ mod tests;
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::{
     CustomResourceColumnDefinition, CustomResourceDefinition, CustomResourceDefinitionNames,
     CustomResourceDefinitionSpec, CustomResourceDefinitionVersion, CustomResourceSubresourceStatus,
-    CustomResourceSubresources, CustomResourceValidation, SelectableField,
+    CustomResourceSubresources, CustomResourceValidation, JSONSchemaProps, SelectableField,
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::CustomResourceExt as _;
@@ -31,14 +33,15 @@ pub use group::{GROUP, VERSION};
 
 /// Returns all CRDs, sorted by name.
 pub fn definitions() -> Vec<CustomResourceDefinition> {
-    let mut definitions: Vec<_> = kinds().map(definition).collect();
+    let mut definitions: Vec<_> = kinds().map(kuma_definition).collect();
     definitions.extend([GatewayInstance::crd(), GatewayParameters::crd()].map(derived_definition));
+    definitions.extend(edge::definitions());
     definitions.sort_by(|a, b| a.metadata.name.cmp(&b.metadata.name));
     definitions
 }
 
-/// Returns the registry kinds that have a CRD. The other kinds map to Kubernetes Secrets,
-/// ConfigMaps and Services, or have the CRDs of Gateway API.
+/// Returns the registry kinds that have a CRD in [`GROUP`]. The other kinds map to Kubernetes Secrets,
+/// ConfigMaps and Services, or belong to Gateway API or the edge policies.
 pub fn kinds() -> impl Iterator<Item = &'static Descriptor> {
     let core = [
         Secret::DESCRIPTOR.name,
@@ -88,22 +91,36 @@ fn derived_definition(mut crd: CustomResourceDefinition) -> CustomResourceDefini
     crd
 }
 
-fn definition(kind: &Descriptor) -> CustomResourceDefinition {
-    // Other mesh-scoped kinds have their mesh in a label.
-    let has_mesh_field = kind.scope == Scope::Mesh && !kind.is_json();
+fn kuma_definition(kind: &Descriptor) -> CustomResourceDefinition {
+    let schema = schema::registry_kind(kind.name, has_mesh_field(kind));
+    definition(kind, (GROUP, VERSION), "kuma", schema, columns(kind))
+}
+
+/// Other mesh-scoped kinds have their mesh in a label.
+fn has_mesh_field(kind: &Descriptor) -> bool {
+    kind.scope == Scope::Mesh && !kind.is_json()
+}
+
+fn definition(
+    kind: &Descriptor,
+    (group, version): (&str, &str),
+    category: &str,
+    schema: JSONSchemaProps,
+    columns: Vec<CustomResourceColumnDefinition>,
+) -> CustomResourceDefinition {
     let version = CustomResourceDefinitionVersion {
-        name: VERSION.to_owned(),
+        name: version.to_owned(),
         served: true,
         storage: true,
         schema: Some(CustomResourceValidation {
-            open_api_v3_schema: Some(schema::registry_kind(kind.name, has_mesh_field)),
+            open_api_v3_schema: Some(schema),
         }),
         subresources: Some(CustomResourceSubresources {
             status: Some(CustomResourceSubresourceStatus(json!({}))),
             scale: None,
         }),
-        additional_printer_columns: Some(columns(kind)),
-        selectable_fields: has_mesh_field.then(|| {
+        additional_printer_columns: Some(columns),
+        selectable_fields: has_mesh_field(kind).then(|| {
             vec![SelectableField {
                 json_path: ".mesh".to_owned(),
             }]
@@ -121,17 +138,17 @@ fn definition(kind: &Descriptor) -> CustomResourceDefinition {
     };
     CustomResourceDefinition {
         metadata: ObjectMeta {
-            name: Some(format!("{plural}.{GROUP}")),
+            name: Some(format!("{plural}.{group}")),
             ..ObjectMeta::default()
         },
         spec: CustomResourceDefinitionSpec {
-            group: GROUP.to_owned(),
+            group: group.to_owned(),
             names: CustomResourceDefinitionNames {
                 kind: kind.name.to_owned(),
                 list_kind: Some(format!("{}List", kind.name)),
                 plural,
                 singular: Some(kind.name.to_lowercase()),
-                categories: Some(vec!["kuma".to_owned()]),
+                categories: Some(vec![category.to_owned()]),
                 short_names: Some(short_names).filter(|names| !names.is_empty()),
             },
             scope: scope.to_owned(),
@@ -144,12 +161,6 @@ fn definition(kind: &Descriptor) -> CustomResourceDefinition {
 
 /// Returns the columns that `kubectl get` prints.
 fn columns(kind: &Descriptor) -> Vec<CustomResourceColumnDefinition> {
-    let column = |name: &str, type_: &str, path: &str| CustomResourceColumnDefinition {
-        name: name.to_owned(),
-        type_: type_.to_owned(),
-        json_path: path.to_owned(),
-        ..CustomResourceColumnDefinition::default()
-    };
     let mut columns = Vec::new();
     if kind.scope == Scope::Mesh && kind.is_json() {
         columns.push(column("Mesh", "string", r".metadata.labels.kuma\.io/mesh"));
@@ -166,4 +177,13 @@ fn columns(kind: &Descriptor) -> Vec<CustomResourceColumnDefinition> {
     }
     columns.push(column("Age", "date", ".metadata.creationTimestamp"));
     columns
+}
+
+fn column(name: &str, type_: &str, path: &str) -> CustomResourceColumnDefinition {
+    CustomResourceColumnDefinition {
+        name: name.to_owned(),
+        type_: type_.to_owned(),
+        json_path: path.to_owned(),
+        ..CustomResourceColumnDefinition::default()
+    }
 }

@@ -1,4 +1,4 @@
-//! Forwards Gateway API objects and what they reference to the control plane, and writes the
+//! Forwards Gateway API objects, edge policies and what they reference to the control plane, and writes the
 //! statuses that it computes back to the API server.
 //!
 //! The control plane decides everything about attachment and validity. This module only selects
@@ -12,6 +12,7 @@ mod forwarder;
 mod key;
 mod link;
 mod object;
+mod order;
 mod owner;
 mod references;
 mod selection;
@@ -26,3 +27,4 @@ pub(crate) use link::{
     GatewayDefinition, GatewayInfrastructure, GatewayInfrastructures, GatewayPort,
     InfrastructureProblem, ProvisionerLink,
 };
+pub(crate) use order::KumaPolicyCheck;

@@ -18,6 +18,7 @@ mod gateway_api;
 mod gateway_instance;
 mod gateway_provisioner;
 mod global_gateways;
+mod http3;
 mod ingress_address;
 mod injection;
 mod join_tokens;

@@ -27,3 +27,15 @@ kuma.io:
   - meshtlses
   - meshtraces
   - meshtrafficpermissions
+torii.io:
+  - acmecertificates
+  - authenticationpolicies
+  - authorizationpolicies
+  - bodylimitpolicies
+  - clienttrafficpolicies
+  - compressionpolicies
+  - corspolicies
+  - errorpagepolicies
+  - httproutefilters
+  - ratelimitpolicies
+  - sessionpersistencepolicies

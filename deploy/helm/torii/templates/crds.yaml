@@ -3,7 +3,7 @@
 {{- if trim $text }}
 {{- $definition := fromYaml $text }}
 {{- $_ := set $definition.metadata "annotations" (dict "helm.sh/resource-policy" "keep") }}
-{{- $_ := set $definition.metadata "labels" (include "torii.labels" $ | fromYaml) }}
+{{- $_ := set $definition.metadata "labels" (merge (include "torii.labels" $ | fromYaml) ($definition.metadata.labels | default dict)) }}
 ---
 {{ toYaml $definition }}
 {{- end }}

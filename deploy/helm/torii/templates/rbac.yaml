@@ -1,6 +1,6 @@
 {{- /* The access to Secrets and workloads, which is granted in all namespaces or in each watched one. */}}
 {{- define "torii.namespacedRules" }}
-  # The certificates that Gateways and BackendTLSPolicies reference.
+  # The certificates, credentials and pages that Gateways and policies reference.
   - apiGroups: [""]
     resources: [secrets, configmaps]
     verbs: [get, list, watch]
@@ -40,10 +40,10 @@ metadata:
   name: {{ $name }}-{{ .Release.Namespace }}
   labels: {{- include "torii.labels" . | nindent 4 }}
 rules:
-  - apiGroups: [kuma.io]
+  - apiGroups: [kuma.io, torii.io]
     resources: ["*"]
     verbs: [get, list, watch]
-  - apiGroups: [kuma.io]
+  - apiGroups: [kuma.io, torii.io]
     resources: ["*/status"]
     verbs: [patch]
   - apiGroups: [gateway.networking.k8s.io]
@@ -53,7 +53,7 @@ rules:
   - apiGroups: [gateway.networking.k8s.io]
     resources: ["*/status"]
     verbs: [patch]
-  # For finding out which kinds of Gateway API are installed.
+  # For finding out which kinds of Gateway API and which edge policies are installed.
   - apiGroups: [apiextensions.k8s.io]
     resources: [customresourcedefinitions]
     verbs: [get, list, watch]
@@ -79,9 +79,6 @@ rules:
   - apiGroups: [gateway.networking.k8s.io]
     resources: [gateways]
     verbs: [create, update, delete]
-  - apiGroups: [torii.io]
-    resources: [gatewayparameters]
-    verbs: [get, list, watch]
   {{- if and .Values.ingress.enabled (eq .Values.ingress.service.type "NodePort") }}
   # A zone ingress advertises the address of its node.
   - apiGroups: [""]

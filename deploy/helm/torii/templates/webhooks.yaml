@@ -19,7 +19,7 @@ webhooks:
     clientConfig:
       service: {{- merge (dict "path" "/validate") $service | toYaml | nindent 8 }}
     rules:
-      - apiGroups: [kuma.io]
+      - apiGroups: [kuma.io, torii.io]
         apiVersions: [v1alpha1]
         operations: [CREATE, UPDATE]
         resources: ["*"]

@@ -32,7 +32,7 @@ impl ApiError {
     }
 
     /// Returns `true` for 403 Forbidden.
-    pub(super) fn is_forbidden(&self) -> bool {
+    pub(crate) fn is_forbidden(&self) -> bool {
         self.code() == Some(403)
     }
 

@@ -240,7 +240,7 @@ where
 }
 
 /// Lists all objects, page by page.
-pub(super) async fn list_all<K>(api: Api<K>) -> Result<Vec<K>, ApiError>
+pub(crate) async fn list_all<K>(api: Api<K>) -> Result<Vec<K>, ApiError>
 where
     K: Resource + Clone + Debug + DeserializeOwned + Send + 'static,
 {

@@ -1,6 +1,6 @@
 //! The API group and version of Kuma's custom resources.
 
-/// API group of the custom resources, except for GatewayParameters.
+/// API group of the custom resources, except for GatewayParameters and the edge kinds.
 pub const GROUP: &str = "kuma.io";
 
 /// The only version of the API group.

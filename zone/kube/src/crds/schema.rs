@@ -48,7 +48,7 @@ pub(super) fn registry_kind(kind: &str, has_mesh_field: bool) -> JSONSchemaProps
 }
 
 /// Returns the schema of a standard Kubernetes condition list, keyed by type.
-fn condition_list() -> JSONSchemaProps {
+pub(super) fn condition_list() -> JSONSchemaProps {
     let string = |min_length, max_length| JSONSchemaProps {
         min_length,
         max_length: Some(max_length),
@@ -88,21 +88,23 @@ fn condition_list() -> JSONSchemaProps {
     }
 }
 
-fn of_type(type_: &str) -> JSONSchemaProps {
+pub(super) fn of_type(type_: &str) -> JSONSchemaProps {
     JSONSchemaProps {
         type_: Some(type_.to_owned()),
         ..JSONSchemaProps::default()
     }
 }
 
-fn described_string(description: &str) -> JSONSchemaProps {
+pub(super) fn described_string(description: &str) -> JSONSchemaProps {
     JSONSchemaProps {
         description: Some(description.to_owned()),
         ..of_type("string")
     }
 }
 
-fn object(fields: impl IntoIterator<Item = (&'static str, JSONSchemaProps)>) -> JSONSchemaProps {
+pub(super) fn object(
+    fields: impl IntoIterator<Item = (&'static str, JSONSchemaProps)>,
+) -> JSONSchemaProps {
     let fields = fields.into_iter();
     JSONSchemaProps {
         properties: Some(

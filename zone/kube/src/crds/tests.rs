@@ -110,8 +110,8 @@ fn tenant_role_has_exactly_kinds_that_are_safe() {
         .filter(|kind| kind.is_safe_for_tenants() && kind.descriptor.name != "MeshProxyPatch")
     {
         let name = kind.descriptor.name;
-        let (group, plural) = if gateway_api::KINDS.contains(&name) {
-            (gateway_api::GROUP, kind.descriptor.plural.into())
+        let (group, plural) = if gateway_api::is_object_kind(name) {
+            (gateway_api::group_of(name), kind.descriptor.plural.into())
         } else if super::kinds().any(|custom| custom.name == name) {
             (
                 super::GROUP,
@@ -126,4 +126,33 @@ fn tenant_role_has_exactly_kinds_that_are_safe() {
     }
     safe.values_mut().for_each(|plurals| plurals.sort());
     assert_eq!(listed, safe);
+}
+
+#[test]
+fn edge_schemas_have_types_and_descriptions_and_prune_nothing() {
+    fn check(path: &str, schema: &Value) {
+        let has_type = schema["type"].is_string() || schema["x-kubernetes-int-or-string"] == true;
+        assert!(has_type, "{path} has no type");
+        let keeps_fields = schema["x-kubernetes-preserve-unknown-fields"] == true
+            || schema["additionalProperties"].is_object();
+        assert_eq!(keeps_fields, schema["type"] == "object", "{path}");
+        for (name, field) in schema["properties"].as_object().into_iter().flatten() {
+            assert!(field["description"].is_string(), "{path}.{name}");
+            check(&format!("{path}.{name}"), field);
+        }
+        if let Some(items) = schema.get("items") {
+            check(path, items);
+        }
+    }
+    let spec = |crd: &Value| {
+        crd["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"]["spec"].clone()
+    };
+    for kind in torii_resource::gateway_api::EDGE_KINDS {
+        let crd = crd_for(kind);
+        check(kind, &spec(&crd));
+        let label = &crd["metadata"]["labels"]["gateway.networking.k8s.io/policy"];
+        assert_eq!(label.is_null(), kind == "ACMECertificate");
+    }
+    let mode = &spec(&crd_for("RateLimitPolicy"))["properties"]["mode"];
+    assert_eq!(mode["enum"], json!(["Limit", "Shadow"]));
 }

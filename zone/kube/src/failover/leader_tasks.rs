@@ -21,6 +21,7 @@ use crate::config::FailoverFlags;
 use crate::control_plane::ConnectedControlPlane;
 use crate::gateway_api::{self, GatewayApiContext, ProvisionerLink};
 use crate::pods::{self, PodOrigin};
+use crate::resource_sync::ClusterOrigin;
 use crate::run::cluster_id;
 
 /// Pod label that the zone's Service selects on.
@@ -106,7 +107,11 @@ impl LeaderTasks<'_> {
             scope: self.flags.watched.scope(&self.flags.namespace),
             readiness: WatchReadiness::default(),
             control_plane: zone.client,
-            cluster: cluster_id(self.api, &self.flags.namespace).await,
+            origin: ClusterOrigin {
+                namespace: self.flags.namespace.clone(),
+                cluster: cluster_id(self.api, &self.flags.namespace).await,
+            },
+            is_shared: false,
             provisioner: Some(ProvisionerLink::default()),
         };
         match tokio::time::timeout(FORWARD_TIMEOUT, gateway_api::forward_once(context)).await {

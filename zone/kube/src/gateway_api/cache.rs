@@ -1,5 +1,7 @@
 //! The watched objects, which of them Torii's Gateways need, and what changed since the last round.
 
+mod policies;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 
@@ -14,6 +16,7 @@ use super::object::{ApiObject, CachedObject, SyncTarget};
 use super::references::grants_secret;
 use super::selection::{ObjectLinks, Selection, neighbors};
 use super::watches::ClusterEvent;
+use crate::http3::Http3Target;
 
 /// What may be out of date because of changes to the cache.
 #[derive(Debug, Default)]
@@ -29,6 +32,12 @@ pub(super) struct CacheChanges {
 /// The cluster as one controller sees it.
 pub(super) struct ClusterCache {
     pub(super) target: SyncTarget,
+    /// Whether the cluster also has a controller for the other control plane.
+    is_shared: bool,
+    /// Whether a Gateway may have moved to the other control plane since the last selection.
+    have_gateways_changed: bool,
+    /// The targets of each ClientTrafficPolicy that turns HTTP/3 on.
+    http3: BTreeMap<WatchedKey, Vec<Http3Target>>,
     objects: BTreeMap<WatchedKey, CachedObject>,
     selection: Selection,
     /// Each Service with its slices, and each address with the slices that list it.
@@ -41,9 +50,12 @@ pub(super) struct ClusterCache {
 }
 
 impl ClusterCache {
-    pub(super) fn new(target: SyncTarget) -> Self {
+    pub(super) fn new(target: SyncTarget, is_shared: bool) -> Self {
         Self {
             target,
+            is_shared,
+            have_gateways_changed: false,
+            http3: BTreeMap::new(),
             objects: BTreeMap::new(),
             selection: Selection::default(),
             slices: BTreeSet::new(),
@@ -100,8 +112,10 @@ impl ClusterCache {
                 self.selection
                     .invalidate(WatchedKind::Secret, &key.namespace);
             }
+            self.mark_data_changed(&key);
             self.selection.set(&key, links);
             self.mark_changed(&key);
+            self.update_policies(&key, new.as_ref());
         }
         if let Some(new) = new {
             self.objects.insert(key, new);
@@ -127,9 +141,16 @@ impl ClusterCache {
         }
     }
 
-    /// Replaces the objects that a resource of the global control plane uses.
-    pub(super) fn set_global(&mut self, resource: &ResourceKey, references: Vec<WatchedKey>) {
+    /// Replaces what a resource that is no object of this cluster needs from it: objects, and UDP
+    /// ports.
+    pub(super) fn set_global(
+        &mut self,
+        resource: &ResourceKey,
+        references: Vec<WatchedKey>,
+        http3: Vec<Http3Target>,
+    ) {
         let key = WatchedKind::GlobalResource.key(resource.kind.as_str(), &resource.name);
+        self.set_http3(&key, http3);
         let links = ObjectLinks {
             is_root: !references.is_empty(),
             parents: Vec::new(),
@@ -140,6 +161,11 @@ impl ClusterCache {
 
     pub(super) fn clear_global(&mut self) {
         self.selection.clear(WatchedKind::GlobalResource);
+        let keys = self.http3.keys();
+        let keys = keys.filter(|key| key.kind == WatchedKind::GlobalResource);
+        for key in keys.cloned().collect::<Vec<_>>() {
+            self.set_http3(&key, Vec::new());
+        }
     }
 
     /// Replaces the inbounds of a Dataplane.
@@ -162,11 +188,19 @@ impl ClusterCache {
 
     /// Brings the selection up to date.
     pub(super) fn select(&mut self) {
-        let objects = &self.objects;
-        let changed = self
-            .selection
-            .update(|from, to| is_permitted(objects, from, to));
+        if std::mem::take(&mut self.have_gateways_changed) {
+            self.reconsider_all_policies();
+        }
+        let (objects, target, is_shared) = (&self.objects, self.target, self.is_shared);
+        let changed = self.selection.update(
+            |selection, key| {
+                !(is_shared && key.kind.is_edge())
+                    || policies::belongs_to(target, key, objects, selection)
+            },
+            |from, to| is_permitted(objects, from, to),
+        );
         for key in changed {
+            self.mark_data_changed(&key);
             if key.kind == WatchedKind::Gateway {
                 self.changes.definitions.insert(key.clone());
             }
@@ -200,10 +234,35 @@ impl ClusterCache {
         }
     }
 
+    /// Returns whether the cluster has the object.
+    pub(super) fn exists(&self, key: &WatchedKey) -> bool {
+        match key.kind {
+            WatchedKind::ConfigMapData => {
+                self.exists(&WatchedKind::ConfigMap.key(&key.namespace, &key.name))
+            }
+            _ => self.objects.contains_key(key),
+        }
+    }
+
+    /// Returns the objects of one of [`WatchedKind::custom`] in a namespace, by name.
+    pub(super) fn api_objects<'a>(
+        &'a self,
+        kind: WatchedKind,
+        namespace: &'a str,
+    ) -> impl Iterator<Item = (&'a str, &'a ApiObject)> {
+        let all = self.objects.range(kind.key(namespace, "")..);
+        all.map_while(move |(key, object)| match object {
+            CachedObject::Api(object) if key.kind == kind && *key.namespace == *namespace => {
+                Some((&*key.name, &**object))
+            }
+            _ => None,
+        })
+    }
+
     /// Returns whether the control plane should have a resource for the object.
     pub(super) fn is_forwarded(&self, key: &WatchedKey) -> bool {
         self.selection.contains(key)
-            && self.objects.contains_key(key)
+            && self.exists(key)
             && !self.api_object(key).is_some_and(ApiObject::is_copy)
     }
 
@@ -249,11 +308,13 @@ impl ClusterCache {
             .filter(|_| self.selection.contains(key))?;
         let sets = self.selection.needs(key);
         let sets = sets.take_while(|key| key.kind == WatchedKind::ListenerSet);
-        let owners = sets.filter_map(|key| self.api_object(key)).chain([gateway]);
+        let sets: Vec<_> = sets.filter_map(|key| self.api_object(key)).collect();
+        let listening = sets.iter().chain([&gateway]).flat_map(|owner| &owner.ports);
+        let http3 = self.http3_ports(key, gateway, &sets);
         Some(GatewayDefinition {
             metadata: gateway.metadata.as_deref()?.clone(),
             spec: gateway.spec(),
-            ports: owners.flat_map(|owner| &owner.ports).copied().collect(),
+            ports: listening.copied().chain(http3).collect(),
         })
     }
 }

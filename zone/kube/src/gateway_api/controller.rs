@@ -1,5 +1,5 @@
 //! The controller loop. Each round forwards all changes since the last one. Statuses are written in
-//! the background, so a slow API server never delays a change to traffic.
+//! the background, so that they never delay a change to traffic.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -23,10 +23,11 @@ use super::cache::ClusterCache;
 use super::forwarder::{self, Rejections};
 use super::key::{WatchedKey, WatchedKind};
 use super::object::SyncTarget;
+use super::order::{self, ChangeGate};
 use super::owner::ResourceOwner;
 use super::references::items;
 use super::status::StatusReports;
-use super::watches::{self, ClusterEvent, STATUS_VERSION};
+use super::watches::{self, ClusterEvent};
 use super::{GatewayInfrastructures, ProvisionerLink, backend_service};
 use crate::cluster::{
     ApiError, BatchQueue, Leadership, MAX_CONCURRENT_WRITES, MAX_WRITES_PER_ROUND, WatchReadiness,
@@ -34,6 +35,8 @@ use crate::cluster::{
 };
 use crate::control_plane::ControlPlaneClient;
 use crate::control_plane::mirror::{self, MirrorEvent};
+use crate::http3::Http3Target;
+use crate::resource_sync::ClusterOrigin;
 use crate::telemetry;
 use crate::writer::{ControlPlaneWriter, FlushReport, ResourceObservation};
 
@@ -59,15 +62,20 @@ pub(crate) struct GatewayApiContext {
     pub(crate) readiness: WatchReadiness,
     /// Control plane that the objects are written to.
     pub(crate) control_plane: ControlPlaneClient,
-    /// ID of this cluster.
-    pub(crate) cluster: String,
+    /// Cluster that the objects come from.
+    pub(crate) origin: ClusterOrigin,
+    /// Whether the cluster writes to both a global control plane and a zone.
+    pub(crate) is_shared: bool,
     /// Set if the control plane is a zone. The global control plane has no proxies.
     pub(crate) provisioner: Option<ProvisionerLink>,
 }
 
+/// Who wrote a resource, and what it turns HTTP/3 on for.
+type ObservedResource = (ResourceOwner, Vec<Http3Target>);
+
 enum ControllerEvent {
     Cluster(ClusterEvent),
-    Resources(MirrorEvent<ResourceOwner>),
+    Resources(MirrorEvent<ObservedResource>),
     Sidecars(MirrorEvent<Vec<SocketAddr>>),
     Statuses(StatusEvent),
     Infrastructures(GatewayInfrastructures),
@@ -87,7 +95,9 @@ struct Controller {
     queue: BatchQueue<ControllerEvent, WatchedKey>,
     awaited: BTreeSet<InitialList>,
     watches_core_kinds: bool,
+    watches_opaque_secrets: bool,
     cache: ClusterCache,
+    gate: ChangeGate,
     writer: ControlPlaneWriter,
     rejections: Rejections,
     reports: StatusReports,
@@ -116,7 +126,7 @@ pub(crate) async fn forward_once(context: GatewayApiContext) -> bool {
         if controller.select() {
             let changes = controller.cache.take_changes();
             controller.forward(&changes.resources).await;
-            if controller.writer.is_settled() {
+            if controller.writer.is_settled() && controller.gate.deadline().is_none() {
                 return true;
             }
         }
@@ -129,7 +139,7 @@ fn new_controller(context: GatewayApiContext) -> Controller {
         None => SyncTarget::Global,
     };
     let mut queue = BatchQueue::new(CONTROLLER, context.leadership.clone());
-    for kind in WatchedKind::API {
+    for kind in WatchedKind::custom() {
         let events = watches::api_objects(
             kind,
             target,
@@ -139,11 +149,17 @@ fn new_controller(context: GatewayApiContext) -> Controller {
         );
         queue.add_stream(events.map(ControllerEvent::Cluster));
     }
-    let (control_plane, cluster) = (context.control_plane.clone(), context.cluster.clone());
+    let (control_plane, cluster) = (
+        context.control_plane.clone(),
+        context.origin.cluster.clone(),
+    );
     queue.spawn(mirror::follow(
         control_plane.clone(),
         WatchedKind::stored().map(WatchedKind::descriptor).collect(),
-        move |resource| ResourceOwner::of(resource, target, &cluster),
+        move |resource| {
+            let owner = ResourceOwner::of(resource, target, &cluster);
+            (owner, Http3Target::of_resource(resource))
+        },
         queue.sink(ControllerEvent::Resources),
     ));
     queue.spawn(control_plane.watch_gateway_api_status(queue.sink(ControllerEvent::Statuses)));
@@ -151,15 +167,18 @@ fn new_controller(context: GatewayApiContext) -> Controller {
         let changes = WatchStream::new(link.infrastructures.subscribe());
         queue.add_stream(changes.map(ControllerEvent::Infrastructures));
     }
-    let lists = WatchedKind::API.map(InitialList::Objects).into_iter();
+    let lists = WatchedKind::custom().map(InitialList::Objects);
     Controller {
         reports: StatusReports::new(context.scope.clone()),
+        cache: ClusterCache::new(target, context.is_shared),
         context,
         queue,
         awaited: lists.chain([InitialList::Resources]).collect(),
         watches_core_kinds: false,
-        cache: ClusterCache::new(target),
-        writer: ControlPlaneWriter::new(WatchedKind::write_order()),
+        watches_opaque_secrets: false,
+        gate: ChangeGate::new(),
+        writer: ControlPlaneWriter::new(WatchedKind::write_order())
+            .with_protection(order::may_protect),
         rejections: Rejections::default(),
         due_statuses: BTreeSet::new(),
         status_writes: JoinSet::new(),
@@ -193,6 +212,16 @@ impl Controller {
         if !self.watches_core_kinds && self.cache.selection().has_gateways() {
             self.watch_core_kinds();
         }
+        if !self.watches_opaque_secrets
+            && self.cache.selection().has_kind(WatchedKind::OpaqueSecret)
+        {
+            self.watches_opaque_secrets = true;
+            let context = &self.context;
+            let (kind, events) =
+                watches::opaque_secrets(&context.client, &context.scope, &context.readiness);
+            self.awaited.insert(InitialList::Objects(kind));
+            self.queue.add_stream(events.map(ControllerEvent::Cluster));
+        }
         self.awaited.is_empty()
     }
 
@@ -200,13 +229,16 @@ impl Controller {
         let can_write_status =
             !self.due_statuses.is_empty() && self.status_writes.len() < MAX_CONCURRENT_WRITES;
         let now = Instant::now();
-        can_write_status
-            .then_some(now)
-            .or_else(|| self.writer.deadline(now))
-            .filter(|_| self.awaited.is_empty())
+        let deadlines = [
+            can_write_status.then_some(now),
+            self.writer.deadline(now),
+            self.gate.deadline(),
+        ];
+        let first = deadlines.into_iter().flatten().min();
+        first.filter(|_| self.awaited.is_empty())
     }
 
-    /// Starts the watches that a cluster without Torii Gateways does not need.
+    /// Starts the watches that a cluster without Torii Gateways and policies does not need.
     fn watch_core_kinds(&mut self) {
         self.watches_core_kinds = true;
         let (context, target) = (&self.context, self.cache.target);
@@ -256,18 +288,19 @@ impl Controller {
         }
     }
 
-    fn on_resources(&mut self, event: MirrorEvent<ResourceOwner>) {
+    fn on_resources(&mut self, event: MirrorEvent<ObservedResource>) {
         if event.is_complete {
             self.awaited.remove(&InitialList::Resources);
             self.cache.clear_global();
         }
-        let observed = event.map(|resource, owner| {
+        let observed = event.map(|resource, (owner, http3)| {
             let is_own = owner == ResourceOwner::ThisCluster;
             let references = match owner {
                 ResourceOwner::Global(references) => references,
                 _ => Vec::new(),
             };
-            self.cache.set_global(resource, references);
+            let http3 = if is_own { Vec::new() } else { http3 };
+            self.cache.set_global(resource, references, http3);
             ResourceObservation {
                 is_own,
                 is_current: false,
@@ -299,15 +332,26 @@ impl Controller {
             self.writer.enqueue(resource);
         }
         let (cache, context) = (&self.cache, &self.context);
+        self.gate.hold(changed, cache, &self.writer);
         if !context.leadership.is_held() {
             return FlushReport::default();
+        }
+        let released = self.gate.release(&context.client, cache).await;
+        for resource in released.iter().filter_map(WatchedKey::resource) {
+            self.writer.enqueue(resource);
+        }
+        let gate = &self.gate;
+        if gate.deadline().is_none() {
+            self.writer.recheck();
         }
         self.writer
             .flush(
                 &context.control_plane,
-                |resource| forwarder::desired_state(resource, cache),
                 |resource| {
-                    forwarder::read_document(resource, cache, &context.client, &context.cluster)
+                    gate.restrict(resource, forwarder::desired_state(resource, cache), cache)
+                },
+                |resource| {
+                    forwarder::read_document(resource, cache, &context.client, &context.origin)
                 },
             )
             .await
@@ -383,7 +427,7 @@ impl Controller {
 }
 
 async fn write_status(client: Client, key: &WatchedKey, patch: Value) -> Result<(), ApiError> {
-    let resource = key.kind.api_resource(STATUS_VERSION);
+    let resource = key.kind.api_resource(key.kind.version());
     let api: Api<DynamicObject> = match &*key.namespace {
         "" => Api::all_with(client, &resource),
         namespace => Api::namespaced_with(client, namespace, &resource),

@@ -2,7 +2,7 @@
 
 /// The names for `status.supportedFeatures`, which the API requires to be sorted. The conformance
 /// suite runs the tests of exactly these. Retries are missing because the standard CRDs of 1.6 drop
-/// their field.
+/// their field, and `HTTPRouteExternalAuth` because 1.6 has no such feature.
 pub(super) const SUPPORTED_FEATURES: &[&str] = &[
     "BackendTLSPolicy",
     "BackendTLSPolicySANValidation",

@@ -8,16 +8,20 @@ use k8s_openapi::api::core::v1::{ConfigMap, Secret};
 use kube::{Api, Client};
 use serde_json::{Value, json};
 use torii_resource::ResourceKey;
-use torii_resource::gateway_api::{CABundle, TLSSecret, label as source};
+use torii_resource::edge::ACME_OPTION;
+use torii_resource::gateway_api::{
+    CABundle, ConfigMapData, OpaqueSecret, TLSSecret, label as source,
+};
 use torii_resource::labels::{ORIGIN_GLOBAL, ORIGIN_ZONE};
 use torii_resource::meta::label;
 
 use super::cache::ClusterCache;
 use super::key::{WatchedKey, WatchedKind};
 use super::object::SyncTarget;
-use super::watches::TLS_SECRET_TYPE;
+use super::references::items;
+use super::watches::{OPAQUE_SECRET_TYPE, TLS_SECRET_TYPE};
 use crate::cluster::ApiError;
-use crate::resource_sync::CLUSTER_LABEL;
+use crate::resource_sync::{CLUSTER_LABEL, ClusterOrigin};
 use crate::writer::{DesiredState, FlushReport};
 
 /// The control plane's reason for rejecting a generation of an object.
@@ -74,19 +78,18 @@ pub(super) fn desired_state(resource: &ResourceKey, cache: &ClusterCache) -> Des
     }
 }
 
-/// Returns the document of a resource, or `None` if its object no longer exists. `cluster` is the
-/// ID of this cluster.
+/// Returns the document of a resource, or `None` if its object no longer exists.
 pub(super) async fn read_document(
     resource: ResourceKey,
     cache: &ClusterCache,
     client: &Client,
-    cluster: &str,
+    origin: &ClusterOrigin,
 ) -> Result<Option<Value>, ApiError> {
     let Some(key) = WatchedKey::from_resource(&resource) else {
         return Ok(None);
     };
     let spec = read_spec(&key, cache, client).await?;
-    Ok(spec.map(|spec| document(&key, spec, cache, cluster)))
+    Ok(spec.map(|spec| document(&key, spec, cache, origin)))
 }
 
 /// Returns the spec of an object's resource, or `None` if the object no longer exists.
@@ -121,25 +124,64 @@ async fn read_spec(
                 json!(CABundle { certificates })
             })
         }
+        WatchedKind::OpaqueSecret => {
+            let api = Api::<Secret>::namespaced(client.clone(), &key.namespace);
+            let secret = Box::pin(api.get_opt(&key.name)).await?;
+            let secret =
+                secret.filter(|secret| secret.type_.as_deref() == Some(OPAQUE_SECRET_TYPE));
+            secret.map(|secret| {
+                let data = used_entries(key, cache, None, secret.data);
+                json!(OpaqueSecret { data })
+            })
+        }
+        WatchedKind::ConfigMapData => {
+            let api = Api::<ConfigMap>::namespaced(client.clone(), &key.namespace);
+            Box::pin(api.get_opt(&key.name)).await?.map(|map| {
+                let data = used_entries(key, cache, map.data, map.binary_data);
+                json!(ConfigMapData { data })
+            })
+        }
         _ => cache.spec(key),
     })
 }
 
+/// Returns the entries of a Secret or ConfigMap that policies read.
+fn used_entries(
+    key: &WatchedKey,
+    cache: &ClusterCache,
+    plain: Option<BTreeMap<String, String>>,
+    binary: Option<BTreeMap<String, ByteString>>,
+) -> BTreeMap<String, String> {
+    let used = cache.used_entries(key);
+    let decoded = binary.into_iter().flatten();
+    decoded
+        .map(|(name, bytes)| (name, String::from_utf8_lossy(&bytes.0).into_owned()))
+        .chain(plain.into_iter().flatten())
+        .filter(|(name, _)| used.as_ref().is_none_or(|used| used.contains(name)))
+        .collect()
+}
+
 /// Returns the resource of an object in Universal format.
-fn document(key: &WatchedKey, spec: Value, cache: &ClusterCache, cluster: &str) -> Value {
+fn document(key: &WatchedKey, spec: Value, cache: &ClusterCache, cluster: &ClusterOrigin) -> Value {
     let is_global = cache.target == SyncTarget::Global;
     let origin = if is_global {
         ORIGIN_GLOBAL
     } else {
         ORIGIN_ZONE
     };
-    let mut labels = json!({ CLUSTER_LABEL: cluster, label::ORIGIN: origin });
+    let mut labels = json!({ CLUSTER_LABEL: cluster.cluster, label::ORIGIN: origin });
     if !key.namespace.is_empty() {
         labels[label::NAMESPACE] = json!(key.namespace);
     }
     if let Some(object) = cache.api_object(key) {
         labels[source::CREATED] = object.created.to_string().into();
         labels[source::GENERATION] = object.generation.to_string().into();
+        // The object's own labels are not copied, so its author cannot change this one.
+        let orders_certificate = items(&spec["listeners"])
+            .any(|listener| !listener["tls"]["options"][ACME_OPTION].is_null());
+        if (key.kind.is_edge() || orders_certificate) && *key.namespace != cluster.namespace {
+            labels[source::TENANT] = "true".into();
+        }
         if let Some(mesh) = object.label(label::MESH) {
             labels[label::MESH] = mesh.into();
         }

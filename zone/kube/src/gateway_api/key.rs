@@ -2,11 +2,17 @@
 
 use std::collections::BTreeSet;
 use std::fmt;
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
 use kube::core::{ApiResource, GroupVersionKind};
-use torii_resource::gateway_api::{self as api, GROUP};
-use torii_resource::{Descriptor, JsonKind as _, ResourceKey};
+use torii_resource::gateway_api::{self as api, EDGE_KINDS, EDGE_VERSION};
+use torii_resource::{Descriptor, JsonKind as _, ResourceKey, edge, registry};
+
+/// The descriptors of [`EDGE_KINDS`].
+static EDGE: LazyLock<Vec<&'static Descriptor>> = LazyLock::new(|| {
+    let kinds = EDGE_KINDS.into_iter().filter_map(registry::by_name);
+    kinds.map(|kind| &kind.descriptor).collect()
+});
 
 /// A watched kind. Only earlier kinds can cause an object to be forwarded, so writing in reverse
 /// order stores every object after those that it depends on.
@@ -23,6 +29,8 @@ pub(super) enum WatchedKind {
     TlsRoute,
     TcpRoute,
     UdpRoute,
+    /// An edge policy or ACMECertificate, by its index in [`EDGE_KINDS`].
+    Edge(u8),
     Service,
     EndpointSlice,
     BackendTlsPolicy,
@@ -30,11 +38,15 @@ pub(super) enum WatchedKind {
     ReferenceGrant,
     Secret,
     ConfigMap,
+    /// A Secret of type `Opaque`.
+    OpaqueSecret,
+    /// A ConfigMap whose entries a policy reads. It is cached as a [`Self::ConfigMap`].
+    ConfigMapData,
 }
 
 impl WatchedKind {
     /// The kinds of the group `gateway.networking.k8s.io`.
-    pub(super) const API: [Self; 10] = [
+    const API: [Self; 10] = [
         Self::GatewayClass,
         Self::Gateway,
         Self::ListenerSet,
@@ -47,6 +59,12 @@ impl WatchedKind {
         Self::ReferenceGrant,
     ];
 
+    /// Returns the kinds that have a CRD: those of Gateway API, and the edge kinds.
+    pub(super) fn custom() -> impl Iterator<Item = Self> {
+        let edge = (0..).take(EDGE.len()).map(Self::Edge);
+        Self::API.into_iter().chain(edge)
+    }
+
     /// Returns the kinds that have resources in the control plane.
     pub(super) fn stored() -> impl Iterator<Item = Self> {
         let core = [
@@ -54,13 +72,15 @@ impl WatchedKind {
             Self::Namespace,
             Self::Secret,
             Self::ConfigMap,
+            Self::OpaqueSecret,
+            Self::ConfigMapData,
         ];
-        Self::API.into_iter().chain(core)
+        Self::custom().chain(core)
     }
 
     /// Returns the kinds of those resources, each after the kinds that it depends on. Otherwise a
-    /// route could precede its Services and fail, or a Service could precede its BackendTLSPolicy
-    /// and get plaintext, for a moment.
+    /// route could precede its Services and fail, or its policies and be open, or a Service could
+    /// precede its BackendTLSPolicy and get plaintext, for a moment.
     pub(super) fn write_order() -> Vec<&'static Descriptor> {
         let kinds: BTreeSet<_> = Self::stored().collect();
         kinds.into_iter().rev().map(Self::descriptor).collect()
@@ -82,24 +102,53 @@ impl WatchedKind {
             Self::TlsRoute => &api::TLSRoute::DESCRIPTOR,
             Self::TcpRoute => &api::TCPRoute::DESCRIPTOR,
             Self::UdpRoute => &api::UDPRoute::DESCRIPTOR,
+            Self::Edge(index) => EDGE[usize::from(index)],
             Self::Service | Self::EndpointSlice => &api::BackendService::DESCRIPTOR,
             Self::BackendTlsPolicy => &api::BackendTLSPolicy::DESCRIPTOR,
             Self::Namespace => &api::KubernetesNamespace::DESCRIPTOR,
             Self::ReferenceGrant => &api::ReferenceGrant::DESCRIPTOR,
             Self::Secret => &api::TLSSecret::DESCRIPTOR,
             Self::ConfigMap => &api::CABundle::DESCRIPTOR,
+            Self::OpaqueSecret => &api::OpaqueSecret::DESCRIPTOR,
+            Self::ConfigMapData => &api::ConfigMapData::DESCRIPTOR,
         }
     }
 
-    /// Returns the `type` of its resources, which is also the `kind` of one of [`Self::API`].
+    /// Returns the `type` of its resources, which is also the `kind` of one of [`Self::custom`].
     pub(super) fn resource_type(self) -> &'static str {
         self.descriptor().name
     }
 
-    /// Returns the Kubernetes resource of one of [`Self::API`].
+    /// Returns the Kubernetes resource of one of [`Self::custom`].
     pub(super) fn api_resource(self, version: &str) -> ApiResource {
-        let kind = GroupVersionKind::gvk(GROUP, version, self.resource_type());
+        let name = self.resource_type();
+        let kind = GroupVersionKind::gvk(api::group_of(name), version, name);
         ApiResource::from_gvk_with_plural(&kind, self.descriptor().plural)
+    }
+
+    /// Returns the name of the CRD of one of [`Self::custom`].
+    pub(super) fn crd_name(self) -> String {
+        let Descriptor { name, plural, .. } = self.descriptor();
+        format!("{plural}.{}", api::group_of(name))
+    }
+
+    /// Returns the version in which every supported kind that has a status is served.
+    pub(super) fn version(self) -> &'static str {
+        if self.is_edge() { EDGE_VERSION } else { "v1" }
+    }
+
+    pub(super) fn is_edge(self) -> bool {
+        matches!(self, Self::Edge(_))
+    }
+
+    /// Returns whether the kind is that of a policy without which its targets would be open.
+    pub(super) fn is_restriction(self) -> bool {
+        edge::is_restriction(self.resource_type())
+    }
+
+    /// Returns whether an edge policy can target the kind.
+    pub(super) fn is_target(self) -> bool {
+        (Self::Gateway..=Self::TcpRoute).contains(&self)
     }
 
     pub(super) fn is_route(self) -> bool {
@@ -107,7 +156,7 @@ impl WatchedKind {
     }
 
     pub(super) fn has_status(self) -> bool {
-        Self::API.contains(&self) && self != Self::ReferenceGrant
+        self.is_edge() || Self::API.contains(&self) && self != Self::ReferenceGrant
     }
 
     /// Returns the key of an object of this kind. `namespace` is empty if it is cluster-scoped.

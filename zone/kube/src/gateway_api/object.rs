@@ -42,7 +42,7 @@ impl SyncTarget {
 /// A watched object.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum CachedObject {
-    /// An object of the group `gateway.networking.k8s.io`.
+    /// An object of Gateway API, or of an edge kind.
     Api(Box<ApiObject>),
     Service(BackendService),
     Slice(SliceEndpoints),
@@ -52,7 +52,7 @@ pub(super) enum CachedObject {
     Unread(String),
 }
 
-/// An object of the group `gateway.networking.k8s.io`.
+/// An object of Gateway API, or of an edge kind.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct ApiObject {
     pub(super) uid: String,
@@ -74,9 +74,12 @@ impl ApiObject {
     /// Converts an object, and returns it with its links.
     pub(super) fn new(
         kind: WatchedKind,
-        object: DynamicObject,
+        mut object: DynamicObject,
         target: SyncTarget,
     ) -> (Self, ObjectLinks) {
+        if kind.is_edge() {
+            include_misplaced_fields(&mut object.data);
+        }
         let (mut meta, spec, status) = (
             object.metadata,
             &object.data["spec"],
@@ -110,8 +113,10 @@ impl ApiObject {
             links.is_root = target == SyncTarget::Zone;
             links.references = vec![WatchedKind::Namespace.key("", &namespace)];
         } else {
+            // A policy is stored ahead of its targets, and has a status without them.
+            links.is_root = kind.is_edge();
             links.parents = references::parents(kind, &namespace, spec);
-            links.references = references::targets(&namespace, spec);
+            links.references = references::used(kind, &namespace, spec);
             if kind != WatchedKind::ReferenceGrant {
                 let namespaces = references::namespaces(&namespace, spec, &links.references);
                 links.references.extend(namespaces);
@@ -173,6 +178,22 @@ impl CachedObject {
 
     pub(super) fn unread<K>(object: PartialObjectMeta<K>) -> Self {
         Self::Unread(object.metadata.resource_version.unwrap_or_default())
+    }
+}
+
+/// Makes a policy invalid if it has fields beside its spec, as after a mistake in indentation. Its
+/// routes then fail closed.
+fn include_misplaced_fields(data: &mut Value) {
+    let names = data
+        .as_object()
+        .into_iter()
+        .flat_map(|fields| fields.keys());
+    let misplaced: Vec<_> = names
+        .filter(|name| !["apiVersion", "kind", "spec", "status"].contains(&name.as_str()))
+        .map(|name| (format!("{name} (outside spec)"), Value::Bool(true)))
+        .collect();
+    if let Some(spec) = data.get_mut("spec").and_then(Value::as_object_mut) {
+        spec.extend(misplaced);
     }
 }
 

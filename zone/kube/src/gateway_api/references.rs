@@ -5,7 +5,8 @@
 
 use serde::Deserialize as _;
 use serde_json::Value;
-use torii_resource::gateway_api::{GROUP, MESH_GROUP, ParentRef, ReferenceGrant};
+use torii_resource::edge;
+use torii_resource::gateway_api::{EDGE_GROUP, GROUP, MESH_GROUP, ParentRef, ReferenceGrant};
 
 use super::key::{WatchedKey, WatchedKind};
 
@@ -26,6 +27,24 @@ pub(super) fn parent_key(reference: &Value, namespace: &str) -> Option<WatchedKe
     Some(kind.key(&name.namespace, &name.name))
 }
 
+/// Returns the object of `namespace` that a policy's target or ancestor names, unless it is one of
+/// Kuma's. Like the zone, it ignores the group, so that a wrong one fails closed.
+pub(super) fn target_key(reference: &Value, namespace: &str) -> Option<WatchedKey> {
+    let kind = WatchedKind::from_resource_type(reference["kind"].as_str()?)?;
+    let name = reference["name"].as_str()?;
+    kind.is_target().then(|| kind.key(namespace, name))
+}
+
+/// Returns the entries of a policy's `targetRefs` that name one of Kuma's kinds.
+pub(super) fn kuma_targets(spec: &Value) -> impl Iterator<Item = &Value> {
+    items(&spec["targetRefs"]).filter(|target| target["kind"].as_str().is_some_and(is_kuma_target))
+}
+
+/// Returns whether an edge policy can target a kind of Kuma.
+pub(super) fn is_kuma_target(kind: &str) -> bool {
+    matches!(kind, "MeshGateway" | "MeshGatewayRoute" | "MeshHTTPRoute")
+}
+
 /// Returns the objects that this one attaches to. It is needed if any of them is.
 pub(super) fn parents(kind: WatchedKind, namespace: &str, spec: &Value) -> Vec<WatchedKey> {
     match kind {
@@ -37,6 +56,9 @@ pub(super) fn parents(kind: WatchedKind, namespace: &str, spec: &Value) -> Vec<W
             .into_iter()
             .filter(|parent| parent.kind == WatchedKind::Gateway)
             .collect(),
+        WatchedKind::Edge(_) => items(&spec["targetRefs"])
+            .filter_map(|target| target_key(target, namespace))
+            .collect(),
         WatchedKind::BackendTlsPolicy => items(&spec["targetRefs"])
             .filter_map(|target| core_key(target, WatchedKind::Service, namespace))
             .collect(),
@@ -47,7 +69,27 @@ pub(super) fn parents(kind: WatchedKind, namespace: &str, spec: &Value) -> Vec<W
     }
 }
 
-/// Returns the Services, Secrets and ConfigMaps that an object uses.
+/// Returns the objects that an object of this cluster uses.
+pub(super) fn used(kind: WatchedKind, namespace: &str, spec: &Value) -> Vec<WatchedKey> {
+    if kind.is_edge() {
+        let data = edge::references(spec).into_iter().filter_map(|data| {
+            Some(WatchedKind::from_resource_type(data.kind)?.key(namespace, &data.name))
+        });
+        let service = &spec["external"]["backendRef"];
+        let service = core_key(service, WatchedKind::Service, namespace);
+        return data.chain(service).collect();
+    }
+    let extensions = filters(spec).map(|filter| &filter["extensionRef"]);
+    let policies = extensions.filter_map(|reference| {
+        let kind = WatchedKind::from_resource_type(reference["kind"].as_str()?)?;
+        let name = reference["name"].as_str()?;
+        (reference["group"] == EDGE_GROUP && kind.is_edge()).then(|| kind.key(namespace, name))
+    });
+    policies.chain(targets(namespace, spec)).collect()
+}
+
+/// Returns the Services, TLS Secrets and CA ConfigMaps that an object uses. It can have them from
+/// this cluster even if it was written at the global control plane.
 pub(super) fn targets(namespace: &str, spec: &Value) -> Vec<WatchedKey> {
     let (listeners, tls) = (items(&spec["listeners"]), &spec["tls"]);
     let certificates = listeners
@@ -96,14 +138,20 @@ pub(super) fn grants_secret(grant: &ReferenceGrant, from: &WatchedKey, secret: &
         })
 }
 
-/// Returns the references to the backends and mirrors of a route.
+/// Returns the filters of a route's rules and backends.
+fn filters(spec: &Value) -> impl Iterator<Item = &Value> {
+    let owners = items(&spec["rules"]).flat_map(|rule| items(&rule["backendRefs"]).chain([rule]));
+    owners.flat_map(|owner| items(&owner["filters"]))
+}
+
+/// Returns the references to the backends, mirrors and authorization services of a route or policy.
 fn backends(spec: &Value) -> impl Iterator<Item = &Value> {
-    items(&spec["rules"]).flat_map(|rule| {
-        let with_filters = items(&rule["backendRefs"]).chain([rule]);
-        let filters = with_filters.flat_map(|owner| items(&owner["filters"]));
-        let mirrors = filters.map(|filter| &filter["requestMirror"]["backendRef"]);
-        items(&rule["backendRefs"]).chain(mirrors)
-    })
+    let services = filters(spec)
+        .flat_map(|filter| [&filter["requestMirror"], &filter["externalAuth"]])
+        .chain([&spec["external"]]);
+    items(&spec["rules"])
+        .flat_map(|rule| items(&rule["backendRefs"]))
+        .chain(services.map(|service| &service["backendRef"]))
 }
 
 /// Returns the object that a reference names, if it is of `kind` in the core group.

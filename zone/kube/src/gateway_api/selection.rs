@@ -64,6 +64,22 @@ impl Selection {
         neighbors(&self.needs, key)
     }
 
+    /// Returns the selected objects that need `key`.
+    pub(super) fn users<'a>(&'a self, key: &'a WatchedKey) -> impl Iterator<Item = &'a WatchedKey> {
+        neighbors(&self.needed_by, key).filter(|user| self.contains(user))
+    }
+
+    /// Returns whether an object of a kind is selected.
+    pub(super) fn has_kind(&self, kind: WatchedKind) -> bool {
+        let first = self.selected.range(kind.key("", "")..).next();
+        first.is_some_and(|key| key.kind == kind)
+    }
+
+    /// Evaluates an object again in the next update.
+    pub(super) fn touch(&mut self, key: WatchedKey) {
+        self.stale.insert(key);
+    }
+
     /// Replaces the links of an object. A deleted object has the default ones.
     pub(super) fn set(&mut self, key: &WatchedKey, links: ObjectLinks) {
         let none = ObjectLinks::default();
@@ -71,6 +87,12 @@ impl Selection {
             return;
         }
         for (from, to) in self.links.remove(key).unwrap_or_default().edges(key) {
+            // A route and a policy can both name the other.
+            let other = if from == key { to } else { from };
+            let of_other = self.links.get(other);
+            if of_other.is_some_and(|links| links.edges(other).any(|edge| edge == (from, to))) {
+                continue;
+            }
             self.needs.remove(&(from.clone(), to.clone()));
             self.needed_by.remove(&(to.clone(), from.clone()));
             self.stale.insert(to.clone());
@@ -105,14 +127,16 @@ impl Selection {
     }
 
     /// Applies all changes, and returns the objects that joined or left the selection. An edge
-    /// counts only if `permits` accepts its two ends.
+    /// counts only if `permits` accepts its two ends, and a root only if `accepts_root` does.
     pub(super) fn update(
         &mut self,
+        accepts_root: impl Fn(&Self, &WatchedKey) -> bool,
         permits: impl Fn(&WatchedKey, &WatchedKey) -> bool,
     ) -> Vec<WatchedKey> {
         let mut changed = Vec::new();
         while let Some(key) = self.stale.pop_first() {
             let is_needed = self.links.get(&key).is_some_and(|links| links.is_root)
+                && accepts_root(self, &key)
                 || neighbors(&self.needed_by, &key)
                     .any(|from| self.selected.contains(from) && permits(from, &key));
             let has_changed = if is_needed {

@@ -137,6 +137,18 @@ impl StatusReports {
             WatchedKind::ListenerSet => {
                 patch.set_listeners(&status.or_else(|| without_gateway(key, object, cache))?);
             }
+            WatchedKind::Edge(_) => {
+                let ancestors = status.as_ref().map(|status| &status.parents[..]);
+                patch.set_parents(false, ancestors, |ancestor| {
+                    cache.ancestor_owner(key, ancestor)
+                });
+                if let Some(mut status) = status.filter(|_| cache.writes_conditions(key)) {
+                    if !status.parents.is_empty() {
+                        status.conditions.clear();
+                    }
+                    patch.set_conditions(&status.conditions);
+                }
+            }
             _ => {
                 let is_selected = cache.selection().contains(key);
                 let owner = |reference: &Value| {

@@ -4,7 +4,7 @@
 use jiff::Timestamp;
 use serde_json::{Map, Value, json};
 use torii_resource::gateway_api::status::{
-    ApiCondition, ApiConditionStatus, ObjectStatus, ParentStatus,
+    ApiCondition, ApiConditionStatus, ObjectStatus, PROGRAMMED, ParentStatus, SERVED,
 };
 use torii_resource::gateway_api::{CONTROLLER, GROUP, GatewayAddress};
 
@@ -148,8 +148,9 @@ impl<'a> StatusPatch<'a> {
             let old = items(&before["conditions"]).find(|old| old["type"] == condition.r#type);
             let (old, status) = (old.unwrap_or(&Value::Null), json!(condition.status));
             // The zone waits for acknowledgments, as after its restart. That changes nothing yet.
-            let is_pending =
-                condition.status == ApiConditionStatus::Unknown && condition.reason == "Pending";
+            let is_pending = [PROGRAMMED, SERVED].contains(&&*condition.r#type)
+                && condition.status == ApiConditionStatus::Unknown
+                && condition.reason == "Pending";
             if is_pending && old["observedGeneration"] == generation {
                 return old.clone();
             }
@@ -172,6 +173,16 @@ impl<'a> StatusPatch<'a> {
             let domain = old["type"].as_str().and_then(|text| text.split_once('/'));
             domain.is_some_and(|(domain, _)| domain != "torii.io")
         });
-        own.chain(foreign.cloned()).take(MAX_CONDITIONS).collect()
+        let mut all: Vec<Value> = Vec::new();
+        for condition in own.chain(foreign.cloned()) {
+            // The type is the key of the list.
+            if all.iter().all(|other| other["type"] != condition["type"]) {
+                all.push(condition);
+            }
+        }
+        // The notes about policies take only the room that is left.
+        all.sort_by_key(|condition| condition["reason"] == "Affected");
+        all.truncate(MAX_CONDITIONS);
+        all.into()
     }
 }

@@ -1,3 +1,5 @@
+mod policies;
+
 use jiff::Timestamp;
 use serde_json::{Value, json};
 use torii_api_types::gateway_api::{StatusChange, StatusEvent};
@@ -53,7 +55,7 @@ fn put_core(cache: &mut ClusterCache, key: WatchedKey, object: CachedObject) {
 
 /// Returns a cache with the Gateways `a/edge`, `a/world` (global) and `a/other` (not Torii's).
 fn cluster(target: SyncTarget) -> ClusterCache {
-    let mut cache = ClusterCache::new(target);
+    let mut cache = ClusterCache::new(target, true);
     for (class, controller, gateway) in [
         ("torii", CONTROLLER, "a/edge"),
         ("torii-global", CONTROLLER, "a/world"),
@@ -165,7 +167,11 @@ fn global_route_selects_local_service_and_copy_is_not_forwarded() {
     let ResourceOwner::Global(targets) = ResourceOwner::of(&resource, cache.target, "c") else {
         panic!("the resource belongs to the global control plane");
     };
-    cache.set_global(&ResourceKey::new("HTTPRoute", "", "r.b_global"), targets);
+    cache.set_global(
+        &ResourceKey::new("HTTPRoute", "", "r.b_global"),
+        targets,
+        Vec::new(),
+    );
     let labels = json!({ "metadata": { "labels": { "kuma.io/origin": "global" } } });
     put_with(&mut cache, Kind::Gateway, "b/copy", "{}", labels);
     put(

@@ -1,4 +1,4 @@
-//! The watches of the API server. Each Gateway API kind is watched while its CRD is served.
+//! The watches of the API server. Each custom kind is watched while its CRD is served.
 
 use std::future::ready;
 
@@ -12,7 +12,6 @@ use kube::core::{DynamicObject, ObjectMeta};
 use kube::runtime::watcher::Event;
 use kube::{Api, Client, Resource};
 use serde::Deserialize;
-use torii_resource::gateway_api::GROUP;
 
 use super::backend_service::SERVICE_LABEL;
 use super::key::{WatchedKey, WatchedKind};
@@ -25,8 +24,8 @@ use crate::cluster::{
 
 /// Type of the Secrets that hold certificates.
 pub(super) const TLS_SECRET_TYPE: &str = "kubernetes.io/tls";
-/// The version in which statuses are written. Every supported kind that has one is served in it.
-pub(super) const STATUS_VERSION: &str = "v1";
+/// Type of the Secrets that edge policies can read.
+pub(super) const OPAQUE_SECRET_TYPE: &str = "Opaque";
 
 /// A change in the cluster.
 #[derive(Debug)]
@@ -71,14 +70,14 @@ impl SlimCrd {
             .any(|condition| condition.type_ == "Established" && condition.status == "True");
         // ReferenceGrant has been `v1` only since Gateway API 1.5.
         let older = (!kind.has_status()).then_some("v1beta1");
-        [STATUS_VERSION].into_iter().chain(older).find(|name| {
+        [kind.version()].into_iter().chain(older).find(|name| {
             let mut versions = self.spec.versions.iter();
             is_established && versions.any(|version| version.served && version.name == *name)
         })
     }
 }
 
-/// Watches one of [`WatchedKind::API`]. While its CRD is missing, it has an empty list.
+/// Watches one of [`WatchedKind::custom`]. While its CRD is missing, it has an empty list.
 pub(super) fn api_objects(
     kind: WatchedKind,
     target: SyncTarget,
@@ -87,21 +86,18 @@ pub(super) fn api_objects(
     readiness: &WatchReadiness,
 ) -> ClusterEvents {
     let (client, scope, readiness) = (client.clone(), scope.clone(), readiness.clone());
-    let crd = format!("{}.{GROUP}", kind.descriptor().plural);
+    let crd = kind.crd_name();
     let mut current = None;
     let watches = watch_named::<SlimCrd>(Api::all(client.clone()), &crd)
         .map(move |crd| crd?.served_version(kind))
         .filter(move |version| ready(current.replace(*version) != Some(*version)))
         .map(move |version| {
             let Some(version) = version else {
-                tracing::info!(
-                    crd,
-                    "Gateway API kind is disabled until its CRD is installed"
-                );
+                tracing::info!(crd, "kind is disabled until its CRD is installed");
                 let empty = [ClusterEvent::ListStarted, ClusterEvent::ListEnded];
                 return stream::iter(empty.map(|event| event(kind))).boxed();
             };
-            tracing::info!(crd, version, "watching Gateway API kind");
+            tracing::info!(crd, version, "watching kind");
             let api = Api::all_with(client.clone(), &kind.api_resource(version));
             let convert = move |object: DynamicObject| {
                 let (object, links) = ApiObject::new(kind, object, target);
@@ -160,6 +156,20 @@ pub(super) fn core_objects(
         ]);
     }
     watches
+}
+
+/// Watches the metadata of the Secrets that edge policies can refer to.
+pub(super) fn opaque_secrets(
+    client: &Client,
+    scope: &WatchScope,
+    readiness: &WatchReadiness,
+) -> (WatchedKind, ClusterEvents) {
+    let config = watch_config().fields(&format!("type={OPAQUE_SECRET_TYPE}"));
+    core_kind(
+        WatchedKind::OpaqueSecret,
+        scope.watch_builtin(client, config, readiness),
+        CachedObject::unread::<Secret>,
+    )
 }
 
 fn core_kind<K>(

@@ -17,9 +17,10 @@ use serde::de::DeserializeOwned;
 use tokio::sync::watch::{Receiver, Sender};
 use tokio::time::Instant;
 use tokio_stream::wrappers::WatchStream;
-use torii_resource::Kind as _;
+use torii_resource::edge::ClientTrafficPolicy;
 use torii_resource::kinds::MeshGateway;
 use torii_resource::tags::SERVICE;
+use torii_resource::{JsonKind as _, Kind as _};
 use torii_runtime::Backoff;
 
 use super::connections::{LostConnections, ReadyInstance};
@@ -35,6 +36,7 @@ use crate::cluster::{
     namespaced_name, trim_metadata, watch_config,
 };
 use crate::control_plane::{ControlPlaneClient, ProxyKeys};
+use crate::http3::Http3Target;
 use crate::telemetry::{self, QueueTicket};
 
 /// Name of this controller in logs and metrics.
@@ -187,19 +189,27 @@ where
     (store, changes)
 }
 
-/// Watches the zone's MeshGateways. There are few, so every change lists all of them again.
+/// Watches the zone's MeshGateways and ClientTrafficPolicies. There are few, so every change lists
+/// all of them again.
 async fn watch_gateways(zone: &ControlPlaneClient, view: &Sender<ZoneView>) {
     let mut backoff = Backoff::new(Duration::from_millis(200), Duration::from_secs(5));
     loop {
         let listed = async {
             let (gateways, revision) = zone.list(&MeshGateway::DESCRIPTOR).await?;
-            let gateways = gateways.into_iter().filter_map(GatewayPorts::from_json);
+            let (policies, _) = zone.list(&ClientTrafficPolicy::DESCRIPTOR).await?;
+            let http3: Vec<_> = policies.iter().flat_map(Http3Target::of_resource).collect();
+            let gateways = gateways
+                .into_iter()
+                .filter_map(|gateway| GatewayPorts::from_json(gateway, &http3));
             let gateways = Some(gateways.collect());
             view.send_if_modified(|view| {
                 std::mem::replace(&mut view.gateways, gateways) != view.gateways
             });
-            zone.changes(&[MeshGateway::DESCRIPTOR.name], revision)
-                .await
+            let kinds = [
+                MeshGateway::DESCRIPTOR.name,
+                ClientTrafficPolicy::DESCRIPTOR.name,
+            ];
+            zone.changes(&kinds, revision).await
         };
         match listed.await {
             Ok(_) => backoff.reset(),

@@ -62,12 +62,20 @@ pub(crate) fn desired_state(
     let (Some(gateway), Ok(annotations)) = (usable, &annotations) else {
         return desired;
     };
-    let port = |port: &i32| ServicePort {
+    let port = |name: String, protocol: &str, port: i32| ServicePort {
         // Use the listener port as the node port, so that clients do not have to look it up.
-        node_port: Some(*port).filter(|_| instance.spec.service_type == ServiceType::NodePort),
-        ..service_port(port.to_string(), "TCP", *port)
+        node_port: Some(port).filter(|_| instance.spec.service_type == ServiceType::NodePort),
+        ..service_port(name, protocol, port)
     };
-    let ports = gateway.ports.iter().map(port).collect();
+    let tcp = gateway
+        .ports
+        .iter()
+        .map(|number| port(number.to_string(), "TCP", *number));
+    let udp = gateway
+        .http3_ports
+        .iter()
+        .map(|number| port(format!("udp-{number}"), "UDP", *number));
+    let ports = tcp.chain(udp).collect();
     let objects = instance
         .workload()
         .objects(mesh, ports, annotations, settings, observed, now);

@@ -6,8 +6,12 @@ use std::cmp::Reverse;
 use jiff::Timestamp;
 use serde::Deserialize;
 use serde_json::Value;
+use torii_resource::labels::ORIGIN_GLOBAL;
+use torii_resource::meta::label;
 use torii_resource::namespace::{NAMESPACES_LABEL, NamespaceList};
 use torii_resource::tags::{Tags, match_rank};
+
+use crate::http3::Http3Target;
 
 /// The fields of a MeshGateway that determine which proxies serve it and on which ports.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -22,6 +26,8 @@ pub(crate) struct GatewayPorts {
     pub(crate) namespaces: Option<NamespaceList>,
     /// Listener ports, deduplicated, in listener order.
     pub(crate) ports: Vec<i32>,
+    /// Those of them that also serve HTTP/3.
+    pub(crate) http3_ports: Vec<i32>,
 }
 
 #[derive(Deserialize)]
@@ -36,7 +42,27 @@ struct Document {
     #[serde(default)]
     selectors: Vec<Selector>,
     #[serde(default)]
+    tags: Tags,
+    #[serde(default)]
     conf: Conf,
+}
+
+impl Document {
+    /// Returns whether a listener is one for HTTPS that `target` selects.
+    fn serves_http3(&self, listener: &Listener, target: &Http3Target) -> bool {
+        let reference = &target.reference;
+        let is_global = self
+            .labels
+            .get(label::ORIGIN)
+            .is_some_and(|origin| origin == ORIGIN_GLOBAL);
+        let mesh = reference.mesh.as_deref().unwrap_or("default");
+        listener.protocol == "HTTPS"
+            && (&*reference.kind, mesh, &reference.name) == ("MeshGateway", &*self.mesh, &self.name)
+            && target.is_global == is_global
+            && reference.tags.iter().all(|(key, value)| {
+                listener.tags.get(key).or_else(|| self.tags.get(key)) == Some(value)
+            })
+    }
 }
 
 #[derive(Deserialize)]
@@ -55,14 +81,24 @@ struct Conf {
 struct Listener {
     #[serde(default)]
     port: i32,
+    #[serde(default)]
+    protocol: Value,
+    #[serde(default)]
+    tags: Tags,
 }
 
 impl GatewayPorts {
     /// Parses a MeshGateway from its REST representation. Returns `None` if it is malformed.
-    pub(crate) fn from_json(document: Value) -> Option<Self> {
+    pub(crate) fn from_json(document: Value, http3: &[Http3Target]) -> Option<Self> {
         let document: Document = serde_json::from_value(document).ok()?;
-        let mut ports = Vec::new();
-        for listener in document.conf.listeners {
+        let (mut ports, mut http3_ports) = (Vec::new(), Vec::new());
+        for listener in &document.conf.listeners {
+            let has_http3 = http3
+                .iter()
+                .any(|target| document.serves_http3(listener, target));
+            if has_http3 && !http3_ports.contains(&listener.port) {
+                http3_ports.push(listener.port);
+            }
             if listener.port > 0 && !ports.contains(&listener.port) {
                 ports.push(listener.port);
             }
@@ -81,6 +117,7 @@ impl GatewayPorts {
                 .get(NAMESPACES_LABEL)
                 .map(|list| NamespaceList::new(list)),
             ports,
+            http3_ports,
         })
     }
 }

@@ -1,5 +1,6 @@
 //! Tests the MeshGatewayInstance rules and edge cases in kubernetes §1 and §C.
 
+mod http3;
 mod status;
 mod templates;
 
@@ -57,7 +58,7 @@ fn gateway(name: &str, created: &str, selector: Value, ports: &[u16]) -> Gateway
         "type": "MeshGateway", "mesh": "default", "name": name, "creationTime": created,
         "selectors": [{ "match": selector }], "conf": { "listeners": listeners },
     });
-    GatewayPorts::from_json(document).unwrap()
+    GatewayPorts::from_json(document, &[]).unwrap()
 }
 
 fn edge_gateway(ports: &[u16]) -> GatewayPorts {
@@ -554,7 +555,7 @@ fn instance_gets_token_only_for_gateway_and_service_of_its_namespace() {
         let desired = desired_state(
             &instance(json!({ "tags": { "kuma.io/service": service } }), json!({})),
             None,
-            &[GatewayPorts::from_json(document).unwrap()],
+            &[GatewayPorts::from_json(document, &[]).unwrap()],
             &settings(),
             &ObservedInstance::default(),
             None,

@@ -312,7 +312,8 @@ impl PodController {
                     problems.contains_key(&(namespace.to_owned(), name.to_owned()))
                 })
         };
-        self.sync.flush(&context.zone, retain).await;
+        let check = |_| std::future::ready(Ok(()));
+        self.sync.flush(&context.zone, retain, check).await;
         for outcome in self.sync.take_results() {
             if outcome.kind == KubernetesService::DESCRIPTOR.name {
                 self.report_service(&outcome);

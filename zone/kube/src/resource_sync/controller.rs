@@ -18,6 +18,7 @@ use crate::cluster::{
 use crate::control_plane::ControlPlaneClient;
 use crate::control_plane::mirror::{self, MirrorEvent};
 use crate::events::EventRecorder;
+use crate::gateway_api::KumaPolicyCheck;
 use crate::{crds, telemetry};
 
 /// Name of this controller in logs and metrics.
@@ -112,7 +113,9 @@ async fn run(context: ResourceSyncContext, mut queue: BatchQueue<SyncEvent, Obje
             Role::ResumedLeader => state.cancel_forced_deletions(),
             Role::Leader => {}
         }
-        had_work |= state.flush(&context.control_plane, |_| false).await;
+        let policies = KumaPolicyCheck::new(&context);
+        let check = |key| policies.check(key);
+        had_work |= state.flush(&context.control_plane, |_| false, check).await;
         let failed = state
             .update_statuses(batch.writes, &context.client, &context.events, clock::now())
             .await;

@@ -190,11 +190,13 @@ impl SyncState {
 
     /// Sends the writes and deletions that are due. `retain` selects resources whose object exists
     /// but cannot be written at the moment; call [`Self::recheck_orphans`] when it selects fewer.
-    /// Returns `true` if the control plane stored or rejected an object.
-    pub(crate) async fn flush(
+    /// A write is retried later if `check` fails for it. Returns `true` if the control plane stored
+    /// or rejected an object.
+    pub(crate) async fn flush<F: Future<Output = Result<(), String>>>(
         &mut self,
         control_plane: &ControlPlaneClient,
         retain: impl Fn(&ResourceKey) -> bool,
+        check: impl Fn(ResourceKey) -> F,
     ) -> bool {
         let objects = &self.objects;
         let desired = |key: &ResourceKey| match objects.desired_state(key) {
@@ -203,7 +205,9 @@ impl SyncState {
         };
         let read = |key: ResourceKey| {
             let entry = objects.definition(&key);
-            std::future::ready(Ok(entry.map(|entry| entry.converted.document.clone())))
+            let document = entry.map(|entry| entry.converted.document.clone());
+            let checked = check(key);
+            async move { checked.await.map(|()| document) }
         };
         let report = self.writer.flush(control_plane, desired, read).await;
         self.write_failed |= report.has_failed;

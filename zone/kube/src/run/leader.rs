@@ -166,7 +166,8 @@ impl Replica {
                 scope: self.scope.clone(),
                 readiness: readiness.clone(),
                 control_plane: target.client.fenced_by(leadership),
-                cluster: origin.cluster.clone(),
+                origin: origin.clone(),
+                is_shared: clients.zone.is_some(),
                 provisioner: (target.mode() != Mode::Global).then(|| link.clone()),
             };
             let start = move || gateway_api::start(context.clone());

@@ -15,9 +15,11 @@ fn review(mode: Mode, gateways: bool, operation: &str, object: Value) -> Value {
         scope: WatchScope::default(),
         control_planes: ControlPlaneChecker::default(),
     };
+    let version = object["apiVersion"].as_str().unwrap_or("kuma.io");
+    let group = version.split('/').next();
     let request = json!({
         "uid": "q-1",
-        "kind": { "group": "kuma.io", "version": "v1alpha1", "kind": object["kind"].as_str().unwrap_or("MeshGateway") },
+        "kind": { "group": group, "version": "v1alpha1", "kind": object["kind"].as_str().unwrap_or("MeshGateway") },
         "resource": { "group": "kuma.io", "version": "v1alpha1", "resource": "meshgateways" },
         "userInfo": {},
         "operation": operation,
@@ -118,4 +120,34 @@ fn instances_are_accepted_only_in_clusters_with_gateways() {
         review(Mode::Global, false, "CREATE", instance("30s"))["status"]["code"],
         403
     );
+}
+
+#[test]
+fn edge_policy_is_validated_like_a_manifest() {
+    let valid = json!({
+        "apiVersion": "torii.io/v1alpha1", "kind": "AuthorizationPolicy",
+        "metadata": { "name": "office", "namespace": "shop", "generation": 1, "labels": { "torii.io/generation": "1" } },
+        "spec": { "targetRefs": [{ "kind": "HTTPRoute", "name": "web" }], "sourceIPs": { "allow": ["192.0.2.0/24"] } },
+    });
+    for mode in [Mode::Global, Mode::Zone("east".to_owned())] {
+        let response = review(mode.clone(), true, "CREATE", valid.clone());
+        assert_eq!(response["allowed"], true, "{response}");
+        for (change, field) in [
+            (
+                json!({ "spec": { "sourceIPs": { "deny": ["office"] } } }),
+                "spec.sourceIPs.deny[0]",
+            ),
+            (
+                json!({ "spec": { "sourceIPs": { "denied": ["192.0.2.1"] } } }),
+                "denied",
+            ),
+            (json!({ "external": {} }), "external"),
+        ] {
+            let mut object = valid.clone();
+            json_patch::merge(&mut object, &change);
+            let denied = review(mode.clone(), true, "CREATE", object);
+            let message = denied["status"]["message"].as_str().unwrap_or_default();
+            assert!(message.contains(field), "{denied}");
+        }
+    }
 }

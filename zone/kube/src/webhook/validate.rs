@@ -5,6 +5,7 @@ use kube::core::response::{StatusCause, StatusDetails, reason};
 use kube::core::{DynamicObject, GroupVersionKind, Status};
 use serde_json::{Value, json};
 use torii_resource::format::{self, FormatError, ReadOptions};
+use torii_resource::gateway_api::{EDGE_GROUP, EDGE_KINDS};
 use torii_resource::{Mode, Violation, admit, registry};
 
 use super::dry_run::{ControlPlaneChecker, PendingWrite};
@@ -73,6 +74,13 @@ impl AdmissionValidator {
         if kind.kind == GatewayInstance::KIND {
             return self.validate_instance(object).map(|()| None);
         }
+        if kind.group == EDGE_GROUP && EDGE_KINDS.contains(&&*kind.kind) {
+            // The writer copies no labels. There is no dry run, whose answer could depend on Secrets.
+            let mut object = object;
+            let name = object["metadata"]["name"].take();
+            object["metadata"] = json!({ "name": name, "namespace": namespace });
+            return check_document(&object.to_string(), &self.mode, warnings).map(|()| None);
+        }
         let registered = registry::by_name(&kind.kind).filter(|_| kind.group == crate::crds::GROUP);
         let Some(registered) = registered else {
             return Ok(None);
@@ -93,20 +101,7 @@ impl AdmissionValidator {
         let document = ConvertedObject::new(object, &registered.descriptor, &self.origin)
             .document
             .to_string();
-        let parsed = format::from_json(document.as_bytes(), "object", &ReadOptions::default());
-        let parsed = parsed.map_err(|error| match &error {
-            FormatError::Invalid(documents) => invalid_fields(
-                documents
-                    .iter()
-                    .flat_map(|invalid| invalid.violations.iter()),
-            ),
-            FormatError::Syntax { .. } => invalid(&error.to_string()),
-        })?;
-        warnings.extend(parsed.warnings.iter().map(ToString::to_string));
-        let resource = &parsed.resource;
-        admit(resource, None, mode).map_err(|violations| invalid_fields(violations.iter()))?;
-
-        warnings.extend(resource.warnings().iter().map(ToString::to_string));
+        check_document(&document, mode, warnings)?;
         // Clients of the webhook are not authenticated, and must learn nothing about Secrets.
         let custom = crate::crds::kinds().find(|custom| custom.name == kind.kind);
         Ok(custom.map(|custom| PendingWrite {
@@ -125,6 +120,29 @@ impl AdmissionValidator {
             serde_json::from_value(object).map_err(|error| invalid(&error.to_string()))?;
         instance.validate().map_err(|message| invalid(&message))
     }
+}
+
+/// Validates an object in JSON as `torii apply` would.
+fn check_document(
+    document: &str,
+    mode: &Mode,
+    warnings: &mut Vec<String>,
+) -> Result<(), Box<Status>> {
+    let parsed = format::from_json(document.as_bytes(), "object", &ReadOptions::default());
+    let parsed = parsed.map_err(|error| match &error {
+        FormatError::Invalid(documents) => invalid_fields(
+            documents
+                .iter()
+                .flat_map(|invalid| invalid.violations.iter()),
+        ),
+        FormatError::Syntax { .. } => invalid(&error.to_string()),
+    })?;
+    warnings.extend(parsed.warnings.iter().map(ToString::to_string));
+    let resource = &parsed.resource;
+    admit(resource, None, mode).map_err(|violations| invalid_fields(violations.iter()))?;
+
+    warnings.extend(resource.warnings().iter().map(ToString::to_string));
+    Ok(())
 }
 
 fn forbidden(message: &str) -> Box<Status> {

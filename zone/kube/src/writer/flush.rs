@@ -1,5 +1,7 @@
 //! Sends the requests that a [`ControlPlaneWriter`] has decided on.
 
+use std::fmt::Display;
+
 use futures::future::join_all;
 use serde_json::Value;
 use tokio::time::Instant;
@@ -7,7 +9,6 @@ use torii_client::ProblemDetails;
 use torii_resource::{Outcome, ResourceKey};
 
 use super::state::{ControlPlaneWriter, DesiredState, Failure};
-use crate::cluster::ApiError;
 use crate::control_plane::{ControlPlaneClient, ControlPlaneError};
 
 /// Maximum number of documents that are read at the same time.
@@ -37,14 +38,14 @@ impl ControlPlaneWriter {
     ///
     /// `read` returns the document of a resource that is [`Present`](DesiredState::Present), or
     /// `None` if its object has just been deleted. Documents are not kept.
-    pub(crate) async fn flush<F>(
+    pub(crate) async fn flush<F, E: Display>(
         &mut self,
         client: &ControlPlaneClient,
         desired: impl Fn(&ResourceKey) -> DesiredState,
         read: impl Fn(ResourceKey) -> F,
     ) -> FlushReport
     where
-        F: Future<Output = Result<Option<Value>, ApiError>>,
+        F: Future<Output = Result<Option<Value>, E>>,
     {
         // Documents that are rejected in one flush get the same time, and so share their retry.
         let now = Instant::now();
@@ -61,14 +62,14 @@ impl ControlPlaneWriter {
     }
 
     /// Returns the resources whose documents could be read, and those documents.
-    async fn read_documents<F>(
+    async fn read_documents<F, E: Display>(
         &mut self,
         keys: &[ResourceKey],
         read: &impl Fn(ResourceKey) -> F,
         now: Instant,
     ) -> (Vec<ResourceKey>, Vec<Value>)
     where
-        F: Future<Output = Result<Option<Value>, ApiError>>,
+        F: Future<Output = Result<Option<Value>, E>>,
     {
         let (mut readable, mut documents) = (Vec::new(), Vec::new());
         for keys in keys.chunks(MAX_CONCURRENT_READS) {

@@ -1,5 +1,7 @@
 //! Decides which requests to send, and when. Uses no I/O and no clock.
 
+mod order;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -114,6 +116,10 @@ pub(crate) struct ControlPlaneWriter {
     retained: BTreeSet<ResourceKey>,
     /// Resources whose timer repeats a rejected request, by mesh.
     rejected: BTreeSet<(String, ResourceKey)>,
+    /// Resources whose timer repeats a failed or rejected request.
+    failed: BTreeSet<ResourceKey>,
+    /// See [`Self::with_protection`].
+    protects: Option<fn(&ResourceKey, &ResourceKey) -> bool>,
     writes: Queue,
     deletions: Queue,
     /// One invalid document fails its whole request. Halving the size after a failure and doubling
@@ -132,6 +138,8 @@ impl ControlPlaneWriter {
             timers: BTreeSet::new(),
             retained: BTreeSet::new(),
             rejected: BTreeSet::new(),
+            failed: BTreeSet::new(),
+            protects: None,
             writes: Queue::default(),
             deletions: Queue::default(),
             batch_size: MAX_BATCH_SIZE,
@@ -161,6 +169,11 @@ impl ControlPlaneWriter {
                 self.unplanned.insert(key.clone());
             }
         }
+    }
+
+    /// Returns whether the control plane has a resource with this cluster's label.
+    pub(crate) fn owns(&self, key: &ResourceKey) -> bool {
+        self.records.get(key).is_some_and(|record| record.is_own)
     }
 
     /// Looks up again each desired state that was [`Unknown`](DesiredState::Unknown).
@@ -305,6 +318,7 @@ impl ControlPlaneWriter {
                 self.forget(&key);
             }
         }
+        self.defer_behind_failures(now);
     }
 
     /// Returns the resources to write in the next request. Report each of them to
@@ -410,6 +424,8 @@ impl ControlPlaneWriter {
         let earlier = record.failures;
         record.failures = earlier.saturating_add(1);
         self.set_timer(key.clone(), now + backoff(earlier).min(max));
+        self.failed.insert(key.clone());
+        self.defer_behind(key, now);
         earlier == 0
     }
 
@@ -428,6 +444,7 @@ impl ControlPlaneWriter {
         if let Some(at) = record.and_then(|record| record.due_at.take()) {
             self.timers.remove(&(at, key.clone()));
             self.rejected.remove(&by_mesh(key));
+            self.failed.remove(key);
         }
     }
 

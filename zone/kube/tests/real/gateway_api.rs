@@ -1,5 +1,6 @@
 //! Forwarding of Gateway API objects, and their status.
 
+mod edge_policies;
 pub(crate) mod fixture;
 mod scale;
 

@@ -14,8 +14,9 @@ use crate::gateway_api::fixture as gateway_api;
 const HANDSHAKE_DELAY: Duration = Duration::from_secs(5);
 /// One for the Lease, and two for more than 100 watches.
 const MAX_CONNECTIONS: u64 = 3;
-/// The tasks that end with the Lease send a few lists. Restarting the controllers sends over 100.
-const MAX_LISTS: f64 = 20.0;
+/// The tasks that end with the Lease send a few lists, and each write of gateways sends one for each
+/// kind of restriction. Restarting the controllers sends over 150.
+const MAX_LISTS: f64 = 80.0;
 
 /// Serves one connection of an HTTP proxy that requires the password `p@ss` and delays the handshake.
 async fn tunnel(client: TcpStream) -> io::Result<()> {

@@ -148,7 +148,7 @@ fn derived_instance_crd_validates_and_defaults_only_the_service_type() {
 }
 
 /// Starts `torii-kube` behind an ExternalName Service, because cluster IPs are not routable here.
-fn start_with_webhooks(fixture: &mut Fixture) {
+pub(crate) fn start_with_webhooks(fixture: &mut Fixture) {
     let ip = fixture.ip(KUBE);
     fixture.run("delete service torii-kube -n torii-system");
     let external = format!("spec:\n  type: ExternalName\n  externalName: {ip}\n  selector:");

@@ -325,3 +325,29 @@ fn canceled_forced_deletion_spares_resource_without_label() {
     writer.cancel_forced_deletions();
     assert_eq!(writer.accept_all(now, 2, |_| Absent).1, [gateway("own")]);
 }
+
+#[test]
+fn protected_resource_waits_for_failed_request_and_others_do_not() {
+    let (writer, now) = new_writer();
+    let mut writer = writer
+        .with_protection(|first, second| *first == mesh("shop") && *second == gateway("edge"));
+    let (guard, edge, other) = (mesh("shop"), gateway("edge"), gateway("other"));
+    enqueue(&mut writer, &[guard.clone(), edge.clone(), other.clone()]);
+    writer.plan(now, |_| Present);
+    writer.on_write_failed(std::slice::from_ref(&guard), Failure::Error, now);
+    assert_eq!(writer.accept_all(now, 1, |_| Present).0, [other]);
+    writer.enqueue(edge.clone());
+    assert_eq!(writer.accept_all(now, 2, |_| Present).0, []);
+    let now = now + SECOND;
+    let both = [guard.clone(), edge.clone()];
+    assert_eq!(writer.accept_all(now, 3, |_| Present).0, both);
+
+    enqueue(&mut writer, &both);
+    writer.plan(now, |_| Absent);
+    writer.on_deletion_failed(&edge, Failure::Error, now);
+    assert_eq!(writer.accept_all(now, 4, |_| Absent).1, []);
+    assert_eq!(
+        writer.accept_all(now + SECOND, 5, |_| Absent).1,
+        [edge, guard]
+    );
+}
