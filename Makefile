@@ -65,6 +65,7 @@ make test-NAME   run a longer test suite:
   openapi        run schemathesis against a global and a zone (installs it; EXAMPLES=n per operation)
   console        drive Chromium through the web console and single sign-on; screenshots go to target/console (needs Node.js)
   clients        run browsers, mail clients, gRPC and nginx against a gateway (installs them)
+  edge           the edge policies with Chromium, an OpenID Connect provider, oauth2-proxy and Pebble (needs root; CASE=text)
   telemetry      scrape proxies with Prometheus, receive their OTLP traces and logs, and evaluate the dashboard
                  and the alerts against the demo (installs the tools)
   kuma           run Kuma 2.14.3's programs against Torii (needs root; skipped without TORII_KUMA_BIN=directory)
@@ -93,6 +94,7 @@ make bench-NAME  run one benchmark:
   gateway-api    Gateway API on a real cluster, against Traefik (needs root, apt, micromamba and Go; BIN_DIR=directory)
   access         writes and lists under 1,000 role bindings, and pruning among 5,000 routes (BIN_DIR=directory)
   status         apply --wait of one route among 5,000 against one among 10 (BIN_DIR=directory)
+  edge           a request with no policy, an address rule and a token, and a route change under a policy (BIN_DIR=directory)
   services       the CPU cost of a new Kubernetes Service, with 100 and with 1,000 Services
   targetref      a changed MeshHTTPRoute among 500, and a policy for one service among 1,000 sidecars
   fleet          the cost of each zone against commit $(BEFORE), and a change to 1,000 zones (TORII_BENCH_ZONES=n)
@@ -224,6 +226,9 @@ test-openapi = $(if $(EXAMPLES),TORII_OPENAPI_EXAMPLES=$(EXAMPLES)) \
 test-clients = cli/tests/e2e/clients/install.sh && \
 	$(CARGO) test --workspace --test e2e clients::all_clients -- --ignored --nocapture && \
 	$(CARGO) test --workspace --test conformance gateway_api::browser -- --ignored
+# CASE=EXPRESSION selects tests, as `pytest -k` does. After a failure, the logs are in target/edge.
+test-edge = $(BUILD) && $(if $(MINUTES),TORII_EDGE_MINUTES=$(MINUTES)) $(if $(SEED),TORII_EDGE_SEED=$(SEED)) \
+	chaos/edge/run $(OUT)/debug/torii pytest -k '$(CASE)'
 test-console = $(BUILD) && common/console/browser/run test.js $(OUT)/debug/torii
 test-telemetry = cli/tests/e2e/policies/telemetry/install.sh && promtool test rules deploy/alerts/torii.test.yaml && \
 	$(CARGO) test --workspace --test e2e -- --include-ignored --nocapture policies::telemetry:: traffic::prometheus::
@@ -262,6 +267,9 @@ BEFORE := 2136824b
 bench-dataplane = $(call against,$(BEFORE)) && $(BUILD_RELEASE) && $(BENCH) -p torii-bench --bench dataplane
 bench-console = $(BUILD_RELEASE) && $(BENCH) -p torii-bench --bench counters && \
 	common/console/browser/run bench.js $(OUT)/release/torii
+# 02e41c70 is the last commit without edge policies.
+bench-edge = $(call against,02e41c70) && $(if $(BIN_DIR),,$(BUILD_RELEASE) &&) \
+	chaos/edge/run $(or $(BIN_DIR),$(OUT)/release)/torii bench target/bench/edge.json
 bench-xds = $(BUILD_RELEASE) && $(BENCH) -p torii-bench --bench xds
 bench-store = $(MAKE) '$(ETCD)' && TORII_ETCD='$(ETCD)' $(BENCH) -p torii-store --bench against_etcd
 bench-wan = export TORII_BENCH_ONLY=$${TORII_BENCH_ONLY:-wan,elections} && $(bench-store)

@@ -47,7 +47,7 @@ PREREQUISITES = {
     ),
     **{
         program: (f"command -v {program}", "install it")
-        for program in ("chromium", "curl", "dpkg", "nginx", "npm", "openssl", "prometheus", "python3")
+        for program in ("chromium", "curl", "dpkg", "micromamba", "nginx", "npm", "openssl", "prometheus", "python3")
     },
 }
 

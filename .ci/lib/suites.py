@@ -13,6 +13,7 @@ SLOT_SECONDS = 8 * 60
 # A slow host may overrun the slot, but a turn that hangs fails.
 TURN_TIMEOUT_SECONDS = 20 * 60
 CLUSTER = ("a cluster host",)
+EDGE = ("root", "chromium", "Go", "micromamba", "npm")
 FAULTS = ("root", "iptables", "libfaketime")
 # Naming the binary keeps `make` from using an Envoy on PATH.
 OLDEST_ENVOY = 'ENVOY_VERSION=1.40.0 TORII_ENVOY="$PWD/.envoy/bin/envoy"'
@@ -113,6 +114,8 @@ SUITES = [
         short=f"make test {OLDEST_ENVOY} ARGS=\"--workspace -E 'package(torii-pipeline) | package(torii-ads)'\"",
     ),
     Suite("unattended", "make test-unattended", "unattended", ("root", "nftables", "curl"), short="make test-unattended SHORT=1"),
+    Suite("edge", "make test-edge CASE='not test_certificates'", "edge", EDGE),
+    Suite("acme", "make test-edge CASE=test_certificates", "acme", EDGE, short="make test-edge CASE=test_certificates MINUTES=2"),
     # On a new host, this first builds the old version, and overruns the slot.
     Suite("upgrade", "make test-upgrade", "upgrade"),
     # `.ci/run` has the short forms of these in `make test`, `make test-slow` and `make chaos-ci`.

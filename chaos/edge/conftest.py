@@ -1,0 +1,86 @@
+"""One deployment for all tests. A test that takes `site` runs once for each route API."""
+
+import base64
+import hashlib
+import itertools
+import shutil
+
+import pytest
+from cryptography.hazmat.primitives import serialization
+from playwright.sync_api import sync_playwright
+
+import services
+from clients import request
+from deployment import DIR, PROXIES, ZONES, Deployment, Process, clear_directory, wait_until
+from resources import APIS, Site, certificate_secrets
+from services import SERVICES, Certificate
+
+ISSUER_PORTS = itertools.count(7000)
+
+
+@pytest.fixture(scope="session")
+def deployment():
+    clear_directory()
+    # `public` stands for a CA in the host's trust store, and `ca` for one that a policy must name.
+    public = Certificate.create("public")
+    deployment = Deployment(SSL_CERT_FILE=str(public.path), SSL_CERT_DIR="")
+    deployment.ca, deployment.public = Certificate.create("ca"), Certificate.create("localhost", "localhost", ca=public)
+    deployment.wildcard = Certificate.create("wildcard", "*.example.com", "localhost", ca=deployment.ca)
+    deployment.servers = {port: services.Server(port) for name in ("app", "blue", "green") for port in SERVICES[name][1:]}
+    deployment.app = deployment.servers[SERVICES["app"][1]]
+    deployment.grpc = services.start_grpc_server(SERVICES["rpc"][1])
+    services.start_websocket_server(SERVICES["socket"][1])
+    deployment.add_services(SERVICES)
+    deployment.torii("apply", "-f", "-", documents=certificate_secrets("wildcard", deployment.wildcard))
+    for kind, (_, first) in PROXIES.items():
+        for index, zone in enumerate(ZONES):
+            deployment.add_proxy(kind, zone, f"127.0.0.{first + index}")
+    yield deployment
+    deployment.stop()
+
+
+@pytest.fixture(params=APIS)
+def site(request, deployment):
+    deployment.app.requests.clear()
+    return Site(deployment, request.param)
+
+
+@pytest.fixture
+def issuer(deployment):
+    """An issuer that no zone knows yet."""
+    issuer = services.Issuer(next(ISSUER_PORTS))
+    yield issuer
+    issuer.stop()
+
+
+@pytest.fixture(scope="session")
+def token_requests(deployment):
+    """Starts the OpenID Connect provider, and returns a function that counts its requests for tokens."""
+    certificate = deployment.wildcard
+    provider = Process("provider", "node", __file__.replace("conftest.py", "provider.js"), certificate.path, certificate.key_path)
+
+    def count():
+        return int(request("127.0.0.1", "/token-requests", host="localhost", tls=True, port=9443).body)
+
+    wait_until(lambda: count() == 0)
+    yield count
+    provider.stop()
+
+
+@pytest.fixture
+def page(site):
+    """A page of Chromium, for which the hosts below example.com are the site's proxy in east."""
+    key = site.deployment.wildcard.key.public_key().public_bytes(serialization.Encoding.DER, serialization.PublicFormat.SubjectPublicKeyInfo)
+    arguments = [
+        f"--host-resolver-rules=MAP *.example.com {site.east}",
+        f"--ignore-certificate-errors-spki-list={base64.b64encode(hashlib.sha256(key).digest()).decode()}",
+        # Otherwise Chromium uses HTTP/3 only with a public CA.
+        *("--enable-quic", "--origin-to-force-quic-on=shop.example.com:1"),
+    ]
+    profile = DIR / "chromium"
+    shutil.rmtree(profile, ignore_errors=True)
+    with sync_playwright() as playwright:
+        browser = playwright.chromium.launch_persistent_context(profile, executable_path=shutil.which("chromium"), args=arguments)
+        browser.set_default_timeout(60_000)
+        yield browser.pages[0]
+        browser.close()

@@ -1,0 +1,148 @@
+"""A global control plane with the zones east and west, in which each zone has a Gateway's proxy and a MeshGateway's."""
+
+import json
+import os
+import shutil
+import signal
+import subprocess
+import time
+from pathlib import Path
+
+from clients import request
+
+DIR = Path(os.environ["TORII_EDGE_DIR"])
+ZONES = {"east": "127.0.0.21", "west": "127.0.0.22"}
+# The tags of the two kinds of proxies, and the address of each in east. That in west is the next.
+PROXIES = {
+    "gateway": ({"torii.io/gateway": "shop/edge", "kuma.io/service": "edge_shop_gateway"}, 31),
+    "mesh": ({"kuma.io/service": "edge"}, 41),
+}
+DRAIN_SECONDS = 1
+
+
+def wait_until(check, seconds=60):
+    """Calls `check` until it returns something true, and returns that. It may fail with an OSError or an assertion."""
+    deadline = time.monotonic() + seconds
+    while True:
+        try:
+            result = check()
+            assert result, f"timed out after {seconds} s: the last result was {result!r}"
+            return result
+        except (OSError, AssertionError):
+            if time.monotonic() > deadline:
+                raise
+        time.sleep(0.05)
+
+
+def clear_directory():
+    shutil.rmtree(DIR, ignore_errors=True)
+    DIR.mkdir(parents=True, mode=0o700)
+
+
+def proxy_name(address):
+    return f"proxy-{address.split('.')[-1]}"
+
+
+class Process:
+    """A running program. Its output is in NAME.log."""
+
+    def __init__(self, name, *command, **environment):
+        self.log, self.command = DIR / f"{name}.log", [str(part) for part in command]
+        self.environment = {**os.environ, "HOME": str(DIR), **environment}
+        self.start()
+
+    def start(self):
+        with self.log.open("a") as log:
+            self.child = subprocess.Popen(self.command, stdout=log, stderr=log, env=self.environment, start_new_session=True)
+
+    def stop(self, signal_number=signal.SIGTERM):
+        if self.child.poll() is None:
+            self.child.send_signal(signal_number)
+            self.child.wait(120)
+
+
+class Deployment:
+    def __init__(self, binary=os.environ["TORII_BINARY"], nodes=3, zones=ZONES, **environment):
+        self.binary, self.processes, self.environment = binary, {}, environment
+        self.nodes = {f"global-{index + 1}": f"127.0.0.{11 + index}" for index in range(nodes)}
+        self.torii("global", "init", "--out", DIR / "global", *(f"--node={name}={ip}" for name, ip in self.nodes.items()))
+        for name, address in self.nodes.items():
+            self.start(name, "global", "run", "--dir", DIR / "global" / name, "--address", address, "--data-dir", DIR / name)
+        wait_until(lambda: (DIR / "context.yaml").exists() and self.run("get", "meshes").returncode == 0)
+        for name, address in zones.items():
+            token = self.write(f"{name}.token", self.torii("generate", "zone-token", "--zone", name))
+            self.start(
+                *(name, "zone", "run", "--name", name, "--address", address, "--token-file", token, "--data-dir", DIR / name),
+                *("--global-address", ",".join(f"grpcs://{ip}:5685" for ip in self.nodes.values())),
+                *("--global-ca-file", DIR / "global/ca.crt"),
+            )
+        for name in zones:
+            self.wait_for_zone(name)
+
+    def start(self, name, *arguments):
+        self.processes[name] = Process(name, self.binary, *arguments, TORII_CONFIG=str(DIR / "context.yaml"), **self.environment)
+
+    def stop(self):
+        for process in reversed(self.processes.values()):
+            process.stop()
+
+    def write(self, name, text):
+        path = DIR / name
+        path.touch(mode=0o600)
+        path.write_text(text)
+        return path
+
+    def wait_for_zone(self, name):
+        wait_until(lambda: request(ZONES[name], "/ready", port=5680).status == 200)
+
+    def run(self, *arguments, documents=(), zone=None):
+        """Runs a command as the administrator of the global control plane or of `zone`."""
+        environment = {**os.environ, "TORII_CONFIG": str(DIR / (zone or "") / "context.yaml")}
+        text = "\n---\n".join(json.dumps(document) for document in documents)
+        return subprocess.run([self.binary, *map(str, arguments)], input=text, env=environment, capture_output=True, text=True)
+
+    def torii(self, *arguments, **options):
+        """Like `run`, but the command must succeed. Returns its output."""
+        result = self.run(*arguments, **options)
+        assert result.returncode == 0, f"torii {arguments}: {result.returncode}\n{result.stdout}{result.stderr}"
+        return result.stdout.strip()
+
+    def leader(self):
+        members = json.loads(self.torii("global", "members", "-o=json"))["members"]
+        return next(member["name"] for member in members if member["leader"])
+
+    def add_proxy(self, kind, zone, address, *flags):
+        """Starts a proxy of a kind in PROXIES, and returns once it has registered."""
+        name = proxy_name(address)
+        networking = {"address": address, "gateway": {"type": "BUILTIN", "tags": PROXIES[kind][0]}}
+        file = self.write(f"{name}.json", json.dumps({"type": "Dataplane", "mesh": "default", "name": name, "networking": networking}))
+        token = self.write(f"{name}.token", self.torii("generate", "dataplane-token", "--dataplane-file", file))
+        self.start(
+            *(name, "dp", "run", "--dns-enabled=false", "--concurrency=1", f"--drain-time={DRAIN_SECONDS}s"),
+            *("--cp-address", f"https://{ZONES[zone]}:5678", "--ca-cert-file", DIR / zone / "ca.crt"),
+            *("--dataplane-file", file, "--dataplane-token-file", token, "--state-dir", DIR / name, *flags),
+        )
+        wait_until(lambda: self.run("get", "dataplane", name, zone=zone).returncode == 0, 300)
+
+    def remove_proxy(self, zone, address):
+        self.processes.pop(proxy_name(address)).stop()
+        self.torii("delete", "dataplane", proxy_name(address), "--ignore-not-found", zone=zone)
+        shutil.rmtree(DIR / proxy_name(address))
+
+    def add_services(self, services, zones=ZONES):
+        """Registers `{name: (protocol, port, ...)}` in each zone, as NAME_shop_svc_80."""
+        for zone in zones:
+            documents = [
+                {
+                    "type": "Dataplane",
+                    "mesh": "default",
+                    "name": f"{name}-{port}",
+                    "networking": {
+                        "address": ZONES[zone],
+                        "inbound": [{"port": port, "tags": {"kuma.io/service": f"{name}_shop_svc_80", "kuma.io/protocol": protocol}}],
+                    },
+                }
+                for name, (protocol, *ports) in services.items()
+                for port in ports
+            ]
+            self.torii("apply", "-f", "-", documents=documents, zone=zone)
