@@ -743,6 +743,11 @@ components:
         route:
           $ref: "#/components/schemas/RouteStep"
           description: Selection of the route, rule and match.
+        policies:
+          type: array
+          items:
+            $ref: "#/components/schemas/PolicyTrace"
+          description: The edge policies of the request, in the order in which they see it.
         outcome:
           $ref: "#/components/schemas/RequestOutcome"
           description: Outcome of the request.
@@ -970,6 +975,13 @@ components:
             - type: string
             - type: string
           description: All other headers, in order.
+        clientIp:
+          type:
+          - string
+          - "null"
+          description: |-
+            The address from which the client connects, or that the PROXY protocol states. If it is that
+            of a trusted proxy, `X-Forwarded-For` is evaluated. Without it, address rules are not checked.
       additionalProperties: false
     GatewayRouteList:
       type: object
@@ -1767,7 +1779,9 @@ components:
           type: array
           items:
             $ref: "#/components/schemas/ApiCondition"
-          description: Of a GatewayClass, Gateway or ListenerSet.
+          description: |-
+            Of a GatewayClass, Gateway or ListenerSet, or of an edge policy or ACMECertificate without
+            ancestors.
           default: []
         listeners:
           type: array
@@ -1794,8 +1808,8 @@ components:
           items:
             $ref: "#/components/schemas/ParentStatus"
           description: >-
-            The parents of a route that Torii serves, or the ancestors of a
-            BackendTLSPolicy.
+            The parents of a route that Torii serves, or the ancestors of a policy or
+            ACMECertificate.
           default: []
     OutboundExplanation:
       type: object
@@ -2041,7 +2055,9 @@ components:
           description: The reference as a route has it, or the Gateway that uses a policy.
         gateway:
           type: string
-          description: The Gateway of that parent, as `NAMESPACE/NAME`. Kubernetes has no such field.
+          description: |-
+            The Gateway of that parent, as `NAMESPACE/NAME`. For an edge policy, it is `kuma.io/MESH` if the
+            target is one of Kuma's, and empty if the target leads to no gateway. Kubernetes has no such field.
         conditions:
           type: array
           items:
@@ -2092,6 +2108,41 @@ components:
           format: int32
           description: Number of gateway proxies, sidecars and zone egresses.
           minimum: 0
+    PolicyResult:
+      type: string
+      description: What an edge policy does with a request.
+      enum:
+      - applies
+      - passes
+      - notChecked
+      - denies
+      - notReached
+      - unknown
+    PolicyTrace:
+      type: object
+      description: >-
+        One part of an edge policy, and what it does with the request. It contains no
+        credential.
+      required:
+      - policy
+      - effect
+      - result
+      - reason
+      properties:
+        policy:
+          type: string
+          description: >-
+            The policy, as `KIND NAME`. Empty if the rule itself or several policies cause
+            the effect.
+        effect:
+          type: string
+          description: What the policy requires or does.
+        result:
+          $ref: "#/components/schemas/PolicyResult"
+          description: What that means for this request.
+        reason:
+          type: string
+          description: The reason for the result. Empty if the effect says it all.
     PolicyValue:
       type: object
       description: A value that `targetRef` policies give a proxy, and the policy that set it.
@@ -3543,6 +3594,7 @@ components:
       description: The origin of a local reply.
       enum:
       - route
+      - policy
       - gateway
       - envoy
       - unknown
@@ -4524,6 +4576,245 @@ components:
         kumaCp:
           $ref: "#/components/schemas/ZoneVersionInfo"
           description: Version of the control plane.
+    ACMECertificate:
+      type: object
+      properties:
+        type:
+          type: string
+          enum:
+          - ACMECertificate
+        mesh:
+          readOnly: true
+          description: Ignored.
+        name:
+          type: string
+          minLength: 1
+        labels:
+          type:
+          - object
+          - "null"
+          additionalProperties:
+            type: string
+        creationTime:
+          type:
+          - string
+          - "null"
+          format: date-time
+          readOnly: true
+        modificationTime:
+          type:
+          - string
+          - "null"
+          format: date-time
+          readOnly: true
+        kri:
+          type: string
+          readOnly: true
+          description: Kuma resource identifier.
+        status:
+          readOnly: true
+          description: Ignored.
+        spec:
+          type: object
+          properties:
+            dnsNames:
+              type:
+              - array
+              - "null"
+              items:
+                type: string
+              description: The hostnames, without wildcards.
+            secretName:
+              type:
+              - string
+              - "null"
+              description: >-
+                The TLS Secret to write, in the same namespace. A Secret that Torii did not
+                create is never changed.
+            mesh:
+              type:
+              - string
+              - "null"
+              description: Writes a Kuma Secret in this mesh instead, for a MeshGateway.
+            directory:
+              type:
+              - string
+              - "null"
+              description: >-
+                The URL of the CA's directory, `letsencrypt` (the default) or
+                `letsencrypt-staging`.
+            acceptTerms:
+              type:
+              - boolean
+              - "null"
+              description: Must be true, to accept the CA's terms of service.
+            profile:
+              type:
+              - string
+              - "null"
+              description: A profile that the CA offers, such as `shortlived`.
+            externalAccount:
+              type:
+              - object
+              - "null"
+              properties:
+                keyId:
+                  type:
+                  - string
+                  - "null"
+                  description: The key identifier from the CA.
+                secretRef:
+                  type:
+                  - object
+                  - "null"
+                  properties:
+                    name:
+                      type:
+                      - string
+                      - "null"
+                      description: Name of the Secret or ConfigMap.
+                    key:
+                      type:
+                      - string
+                      - "null"
+                      description: Key of the entry. May be omitted if there is only one.
+                  description: The Secret with the MAC key, in base64url as the CA shows it.
+              description: The account at the CA, if it requires one.
+            caRef:
+              type:
+              - object
+              - "null"
+              properties:
+                name:
+                  type:
+                  - string
+                  - "null"
+                  description: Its name.
+              description: >-
+                A ConfigMap with the key `ca.crt` that verifies the CA's server. Defaults to
+                the system's CAs.
+          description: >-
+            Orders and renews a certificate with ACME's HTTP-01 challenge. The gateways
+            whose listeners use the Secret answer the challenge on their HTTP listeners, which
+            must be reachable on port 80.
+      additionalProperties: false
+      required:
+      - type
+      - name
+      - spec
+    ACMECertificateList:
+      type: object
+      description: One page of a list.
+      required:
+      - total
+      - items
+      properties:
+        total:
+          type: integer
+          description: Number of matches on all pages.
+          minimum: 0
+        items:
+          type: array
+          items:
+            $ref: "#/components/schemas/ACMECertificate"
+          description: The items of this page.
+        next:
+          type:
+          - string
+          - "null"
+          description: URL of the next page, or null on the last page.
+    ACMEStatus:
+      type: object
+      properties:
+        type:
+          type: string
+          enum:
+          - ACMEStatus
+        mesh:
+          readOnly: true
+          description: Ignored.
+        name:
+          type: string
+          minLength: 1
+        labels:
+          type:
+          - object
+          - "null"
+          additionalProperties:
+            type: string
+        creationTime:
+          type:
+          - string
+          - "null"
+          format: date-time
+          readOnly: true
+        modificationTime:
+          type:
+          - string
+          - "null"
+          format: date-time
+          readOnly: true
+        kri:
+          type: string
+          readOnly: true
+          description: Kuma resource identifier.
+        status:
+          readOnly: true
+          description: Ignored.
+        spec:
+          type: object
+          properties:
+            requestId:
+              type:
+              - string
+              - "null"
+              description: The version of the ACMECertificate that the other fields are about.
+            thumbprint:
+              type:
+              - string
+              - "null"
+              description: >-
+                The thumbprint of the account's key, with which gateways answer challenges. It
+                is not secret.
+            notAfter:
+              type:
+              - string
+              - "null"
+              description: When the certificate in the Secret expires. Absent until there is one.
+            error:
+              type:
+              - string
+              - "null"
+              description: Why the last attempt failed. It is repeated until it succeeds.
+          description: >-
+            The state of the ACMECertificate with the same name. The control plane that has
+            it writes this.
+      additionalProperties: false
+      required:
+      - type
+      - name
+      - spec
+    ACMEStatusList:
+      type: object
+      description: One page of a list.
+      required:
+      - total
+      - items
+      properties:
+        total:
+          type: integer
+          description: Number of matches on all pages.
+          minimum: 0
+        items:
+          type: array
+          items:
+            $ref: "#/components/schemas/ACMEStatus"
+          description: The items of this page.
+        next:
+          type:
+          - string
+          - "null"
+          description: URL of the next page, or null on the last page.
     AccessRole:
       type: object
       properties:
@@ -5038,6 +5329,733 @@ components:
           - string
           - "null"
           description: URL of the next page, or null on the last page.
+    AuthenticationPolicy:
+      type: object
+      properties:
+        type:
+          type: string
+          enum:
+          - AuthenticationPolicy
+        mesh:
+          readOnly: true
+          description: Ignored.
+        name:
+          type: string
+          minLength: 1
+        labels:
+          type:
+          - object
+          - "null"
+          additionalProperties:
+            type: string
+        creationTime:
+          type:
+          - string
+          - "null"
+          format: date-time
+          readOnly: true
+        modificationTime:
+          type:
+          - string
+          - "null"
+          format: date-time
+          readOnly: true
+        kri:
+          type: string
+          readOnly: true
+          description: Kuma resource identifier.
+        status:
+          readOnly: true
+          description: Ignored.
+        spec:
+          type: object
+          properties:
+            targetRefs:
+              type:
+              - array
+              - "null"
+              items:
+                type: object
+                properties:
+                  group:
+                    type:
+                    - string
+                    - "null"
+                    description: "`gateway.networking.k8s.io`, or `kuma.io` for Kuma's kinds. By default that of the kind."
+                  kind:
+                    type:
+                    - string
+                    - "null"
+                    description: "`Gateway`, `ListenerSet`, `HTTPRoute`, `GRPCRoute`, `TLSRoute` or `TCPRoute` in the policy's namespace, or `MeshGateway`, `MeshGatewayRoute` or `MeshHTTPRoute`."
+                  name:
+                    type:
+                    - string
+                    - "null"
+                    description: Name of the target.
+                  sectionName:
+                    type:
+                    - string
+                    - "null"
+                    description: >-
+                      Selects the listener or the rule with this name. Only for the kinds of Gateway
+                      API.
+                  mesh:
+                    type:
+                    - string
+                    - "null"
+                    description: The mesh of a Kuma target. Defaults to `default`.
+                  tags:
+                    type:
+                    - object
+                    - "null"
+                    additionalProperties:
+                      type: string
+                    description: Selects the listeners of a MeshGateway that have these tags.
+                description: A gateway or route that a policy applies to.
+              description: >-
+                The gateways, listeners, routes or rules that the policy applies to. May be
+                empty if rules name the policy in an `ExtensionRef` filter.
+            jwt:
+              type:
+              - object
+              - "null"
+              properties:
+                providers:
+                  type:
+                  - array
+                  - "null"
+                  items:
+                    type: object
+                    properties:
+                      issuer:
+                        type:
+                        - string
+                        - "null"
+                        description: The claim `iss`, which must match exactly, including a trailing slash.
+                      audiences:
+                        type:
+                        - array
+                        - "null"
+                        items:
+                          type: string
+                        description: >-
+                          The claim `aud` must have one of these. Without them, every audience is
+                          accepted.
+                      jwks:
+                        type:
+                        - object
+                        - "null"
+                        properties:
+                          url:
+                            type:
+                            - string
+                            - "null"
+                            description: An `https://` URL, which each zone fetches every 30 s.
+                          secretRef:
+                            type:
+                            - object
+                            - "null"
+                            properties:
+                              name:
+                                type:
+                                - string
+                                - "null"
+                                description: Name of the Secret or ConfigMap.
+                              key:
+                                type:
+                                - string
+                                - "null"
+                                description: Key of the entry. May be omitted if there is only one.
+                            description: An entry of a Secret. It may also hold symmetric keys.
+                        description: >-
+                          Where the keys are. By default, OpenID Connect discovery finds them from the
+                          issuer's URL.
+                      caRef:
+                        type:
+                        - object
+                        - "null"
+                        properties:
+                          name:
+                            type:
+                            - string
+                            - "null"
+                            description: Its name.
+                        description: >-
+                          A ConfigMap with the key `ca.crt` that verifies the issuer's server. Defaults
+                          to the system's CAs.
+                    description: An issuer of tokens.
+                  description: A token must be valid for one of these, and have an expiry.
+                claimToHeaders:
+                  type:
+                  - array
+                  - "null"
+                  items:
+                    type: object
+                    properties:
+                      claim:
+                        type:
+                        - array
+                        - "null"
+                        items:
+                          type: string
+                        description: The path of the claim, such as `[sub]` or `[realm_access, roles]`.
+                      header:
+                        type:
+                        - string
+                        - "null"
+                        description: Name of the header. A client cannot set it.
+                    description: A claim that backends receive as a header.
+                  description: Claims that backends receive as headers.
+                removeToken:
+                  type:
+                  - boolean
+                  - "null"
+                  description: Whether to remove the token before the request is forwarded. Defaults to false.
+              description: "Requires a JSON Web Token in the header `Authorization: Bearer`."
+            oidc:
+              type:
+              - object
+              - "null"
+              properties:
+                issuer:
+                  type:
+                  - string
+                  - "null"
+                  description: The URL of the provider, from which its endpoints and keys are discovered.
+                clientId:
+                  type:
+                  - string
+                  - "null"
+                  description: The client ID that the provider has for the gateway.
+                clientSecretRef:
+                  type:
+                  - object
+                  - "null"
+                  properties:
+                    name:
+                      type:
+                      - string
+                      - "null"
+                      description: Name of the Secret or ConfigMap.
+                    key:
+                      type:
+                      - string
+                      - "null"
+                      description: Key of the entry. May be omitted if there is only one.
+                  description: The Secret with the client secret.
+                scopes:
+                  type:
+                  - array
+                  - "null"
+                  items:
+                    type: string
+                  description: Scopes to request besides `openid`.
+                callbackPath:
+                  type:
+                  - string
+                  - "null"
+                  description: >-
+                    The path to which the provider sends the browser back. Defaults to
+                    `/oauth2/callback`.
+                logoutPath:
+                  type:
+                  - string
+                  - "null"
+                  description: The path that ends the session. Defaults to `/oauth2/logout`.
+                refresh:
+                  type:
+                  - boolean
+                  - "null"
+                  description: >-
+                    Whether to renew expired tokens with the refresh token. Defaults to true. Turn
+                    it off if the provider's refresh tokens can be used only once.
+                forwardAccessToken:
+                  type:
+                  - boolean
+                  - "null"
+                  description: "Whether backends receive the access token as `Authorization: Bearer`. Defaults to false."
+                claimToHeaders:
+                  type:
+                  - array
+                  - "null"
+                  items:
+                    type: object
+                    properties:
+                      claim:
+                        type:
+                        - array
+                        - "null"
+                        items:
+                          type: string
+                        description: The path of the claim, such as `[sub]` or `[realm_access, roles]`.
+                      header:
+                        type:
+                        - string
+                        - "null"
+                        description: Name of the header. A client cannot set it.
+                    description: A claim that backends receive as a header.
+                  description: Claims of the ID token that backends receive as headers.
+                caRef:
+                  type:
+                  - object
+                  - "null"
+                  properties:
+                    name:
+                      type:
+                      - string
+                      - "null"
+                      description: Its name.
+                  description: >-
+                    A ConfigMap with the key `ca.crt` that verifies the provider. Defaults to the
+                    system's CAs.
+              description: Sends browsers to an OpenID Connect provider to log in.
+            apiKey:
+              type:
+              - object
+              - "null"
+              properties:
+                secretRef:
+                  type:
+                  - object
+                  - "null"
+                  properties:
+                    name:
+                      type:
+                      - string
+                      - "null"
+                      description: Its name.
+                  description: "A Secret with one entry per client: its name and its key."
+                from:
+                  type:
+                  - array
+                  - "null"
+                  items:
+                    type: object
+                    properties:
+                      header:
+                        type:
+                        - string
+                        - "null"
+                        description: Name of a header.
+                      query:
+                        type:
+                        - string
+                        - "null"
+                        description: Name of a query parameter. Access logs may then contain the key.
+                      cookie:
+                        type:
+                        - string
+                        - "null"
+                        description: Name of a cookie.
+                    description: The place of an API key in a request. Set exactly one field.
+                  description: >-
+                    Where a request has its key. Defaults to the header `x-api-key`. Backends do
+                    not receive it.
+                clientHeader:
+                  type:
+                  - string
+                  - "null"
+                  description: The header in which backends receive the client's name. Defaults to `x-client`.
+              description: Requires an API key.
+            basic:
+              type:
+              - object
+              - "null"
+              properties:
+                secretRef:
+                  type:
+                  - object
+                  - "null"
+                  properties:
+                    name:
+                      type:
+                      - string
+                      - "null"
+                      description: Name of the Secret or ConfigMap.
+                    key:
+                      type:
+                      - string
+                      - "null"
+                      description: Key of the entry. May be omitted if there is only one.
+                  description: The Secret with a file that `htpasswd -B` wrote.
+                realm:
+                  type:
+                  - string
+                  - "null"
+                  description: >-
+                    The name that browsers show when they ask for the password. Defaults to
+                    `Restricted`.
+                userHeader:
+                  type:
+                  - string
+                  - "null"
+                  description: The header in which backends receive the user's name. Defaults to `x-user`.
+              description: Requires a user name and password.
+            none:
+              type:
+              - object
+              - "null"
+              description: "Requires nothing, in place of a broader policy. Write `none: {}`."
+            overridable:
+              type:
+              - boolean
+              - "null"
+              description: >-
+                Whether the policy of a ListenerSet or route may replace this one. Defaults to
+                false.
+          description: >-
+            Requires credentials. Set exactly one of `jwt`, `oidc`, `apiKey`, `basic` and
+            `none`.
+      additionalProperties: false
+      required:
+      - type
+      - name
+      - spec
+    AuthenticationPolicyList:
+      type: object
+      description: One page of a list.
+      required:
+      - total
+      - items
+      properties:
+        total:
+          type: integer
+          description: Number of matches on all pages.
+          minimum: 0
+        items:
+          type: array
+          items:
+            $ref: "#/components/schemas/AuthenticationPolicy"
+          description: The items of this page.
+        next:
+          type:
+          - string
+          - "null"
+          description: URL of the next page, or null on the last page.
+    AuthorizationPolicy:
+      type: object
+      properties:
+        type:
+          type: string
+          enum:
+          - AuthorizationPolicy
+        mesh:
+          readOnly: true
+          description: Ignored.
+        name:
+          type: string
+          minLength: 1
+        labels:
+          type:
+          - object
+          - "null"
+          additionalProperties:
+            type: string
+        creationTime:
+          type:
+          - string
+          - "null"
+          format: date-time
+          readOnly: true
+        modificationTime:
+          type:
+          - string
+          - "null"
+          format: date-time
+          readOnly: true
+        kri:
+          type: string
+          readOnly: true
+          description: Kuma resource identifier.
+        status:
+          readOnly: true
+          description: Ignored.
+        spec:
+          type: object
+          properties:
+            targetRefs:
+              type:
+              - array
+              - "null"
+              items:
+                type: object
+                properties:
+                  group:
+                    type:
+                    - string
+                    - "null"
+                    description: "`gateway.networking.k8s.io`, or `kuma.io` for Kuma's kinds. By default that of the kind."
+                  kind:
+                    type:
+                    - string
+                    - "null"
+                    description: "`Gateway`, `ListenerSet`, `HTTPRoute`, `GRPCRoute`, `TLSRoute` or `TCPRoute` in the policy's namespace, or `MeshGateway`, `MeshGatewayRoute` or `MeshHTTPRoute`."
+                  name:
+                    type:
+                    - string
+                    - "null"
+                    description: Name of the target.
+                  sectionName:
+                    type:
+                    - string
+                    - "null"
+                    description: >-
+                      Selects the listener or the rule with this name. Only for the kinds of Gateway
+                      API.
+                  mesh:
+                    type:
+                    - string
+                    - "null"
+                    description: The mesh of a Kuma target. Defaults to `default`.
+                  tags:
+                    type:
+                    - object
+                    - "null"
+                    additionalProperties:
+                      type: string
+                    description: Selects the listeners of a MeshGateway that have these tags.
+                description: A gateway or route that a policy applies to.
+              description: >-
+                The gateways, listeners, routes or rules that the policy applies to. May be
+                empty if rules name the policy in an `ExtensionRef` filter.
+            sourceIPs:
+              type:
+              - object
+              - "null"
+              properties:
+                allow:
+                  type:
+                  - array
+                  - "null"
+                  items:
+                    type: string
+                  description: The client must be in one of these. By default, all are allowed.
+                deny:
+                  type:
+                  - array
+                  - "null"
+                  items:
+                    type: string
+                  description: The client must be in none of these.
+              description: >-
+                Restricts the client's address. The only field that also applies to TCP and TLS
+                routes.
+            allow:
+              type:
+              - array
+              - "null"
+              items:
+                type: object
+                properties:
+                  claims:
+                    type:
+                    - array
+                    - "null"
+                    items:
+                      type: object
+                      properties:
+                        claim:
+                          type:
+                          - array
+                          - "null"
+                          items:
+                            type: string
+                          description: The path of the claim, such as `[groups]` or `[realm_access, roles]`.
+                        anyOf:
+                          type:
+                          - array
+                          - "null"
+                          items:
+                            type: string
+                          description: >-
+                            The claim must be one of these strings, or a list that has one. `scope` counts
+                            as a list. `"true"` and `"false"` also match booleans.
+                      description: A condition on one claim.
+                    description: Claims of the verified token. They need `jwt` or `oidc` authentication.
+                  clientCertificate:
+                    type:
+                    - object
+                    - "null"
+                    properties:
+                      dnsNames:
+                        type:
+                        - array
+                        - "null"
+                        items:
+                          type: string
+                        description: DNS names.
+                      uris:
+                        type:
+                        - array
+                        - "null"
+                        items:
+                          type: string
+                        description: URIs, such as SPIFFE IDs.
+                    description: Names in the client's verified certificate.
+                description: Conditions on a client, all of which must hold.
+              description: The client must meet one of these entries.
+            external:
+              type:
+              - object
+              - "null"
+              properties:
+                protocol:
+                  type:
+                  - string
+                  - "null"
+                  enum:
+                  - HTTP
+                  - GRPC
+                  - null
+                  description: "`HTTP` (the default) or `GRPC`."
+                backendRef:
+                  type:
+                  - object
+                  - "null"
+                  properties:
+                    group:
+                      type:
+                      - string
+                      - "null"
+                      description: Empty for a Service, or `kuma.io`.
+                    kind:
+                      type:
+                      - string
+                      - "null"
+                      description: "`Service` (the default), or `MeshService` or `ExternalService` in the group `kuma.io`."
+                    name:
+                      type:
+                      - string
+                      - "null"
+                      description: Name of the Service, or the `kuma.io/service` tag of a mesh service.
+                    namespace:
+                      type:
+                      - string
+                      - "null"
+                      description: Defaults to the namespace of the route. Another one needs a ReferenceGrant.
+                    port:
+                      type:
+                      - integer
+                      - "null"
+                      minimum: 0
+                      description: The port of a Service.
+                    weight:
+                      type:
+                      - integer
+                      - "null"
+                      minimum: 0
+                      description: Relative to the other backends of the rule. Defaults to 1. A mirror has none.
+                  description: A Service, or a service of the mesh, as in the `backendRefs` of an HTTPRoute.
+                http:
+                  type:
+                  - object
+                  - "null"
+                  properties:
+                    path:
+                      type:
+                      - string
+                      - "null"
+                      description: A prefix that is put before the path of the request.
+                    fixedPath:
+                      type:
+                      - string
+                      - "null"
+                      description: A path that replaces that of the request. Login proxies need this.
+                    originalURIHeader:
+                      type:
+                      - string
+                      - "null"
+                      description: A header in which the service gets the original path and query.
+                    allowedHeaders:
+                      type:
+                      - array
+                      - "null"
+                      items:
+                        type: string
+                      description: Request headers that the service gets besides the default ones.
+                    allowedResponseHeaders:
+                      type:
+                      - array
+                      - "null"
+                      items:
+                        type: string
+                      description: >-
+                        Headers of the service's response that the backend receives. A client cannot
+                        set them.
+                  description: Settings of the protocol `HTTP`.
+                grpc:
+                  type:
+                  - object
+                  - "null"
+                  properties:
+                    allowedHeaders:
+                      type:
+                      - array
+                      - "null"
+                      items:
+                        type: string
+                      description: The request headers that the service gets. By default all.
+                  description: Settings of the protocol `GRPC`.
+                forwardBody:
+                  type:
+                  - object
+                  - "null"
+                  properties:
+                    maxSize:
+                      type:
+                      - integer
+                      - "null"
+                      minimum: 0
+                      description: >-
+                        Maximum size in bytes, up to 65535. A larger request gets 413, and 0 sends no
+                        body.
+                  description: Sends the request's body too.
+                timeout:
+                  type:
+                  - string
+                  - "null"
+                  pattern: ^[-+]?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))+)$
+                  description: How long the service may take. Defaults to 1s.
+                onError:
+                  type:
+                  - string
+                  - "null"
+                  enum:
+                  - Deny
+                  - Allow
+                  - null
+                  description: "`Deny` (the default) or `Allow`."
+              description: A service that must allow each request.
+          description: >-
+            Restricts who may send requests. Every field that is set must pass, and so must
+            every other AuthorizationPolicy of the request's gateway, listener, route and
+            rule.
+      additionalProperties: false
+      required:
+      - type
+      - name
+      - spec
+    AuthorizationPolicyList:
+      type: object
+      description: One page of a list.
+      required:
+      - total
+      - items
+      properties:
+        total:
+          type: integer
+          description: Number of matches on all pages.
+          minimum: 0
+        items:
+          type: array
+          items:
+            $ref: "#/components/schemas/AuthorizationPolicy"
+          description: The items of this page.
+        next:
+          type:
+          - string
+          - "null"
+          description: URL of the next page, or null on the last page.
     BackendService:
       type: object
       properties:
@@ -5347,6 +6365,127 @@ components:
           - string
           - "null"
           description: URL of the next page, or null on the last page.
+    BodyLimitPolicy:
+      type: object
+      properties:
+        type:
+          type: string
+          enum:
+          - BodyLimitPolicy
+        mesh:
+          readOnly: true
+          description: Ignored.
+        name:
+          type: string
+          minLength: 1
+        labels:
+          type:
+          - object
+          - "null"
+          additionalProperties:
+            type: string
+        creationTime:
+          type:
+          - string
+          - "null"
+          format: date-time
+          readOnly: true
+        modificationTime:
+          type:
+          - string
+          - "null"
+          format: date-time
+          readOnly: true
+        kri:
+          type: string
+          readOnly: true
+          description: Kuma resource identifier.
+        status:
+          readOnly: true
+          description: Ignored.
+        spec:
+          type: object
+          properties:
+            targetRefs:
+              type:
+              - array
+              - "null"
+              items:
+                type: object
+                properties:
+                  group:
+                    type:
+                    - string
+                    - "null"
+                    description: "`gateway.networking.k8s.io`, or `kuma.io` for Kuma's kinds. By default that of the kind."
+                  kind:
+                    type:
+                    - string
+                    - "null"
+                    description: "`Gateway`, `ListenerSet`, `HTTPRoute`, `GRPCRoute`, `TLSRoute` or `TCPRoute` in the policy's namespace, or `MeshGateway`, `MeshGatewayRoute` or `MeshHTTPRoute`."
+                  name:
+                    type:
+                    - string
+                    - "null"
+                    description: Name of the target.
+                  sectionName:
+                    type:
+                    - string
+                    - "null"
+                    description: >-
+                      Selects the listener or the rule with this name. Only for the kinds of Gateway
+                      API.
+                  mesh:
+                    type:
+                    - string
+                    - "null"
+                    description: The mesh of a Kuma target. Defaults to `default`.
+                  tags:
+                    type:
+                    - object
+                    - "null"
+                    additionalProperties:
+                      type: string
+                    description: Selects the listeners of a MeshGateway that have these tags.
+                description: A gateway or route that a policy applies to.
+              description: >-
+                The gateways, listeners, routes or rules that the policy applies to. May be
+                empty if rules name the policy in an `ExtensionRef` filter.
+            maxRequestSize:
+              type:
+              - integer
+              - string
+              - "null"
+              description: A size such as `10Mi`. A larger request gets 413.
+          description: >-
+            Limits the size of request bodies, without buffering them. WebSockets and
+            GRPCRoutes are exempt.
+      additionalProperties: false
+      required:
+      - type
+      - name
+      - spec
+    BodyLimitPolicyList:
+      type: object
+      description: One page of a list.
+      required:
+      - total
+      - items
+      properties:
+        total:
+          type: integer
+          description: Number of matches on all pages.
+          minimum: 0
+        items:
+          type: array
+          items:
+            $ref: "#/components/schemas/BodyLimitPolicy"
+          description: The items of this page.
+        next:
+          type:
+          - string
+          - "null"
+          description: URL of the next page, or null on the last page.
     CABundle:
       type: object
       properties:
@@ -5414,6 +6553,160 @@ components:
           type: array
           items:
             $ref: "#/components/schemas/CABundle"
+          description: The items of this page.
+        next:
+          type:
+          - string
+          - "null"
+          description: URL of the next page, or null on the last page.
+    CORSPolicy:
+      type: object
+      properties:
+        type:
+          type: string
+          enum:
+          - CORSPolicy
+        mesh:
+          readOnly: true
+          description: Ignored.
+        name:
+          type: string
+          minLength: 1
+        labels:
+          type:
+          - object
+          - "null"
+          additionalProperties:
+            type: string
+        creationTime:
+          type:
+          - string
+          - "null"
+          format: date-time
+          readOnly: true
+        modificationTime:
+          type:
+          - string
+          - "null"
+          format: date-time
+          readOnly: true
+        kri:
+          type: string
+          readOnly: true
+          description: Kuma resource identifier.
+        status:
+          readOnly: true
+          description: Ignored.
+        spec:
+          type: object
+          properties:
+            targetRefs:
+              type:
+              - array
+              - "null"
+              items:
+                type: object
+                properties:
+                  group:
+                    type:
+                    - string
+                    - "null"
+                    description: "`gateway.networking.k8s.io`, or `kuma.io` for Kuma's kinds. By default that of the kind."
+                  kind:
+                    type:
+                    - string
+                    - "null"
+                    description: "`Gateway`, `ListenerSet`, `HTTPRoute`, `GRPCRoute`, `TLSRoute` or `TCPRoute` in the policy's namespace, or `MeshGateway`, `MeshGatewayRoute` or `MeshHTTPRoute`."
+                  name:
+                    type:
+                    - string
+                    - "null"
+                    description: Name of the target.
+                  sectionName:
+                    type:
+                    - string
+                    - "null"
+                    description: >-
+                      Selects the listener or the rule with this name. Only for the kinds of Gateway
+                      API.
+                  mesh:
+                    type:
+                    - string
+                    - "null"
+                    description: The mesh of a Kuma target. Defaults to `default`.
+                  tags:
+                    type:
+                    - object
+                    - "null"
+                    additionalProperties:
+                      type: string
+                    description: Selects the listeners of a MeshGateway that have these tags.
+                description: A gateway or route that a policy applies to.
+              description: >-
+                The gateways, listeners, routes or rules that the policy applies to. May be
+                empty if rules name the policy in an `ExtensionRef` filter.
+            allowOrigins:
+              type:
+              - array
+              - "null"
+              items:
+                type: string
+              description: Origins such as `https://app.example.com`, `https://*.example.com` or `*`.
+            allowCredentials:
+              type:
+              - boolean
+              - "null"
+              description: Whether requests may carry cookies. Cannot be combined with the origin `*`.
+            allowMethods:
+              type:
+              - array
+              - "null"
+              items:
+                type: string
+              description: Methods, or `*`.
+            allowHeaders:
+              type:
+              - array
+              - "null"
+              items:
+                type: string
+              description: Request headers, or `*`.
+            exposeHeaders:
+              type:
+              - array
+              - "null"
+              items:
+                type: string
+              description: Response headers that scripts may read.
+            maxAge:
+              type:
+              - integer
+              - "null"
+              minimum: 0
+              description: How long browsers may cache a preflight, in seconds. Defaults to 5.
+          description: >-
+            Answers preflight requests and sets the CORS headers of responses, in place of
+            the backend's. The CORS filter of an HTTPRoute's rule wins.
+      additionalProperties: false
+      required:
+      - type
+      - name
+      - spec
+    CORSPolicyList:
+      type: object
+      description: One page of a list.
+      required:
+      - total
+      - items
+      properties:
+        total:
+          type: integer
+          description: Number of matches on all pages.
+          minimum: 0
+        items:
+          type: array
+          items:
+            $ref: "#/components/schemas/CORSPolicy"
           description: The items of this page.
         next:
           type:
@@ -5687,6 +6980,478 @@ components:
           type: array
           items:
             $ref: "#/components/schemas/CircuitBreaker"
+          description: The items of this page.
+        next:
+          type:
+          - string
+          - "null"
+          description: URL of the next page, or null on the last page.
+    ClientTrafficPolicy:
+      type: object
+      properties:
+        type:
+          type: string
+          enum:
+          - ClientTrafficPolicy
+        mesh:
+          readOnly: true
+          description: Ignored.
+        name:
+          type: string
+          minLength: 1
+        labels:
+          type:
+          - object
+          - "null"
+          additionalProperties:
+            type: string
+        creationTime:
+          type:
+          - string
+          - "null"
+          format: date-time
+          readOnly: true
+        modificationTime:
+          type:
+          - string
+          - "null"
+          format: date-time
+          readOnly: true
+        kri:
+          type: string
+          readOnly: true
+          description: Kuma resource identifier.
+        status:
+          readOnly: true
+          description: Ignored.
+        spec:
+          type: object
+          properties:
+            targetRefs:
+              type:
+              - array
+              - "null"
+              items:
+                type: object
+                properties:
+                  group:
+                    type:
+                    - string
+                    - "null"
+                    description: "`gateway.networking.k8s.io`, or `kuma.io` for Kuma's kinds. By default that of the kind."
+                  kind:
+                    type:
+                    - string
+                    - "null"
+                    description: "`Gateway`, `ListenerSet`, `HTTPRoute`, `GRPCRoute`, `TLSRoute` or `TCPRoute` in the policy's namespace, or `MeshGateway`, `MeshGatewayRoute` or `MeshHTTPRoute`."
+                  name:
+                    type:
+                    - string
+                    - "null"
+                    description: Name of the target.
+                  sectionName:
+                    type:
+                    - string
+                    - "null"
+                    description: >-
+                      Selects the listener or the rule with this name. Only for the kinds of Gateway
+                      API.
+                  mesh:
+                    type:
+                    - string
+                    - "null"
+                    description: The mesh of a Kuma target. Defaults to `default`.
+                  tags:
+                    type:
+                    - object
+                    - "null"
+                    additionalProperties:
+                      type: string
+                    description: Selects the listeners of a MeshGateway that have these tags.
+                description: A gateway or route that a policy applies to.
+              description: The Gateways or MeshGateways, or single listeners of them.
+            clientAddress:
+              type:
+              - object
+              - "null"
+              properties:
+                trustedSources:
+                  type:
+                  - array
+                  - "null"
+                  items:
+                    type: string
+                  description: >-
+                    The addresses or ranges from which they connect. No other client can state an
+                    address.
+                forwardedForHops:
+                  type:
+                  - integer
+                  - "null"
+                  minimum: 0
+                  description: >-
+                    The number of trusted proxies that append to `X-Forwarded-For`. Defaults to 1,
+                    or to 0 with `proxyProtocol`.
+                proxyProtocol:
+                  type:
+                  - boolean
+                  - "null"
+                  description: >-
+                    Whether every connection to the port starts with the PROXY protocol. Others are
+                    closed.
+              description: Takes the client's address from a load balancer or CDN.
+            clientCertificate:
+              type:
+              - object
+              - "null"
+              properties:
+                caRef:
+                  type:
+                  - object
+                  - "null"
+                  properties:
+                    name:
+                      type:
+                      - string
+                      - "null"
+                      description: Its name.
+                  description: >-
+                    A ConfigMap with the key `ca.crt`, which verifies them. It replaces
+                    `spec.tls.frontend` of a Gateway.
+                mode:
+                  type:
+                  - string
+                  - "null"
+                  enum:
+                  - Required
+                  - Optional
+                  - null
+                  description: "`Required` (the default) or `Optional`. Needs `caRef`."
+                forward:
+                  type:
+                  - boolean
+                  - "null"
+                  description: Whether backends receive the certificate's details in `X-Forwarded-Client-Cert`.
+              description: Asks clients for a certificate, or passes it on.
+            http3:
+              type:
+              - object
+              - "null"
+              properties:
+                advertisedPort:
+                  type:
+                  - integer
+                  - "null"
+                  minimum: 0
+                  description: The UDP port that `Alt-Svc` tells clients. Defaults to the listener's port.
+              description: "Also serves HTTP/3 on the UDP port with the same number. Write `http3: {}` for the defaults."
+            escapedSlashes:
+              type:
+              - string
+              - "null"
+              enum:
+              - Redirect
+              - Keep
+              - Reject
+              - null
+              description: "What `%2F` and `%5C` in a path do: `Redirect` (the default), `Keep` or `Reject`."
+            headers:
+              type:
+              - object
+              - "null"
+              properties:
+                underscores:
+                  type:
+                  - string
+                  - "null"
+                  enum:
+                  - Reject
+                  - Drop
+                  - Allow
+                  - null
+                  description: "What a name with an underscore does: `Reject` (the default), `Drop` or `Allow`."
+                maxSize:
+                  type:
+                  - integer
+                  - string
+                  - "null"
+                  description: Maximum size of all headers, from 1Ki to 1Mi. Defaults to 60Ki.
+                forwarded:
+                  type:
+                  - string
+                  - "null"
+                  enum:
+                  - Remove
+                  - Set
+                  - null
+                  description: "`Set` gives backends `X-Real-IP`, `X-Forwarded-Host` and `X-Forwarded-Port`, and is the default with `clientAddress`. `Remove` only removes those of untrusted clients."
+              description: Limits and edits of request headers.
+            tls:
+              type:
+              - object
+              - "null"
+              properties:
+                minVersion:
+                  type:
+                  - string
+                  - "null"
+                  enum:
+                  - "1.2"
+                  - "1.3"
+                  - null
+                  description: Defaults to `"1.2"`.
+                maxVersion:
+                  type:
+                  - string
+                  - "null"
+                  enum:
+                  - "1.2"
+                  - "1.3"
+                  - null
+                  description: Defaults to `"1.3"`.
+              description: The TLS versions.
+          description: >-
+            Sets how a gateway treats the connections of clients. A change drains the
+            affected connections.
+      additionalProperties: false
+      required:
+      - type
+      - name
+      - spec
+    ClientTrafficPolicyList:
+      type: object
+      description: One page of a list.
+      required:
+      - total
+      - items
+      properties:
+        total:
+          type: integer
+          description: Number of matches on all pages.
+          minimum: 0
+        items:
+          type: array
+          items:
+            $ref: "#/components/schemas/ClientTrafficPolicy"
+          description: The items of this page.
+        next:
+          type:
+          - string
+          - "null"
+          description: URL of the next page, or null on the last page.
+    CompressionPolicy:
+      type: object
+      properties:
+        type:
+          type: string
+          enum:
+          - CompressionPolicy
+        mesh:
+          readOnly: true
+          description: Ignored.
+        name:
+          type: string
+          minLength: 1
+        labels:
+          type:
+          - object
+          - "null"
+          additionalProperties:
+            type: string
+        creationTime:
+          type:
+          - string
+          - "null"
+          format: date-time
+          readOnly: true
+        modificationTime:
+          type:
+          - string
+          - "null"
+          format: date-time
+          readOnly: true
+        kri:
+          type: string
+          readOnly: true
+          description: Kuma resource identifier.
+        status:
+          readOnly: true
+          description: Ignored.
+        spec:
+          type: object
+          properties:
+            targetRefs:
+              type:
+              - array
+              - "null"
+              items:
+                type: object
+                properties:
+                  group:
+                    type:
+                    - string
+                    - "null"
+                    description: "`gateway.networking.k8s.io`, or `kuma.io` for Kuma's kinds. By default that of the kind."
+                  kind:
+                    type:
+                    - string
+                    - "null"
+                    description: "`Gateway`, `ListenerSet`, `HTTPRoute`, `GRPCRoute`, `TLSRoute` or `TCPRoute` in the policy's namespace, or `MeshGateway`, `MeshGatewayRoute` or `MeshHTTPRoute`."
+                  name:
+                    type:
+                    - string
+                    - "null"
+                    description: Name of the target.
+                  sectionName:
+                    type:
+                    - string
+                    - "null"
+                    description: >-
+                      Selects the listener or the rule with this name. Only for the kinds of Gateway
+                      API.
+                  mesh:
+                    type:
+                    - string
+                    - "null"
+                    description: The mesh of a Kuma target. Defaults to `default`.
+                  tags:
+                    type:
+                    - object
+                    - "null"
+                    additionalProperties:
+                      type: string
+                    description: Selects the listeners of a MeshGateway that have these tags.
+                description: A gateway or route that a policy applies to.
+              description: >-
+                The gateways, listeners, routes or rules that the policy applies to. May be
+                empty if rules name the policy in an `ExtensionRef` filter.
+            encodings:
+              type:
+              - array
+              - "null"
+              items:
+                type: string
+                enum:
+                - br
+                - gzip
+                - zstd
+                description: A content encoding.
+              description: >-
+                Of `br`, `gzip` and `zstd`, the preferred one first. An empty list turns
+                compression off. `zstd` holds a streamed response back until it ends.
+            minSize:
+              type:
+              - integer
+              - string
+              - "null"
+              description: Smaller responses are not compressed. Defaults to `1Ki`.
+            contentTypes:
+              type:
+              - array
+              - "null"
+              items:
+                type: string
+              description: >-
+                The media types to compress. Defaults to HTML, CSS, JavaScript, JSON, XML, SVG
+                and plain text.
+          description: >-
+            Compresses responses. It replaces the gzip compression that a MeshGateway has
+            by default.
+      additionalProperties: false
+      required:
+      - type
+      - name
+      - spec
+    CompressionPolicyList:
+      type: object
+      description: One page of a list.
+      required:
+      - total
+      - items
+      properties:
+        total:
+          type: integer
+          description: Number of matches on all pages.
+          minimum: 0
+        items:
+          type: array
+          items:
+            $ref: "#/components/schemas/CompressionPolicy"
+          description: The items of this page.
+        next:
+          type:
+          - string
+          - "null"
+          description: URL of the next page, or null on the last page.
+    ConfigMapData:
+      type: object
+      properties:
+        type:
+          type: string
+          enum:
+          - ConfigMapData
+        mesh:
+          readOnly: true
+          description: Ignored.
+        name:
+          type: string
+          minLength: 1
+        labels:
+          type:
+          - object
+          - "null"
+          additionalProperties:
+            type: string
+        creationTime:
+          type:
+          - string
+          - "null"
+          format: date-time
+          readOnly: true
+        modificationTime:
+          type:
+          - string
+          - "null"
+          format: date-time
+          readOnly: true
+        kri:
+          type: string
+          readOnly: true
+          description: Kuma resource identifier.
+        status:
+          readOnly: true
+          description: Ignored.
+        spec:
+          type: object
+          properties:
+            data:
+              type:
+              - object
+              - "null"
+              additionalProperties:
+                type: string
+              description: Its entries. From a cluster, only those that policies use.
+          description: A ConfigMap with pages or response bodies that an edge policy refers to.
+      additionalProperties: false
+      required:
+      - type
+      - name
+      - spec
+    ConfigMapDataList:
+      type: object
+      description: One page of a list.
+      required:
+      - total
+      - items
+      properties:
+        total:
+          type: integer
+          description: Number of matches on all pages.
+          minimum: 0
+        items:
+          type: array
+          items:
+            $ref: "#/components/schemas/ConfigMapData"
           description: The items of this page.
         next:
           type:
@@ -6573,6 +8338,199 @@ components:
                   ^(inbound_port|inbound_path)$: {}
           additionalProperties: false
       additionalProperties: false
+    ErrorPagePolicy:
+      type: object
+      properties:
+        type:
+          type: string
+          enum:
+          - ErrorPagePolicy
+        mesh:
+          readOnly: true
+          description: Ignored.
+        name:
+          type: string
+          minLength: 1
+        labels:
+          type:
+          - object
+          - "null"
+          additionalProperties:
+            type: string
+        creationTime:
+          type:
+          - string
+          - "null"
+          format: date-time
+          readOnly: true
+        modificationTime:
+          type:
+          - string
+          - "null"
+          format: date-time
+          readOnly: true
+        kri:
+          type: string
+          readOnly: true
+          description: Kuma resource identifier.
+        status:
+          readOnly: true
+          description: Ignored.
+        spec:
+          type: object
+          properties:
+            targetRefs:
+              type:
+              - array
+              - "null"
+              items:
+                type: object
+                properties:
+                  group:
+                    type:
+                    - string
+                    - "null"
+                    description: "`gateway.networking.k8s.io`, or `kuma.io` for Kuma's kinds. By default that of the kind."
+                  kind:
+                    type:
+                    - string
+                    - "null"
+                    description: "`Gateway`, `ListenerSet`, `HTTPRoute`, `GRPCRoute`, `TLSRoute` or `TCPRoute` in the policy's namespace, or `MeshGateway`, `MeshGatewayRoute` or `MeshHTTPRoute`."
+                  name:
+                    type:
+                    - string
+                    - "null"
+                    description: Name of the target.
+                  sectionName:
+                    type:
+                    - string
+                    - "null"
+                    description: >-
+                      Selects the listener or the rule with this name. Only for the kinds of Gateway
+                      API.
+                  mesh:
+                    type:
+                    - string
+                    - "null"
+                    description: The mesh of a Kuma target. Defaults to `default`.
+                  tags:
+                    type:
+                    - object
+                    - "null"
+                    additionalProperties:
+                      type: string
+                    description: Selects the listeners of a MeshGateway that have these tags.
+                description: A gateway or route that a policy applies to.
+              description: >-
+                The gateways, listeners, routes or rules that the policy applies to. May be
+                empty if rules name the policy in an `ExtensionRef` filter.
+            pages:
+              type:
+              - array
+              - "null"
+              items:
+                type: object
+                properties:
+                  statuses:
+                    type:
+                    - array
+                    - "null"
+                    items:
+                      type: integer
+                      minimum: 0
+                      maximum: 65535
+                    description: From 400 to 599.
+                  from:
+                    type:
+                    - string
+                    - "null"
+                    enum:
+                    - Gateway
+                    - Any
+                    - null
+                    description: "`Gateway` (the default) replaces only the gateway's own responses, and `Any` also a backend's."
+                  contentType:
+                    type:
+                    - string
+                    - "null"
+                    description: Defaults to `text/html`.
+                  body:
+                    type:
+                    - object
+                    - "null"
+                    properties:
+                      inline:
+                        type:
+                        - string
+                        - "null"
+                        description: The text itself.
+                      configMapRef:
+                        type:
+                        - object
+                        - "null"
+                        properties:
+                          name:
+                            type:
+                            - string
+                            - "null"
+                            description: Name of the Secret or ConfigMap.
+                          key:
+                            type:
+                            - string
+                            - "null"
+                            description: Key of the entry. May be omitted if there is only one.
+                        description: An entry of a ConfigMap.
+                    description: At most 64 KiB.
+                description: >-
+                  The page of some statuses. Only clients whose `Accept` header names its content
+                  type get it.
+              description: The first page that fits a response replaces its body and headers.
+            maintenance:
+              type:
+              - object
+              - "null"
+              properties:
+                retryAfter:
+                  type:
+                  - string
+                  - "null"
+                  pattern: ^[-+]?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))+)$
+                  description: Sent as `Retry-After`.
+                exceptSourceIPs:
+                  type:
+                  - array
+                  - "null"
+                  items:
+                    type: string
+                  description: The addresses or ranges whose requests are served as usual.
+              description: "If set, requests get 503, with that status's page. Write `maintenance: {}` for the defaults."
+          description: Replaces error responses with pages, and turns maintenance mode on.
+      additionalProperties: false
+      required:
+      - type
+      - name
+      - spec
+    ErrorPagePolicyList:
+      type: object
+      description: One page of a list.
+      required:
+      - total
+      - items
+      properties:
+        total:
+          type: integer
+          description: Number of matches on all pages.
+          minimum: 0
+        items:
+          type: array
+          items:
+            $ref: "#/components/schemas/ErrorPagePolicy"
+          description: The items of this page.
+        next:
+          type:
+          - string
+          - "null"
+          description: URL of the next page, or null on the last page.
     ExternalService:
       type: object
       properties:
@@ -7368,6 +9326,107 @@ components:
                               minimum: 0
                               description: Seconds for which a preflight response is cached. Defaults to 5.
                           description: Answers preflight requests and adds CORS headers.
+                        externalAuth:
+                          type:
+                          - object
+                          - "null"
+                          properties:
+                            protocol:
+                              type:
+                              - string
+                              - "null"
+                              description: "`HTTP` or `GRPC`."
+                            backendRef:
+                              type:
+                              - object
+                              - "null"
+                              properties:
+                                group:
+                                  type:
+                                  - string
+                                  - "null"
+                                  description: Empty for a Service, or `kuma.io`.
+                                kind:
+                                  type:
+                                  - string
+                                  - "null"
+                                  description: "`Service` (the default), or `MeshService` or `ExternalService` in the group `kuma.io`."
+                                name:
+                                  type:
+                                  - string
+                                  - "null"
+                                  description: Name of the Service, or the `kuma.io/service` tag of a mesh service.
+                                namespace:
+                                  type:
+                                  - string
+                                  - "null"
+                                  description: Defaults to the namespace of the route. Another one needs a ReferenceGrant.
+                                port:
+                                  type:
+                                  - integer
+                                  - "null"
+                                  minimum: 0
+                                  description: The port of a Service.
+                                weight:
+                                  type:
+                                  - integer
+                                  - "null"
+                                  minimum: 0
+                                  description: Relative to the other backends of the rule. Defaults to 1. A mirror has none.
+                              description: The authorization service.
+                            http:
+                              type:
+                              - object
+                              - "null"
+                              properties:
+                                path:
+                                  type:
+                                  - string
+                                  - "null"
+                                  description: A prefix that is put before the path of the request.
+                                allowedHeaders:
+                                  type:
+                                  - array
+                                  - "null"
+                                  items:
+                                    type: string
+                                  description: Request headers that the service gets besides the default ones.
+                                allowedResponseHeaders:
+                                  type:
+                                  - array
+                                  - "null"
+                                  items:
+                                    type: string
+                                  description: Headers of the service's response that the backend receives.
+                              description: Settings of the protocol `HTTP`.
+                            grpc:
+                              type:
+                              - object
+                              - "null"
+                              properties:
+                                allowedHeaders:
+                                  type:
+                                  - array
+                                  - "null"
+                                  items:
+                                    type: string
+                                  description: The request headers that the service gets. By default all.
+                              description: Settings of the protocol `GRPC`.
+                            forwardBody:
+                              type:
+                              - object
+                              - "null"
+                              properties:
+                                maxSize:
+                                  type:
+                                  - integer
+                                  - "null"
+                                  minimum: 0
+                                  description: >-
+                                    Maximum size in bytes, up to 65535. A larger request gets 413, and 0 sends no
+                                    body.
+                              description: Sends the request's body too.
+                          description: Asks a service whether to allow each request.
                         extensionRef:
                           type:
                           - object
@@ -7395,7 +9454,7 @@ components:
                               description: >-
                                 Defaults to the namespace of the referring object. Another one needs a
                                 ReferenceGrant.
-                          description: A filter of another API. Torii defines none.
+                          description: Attaches an edge policy of the group `torii.io` to the rule.
                       description: A step in the handling of a request. The field that `type` names is set.
                     description: Header edits and mirrors.
                   backendRefs:
@@ -7747,6 +9806,107 @@ components:
                                     minimum: 0
                                     description: Seconds for which a preflight response is cached. Defaults to 5.
                                 description: Answers preflight requests and adds CORS headers.
+                              externalAuth:
+                                type:
+                                - object
+                                - "null"
+                                properties:
+                                  protocol:
+                                    type:
+                                    - string
+                                    - "null"
+                                    description: "`HTTP` or `GRPC`."
+                                  backendRef:
+                                    type:
+                                    - object
+                                    - "null"
+                                    properties:
+                                      group:
+                                        type:
+                                        - string
+                                        - "null"
+                                        description: Empty for a Service, or `kuma.io`.
+                                      kind:
+                                        type:
+                                        - string
+                                        - "null"
+                                        description: "`Service` (the default), or `MeshService` or `ExternalService` in the group `kuma.io`."
+                                      name:
+                                        type:
+                                        - string
+                                        - "null"
+                                        description: Name of the Service, or the `kuma.io/service` tag of a mesh service.
+                                      namespace:
+                                        type:
+                                        - string
+                                        - "null"
+                                        description: Defaults to the namespace of the route. Another one needs a ReferenceGrant.
+                                      port:
+                                        type:
+                                        - integer
+                                        - "null"
+                                        minimum: 0
+                                        description: The port of a Service.
+                                      weight:
+                                        type:
+                                        - integer
+                                        - "null"
+                                        minimum: 0
+                                        description: Relative to the other backends of the rule. Defaults to 1. A mirror has none.
+                                    description: The authorization service.
+                                  http:
+                                    type:
+                                    - object
+                                    - "null"
+                                    properties:
+                                      path:
+                                        type:
+                                        - string
+                                        - "null"
+                                        description: A prefix that is put before the path of the request.
+                                      allowedHeaders:
+                                        type:
+                                        - array
+                                        - "null"
+                                        items:
+                                          type: string
+                                        description: Request headers that the service gets besides the default ones.
+                                      allowedResponseHeaders:
+                                        type:
+                                        - array
+                                        - "null"
+                                        items:
+                                          type: string
+                                        description: Headers of the service's response that the backend receives.
+                                    description: Settings of the protocol `HTTP`.
+                                  grpc:
+                                    type:
+                                    - object
+                                    - "null"
+                                    properties:
+                                      allowedHeaders:
+                                        type:
+                                        - array
+                                        - "null"
+                                        items:
+                                          type: string
+                                        description: The request headers that the service gets. By default all.
+                                    description: Settings of the protocol `GRPC`.
+                                  forwardBody:
+                                    type:
+                                    - object
+                                    - "null"
+                                    properties:
+                                      maxSize:
+                                        type:
+                                        - integer
+                                        - "null"
+                                        minimum: 0
+                                        description: >-
+                                          Maximum size in bytes, up to 65535. A larger request gets 413, and 0 sends no
+                                          body.
+                                    description: Sends the request's body too.
+                                description: Asks a service whether to allow each request.
                               extensionRef:
                                 type:
                                 - object
@@ -7774,7 +9934,7 @@ components:
                                     description: >-
                                       Defaults to the namespace of the referring object. Another one needs a
                                       ReferenceGrant.
-                                description: A filter of another API. Torii defines none.
+                                description: Attaches an edge policy of the group `torii.io` to the rule.
                             description: A step in the handling of a request. The field that `type` names is set.
                           description: Apply only to the requests that go to this backend.
                       description: A backend with filters of its own.
@@ -7931,7 +10091,9 @@ components:
                         - "null"
                         additionalProperties:
                           type: string
-                        description: Settings for other implementations. Torii defines none.
+                        description: >-
+                          Torii defines `torii.io/acme`, which orders the certificate. Others have no
+                          effect.
                     description: Required for `HTTPS` and `TLS`.
                   allowedRoutes:
                     type:
@@ -8979,6 +11141,107 @@ components:
                               minimum: 0
                               description: Seconds for which a preflight response is cached. Defaults to 5.
                           description: Answers preflight requests and adds CORS headers.
+                        externalAuth:
+                          type:
+                          - object
+                          - "null"
+                          properties:
+                            protocol:
+                              type:
+                              - string
+                              - "null"
+                              description: "`HTTP` or `GRPC`."
+                            backendRef:
+                              type:
+                              - object
+                              - "null"
+                              properties:
+                                group:
+                                  type:
+                                  - string
+                                  - "null"
+                                  description: Empty for a Service, or `kuma.io`.
+                                kind:
+                                  type:
+                                  - string
+                                  - "null"
+                                  description: "`Service` (the default), or `MeshService` or `ExternalService` in the group `kuma.io`."
+                                name:
+                                  type:
+                                  - string
+                                  - "null"
+                                  description: Name of the Service, or the `kuma.io/service` tag of a mesh service.
+                                namespace:
+                                  type:
+                                  - string
+                                  - "null"
+                                  description: Defaults to the namespace of the route. Another one needs a ReferenceGrant.
+                                port:
+                                  type:
+                                  - integer
+                                  - "null"
+                                  minimum: 0
+                                  description: The port of a Service.
+                                weight:
+                                  type:
+                                  - integer
+                                  - "null"
+                                  minimum: 0
+                                  description: Relative to the other backends of the rule. Defaults to 1. A mirror has none.
+                              description: The authorization service.
+                            http:
+                              type:
+                              - object
+                              - "null"
+                              properties:
+                                path:
+                                  type:
+                                  - string
+                                  - "null"
+                                  description: A prefix that is put before the path of the request.
+                                allowedHeaders:
+                                  type:
+                                  - array
+                                  - "null"
+                                  items:
+                                    type: string
+                                  description: Request headers that the service gets besides the default ones.
+                                allowedResponseHeaders:
+                                  type:
+                                  - array
+                                  - "null"
+                                  items:
+                                    type: string
+                                  description: Headers of the service's response that the backend receives.
+                              description: Settings of the protocol `HTTP`.
+                            grpc:
+                              type:
+                              - object
+                              - "null"
+                              properties:
+                                allowedHeaders:
+                                  type:
+                                  - array
+                                  - "null"
+                                  items:
+                                    type: string
+                                  description: The request headers that the service gets. By default all.
+                              description: Settings of the protocol `GRPC`.
+                            forwardBody:
+                              type:
+                              - object
+                              - "null"
+                              properties:
+                                maxSize:
+                                  type:
+                                  - integer
+                                  - "null"
+                                  minimum: 0
+                                  description: >-
+                                    Maximum size in bytes, up to 65535. A larger request gets 413, and 0 sends no
+                                    body.
+                              description: Sends the request's body too.
+                          description: Asks a service whether to allow each request.
                         extensionRef:
                           type:
                           - object
@@ -9006,7 +11269,7 @@ components:
                               description: >-
                                 Defaults to the namespace of the referring object. Another one needs a
                                 ReferenceGrant.
-                          description: A filter of another API. Torii defines none.
+                          description: Attaches an edge policy of the group `torii.io` to the rule.
                       description: A step in the handling of a request. The field that `type` names is set.
                     description: Apply to all backends.
                   backendRefs:
@@ -9358,6 +11621,107 @@ components:
                                     minimum: 0
                                     description: Seconds for which a preflight response is cached. Defaults to 5.
                                 description: Answers preflight requests and adds CORS headers.
+                              externalAuth:
+                                type:
+                                - object
+                                - "null"
+                                properties:
+                                  protocol:
+                                    type:
+                                    - string
+                                    - "null"
+                                    description: "`HTTP` or `GRPC`."
+                                  backendRef:
+                                    type:
+                                    - object
+                                    - "null"
+                                    properties:
+                                      group:
+                                        type:
+                                        - string
+                                        - "null"
+                                        description: Empty for a Service, or `kuma.io`.
+                                      kind:
+                                        type:
+                                        - string
+                                        - "null"
+                                        description: "`Service` (the default), or `MeshService` or `ExternalService` in the group `kuma.io`."
+                                      name:
+                                        type:
+                                        - string
+                                        - "null"
+                                        description: Name of the Service, or the `kuma.io/service` tag of a mesh service.
+                                      namespace:
+                                        type:
+                                        - string
+                                        - "null"
+                                        description: Defaults to the namespace of the route. Another one needs a ReferenceGrant.
+                                      port:
+                                        type:
+                                        - integer
+                                        - "null"
+                                        minimum: 0
+                                        description: The port of a Service.
+                                      weight:
+                                        type:
+                                        - integer
+                                        - "null"
+                                        minimum: 0
+                                        description: Relative to the other backends of the rule. Defaults to 1. A mirror has none.
+                                    description: The authorization service.
+                                  http:
+                                    type:
+                                    - object
+                                    - "null"
+                                    properties:
+                                      path:
+                                        type:
+                                        - string
+                                        - "null"
+                                        description: A prefix that is put before the path of the request.
+                                      allowedHeaders:
+                                        type:
+                                        - array
+                                        - "null"
+                                        items:
+                                          type: string
+                                        description: Request headers that the service gets besides the default ones.
+                                      allowedResponseHeaders:
+                                        type:
+                                        - array
+                                        - "null"
+                                        items:
+                                          type: string
+                                        description: Headers of the service's response that the backend receives.
+                                    description: Settings of the protocol `HTTP`.
+                                  grpc:
+                                    type:
+                                    - object
+                                    - "null"
+                                    properties:
+                                      allowedHeaders:
+                                        type:
+                                        - array
+                                        - "null"
+                                        items:
+                                          type: string
+                                        description: The request headers that the service gets. By default all.
+                                    description: Settings of the protocol `GRPC`.
+                                  forwardBody:
+                                    type:
+                                    - object
+                                    - "null"
+                                    properties:
+                                      maxSize:
+                                        type:
+                                        - integer
+                                        - "null"
+                                        minimum: 0
+                                        description: >-
+                                          Maximum size in bytes, up to 65535. A larger request gets 413, and 0 sends no
+                                          body.
+                                    description: Sends the request's body too.
+                                description: Asks a service whether to allow each request.
                               extensionRef:
                                 type:
                                 - object
@@ -9385,7 +11749,7 @@ components:
                                     description: >-
                                       Defaults to the namespace of the referring object. Another one needs a
                                       ReferenceGrant.
-                                description: A filter of another API. Torii defines none.
+                                description: Attaches an edge policy of the group `torii.io` to the rule.
                             description: A step in the handling of a request. The field that `type` names is set.
                           description: Apply only to the requests that go to this backend.
                       description: A backend with filters of its own.
@@ -9456,6 +11820,184 @@ components:
           type: array
           items:
             $ref: "#/components/schemas/HTTPRoute"
+          description: The items of this page.
+        next:
+          type:
+          - string
+          - "null"
+          description: URL of the next page, or null on the last page.
+    HTTPRouteFilter:
+      type: object
+      properties:
+        type:
+          type: string
+          enum:
+          - HTTPRouteFilter
+        mesh:
+          readOnly: true
+          description: Ignored.
+        name:
+          type: string
+          minLength: 1
+        labels:
+          type:
+          - object
+          - "null"
+          additionalProperties:
+            type: string
+        creationTime:
+          type:
+          - string
+          - "null"
+          format: date-time
+          readOnly: true
+        modificationTime:
+          type:
+          - string
+          - "null"
+          format: date-time
+          readOnly: true
+        kri:
+          type: string
+          readOnly: true
+          description: Kuma resource identifier.
+        status:
+          readOnly: true
+          description: Ignored.
+        spec:
+          type: object
+          properties:
+            targetRefs:
+              type:
+              - array
+              - "null"
+              items:
+                type: object
+                properties:
+                  group:
+                    type:
+                    - string
+                    - "null"
+                    description: "`gateway.networking.k8s.io`, or `kuma.io` for Kuma's kinds. By default that of the kind."
+                  kind:
+                    type:
+                    - string
+                    - "null"
+                    description: "`Gateway`, `ListenerSet`, `HTTPRoute`, `GRPCRoute`, `TLSRoute` or `TCPRoute` in the policy's namespace, or `MeshGateway`, `MeshGatewayRoute` or `MeshHTTPRoute`."
+                  name:
+                    type:
+                    - string
+                    - "null"
+                    description: Name of the target.
+                  sectionName:
+                    type:
+                    - string
+                    - "null"
+                    description: >-
+                      Selects the listener or the rule with this name. Only for the kinds of Gateway
+                      API.
+                  mesh:
+                    type:
+                    - string
+                    - "null"
+                    description: The mesh of a Kuma target. Defaults to `default`.
+                  tags:
+                    type:
+                    - object
+                    - "null"
+                    additionalProperties:
+                      type: string
+                    description: Selects the listeners of a MeshGateway that have these tags.
+                description: A gateway or route that a policy applies to.
+              description: >-
+                The gateways, listeners, routes or rules that the policy applies to. May be
+                empty if rules name the policy in an `ExtensionRef` filter.
+            directResponse:
+              type:
+              - object
+              - "null"
+              properties:
+                statusCode:
+                  type:
+                  - integer
+                  - "null"
+                  minimum: 0
+                  maximum: 65535
+                  description: From 200 to 599. Defaults to 200.
+                contentType:
+                  type:
+                  - string
+                  - "null"
+                  description: Defaults to `text/plain`.
+                body:
+                  type:
+                  - object
+                  - "null"
+                  properties:
+                    inline:
+                      type:
+                      - string
+                      - "null"
+                      description: The text itself.
+                    configMapRef:
+                      type:
+                      - object
+                      - "null"
+                      properties:
+                        name:
+                          type:
+                          - string
+                          - "null"
+                          description: Name of the Secret or ConfigMap.
+                        key:
+                          type:
+                          - string
+                          - "null"
+                          description: Key of the entry. May be omitted if there is only one.
+                      description: An entry of a ConfigMap.
+                  description: At most 4,096 bytes.
+              description: Answers at the gateway. The rule then needs no backend.
+            pathRewrite:
+              type:
+              - object
+              - "null"
+              properties:
+                pattern:
+                  type:
+                  - string
+                  - "null"
+                  description: An RE2 expression. Every match is replaced.
+                substitution:
+                  type:
+                  - string
+                  - "null"
+                  description: The replacement, in which `\1` to `\9` are the groups.
+              description: >-
+                Rewrites the path with a regular expression, in place of the rule's own path
+                rewrite.
+          description: >-
+            Changes what a rule does with a request. Set exactly one of `directResponse`
+            and `pathRewrite`.
+      additionalProperties: false
+      required:
+      - type
+      - name
+      - spec
+    HTTPRouteFilterList:
+      type: object
+      description: One page of a list.
+      required:
+      - total
+      - items
+      properties:
+        total:
+          type: integer
+          description: Number of matches on all pages.
+          minimum: 0
+        items:
+          type: array
+          items:
+            $ref: "#/components/schemas/HTTPRouteFilter"
           description: The items of this page.
         next:
           type:
@@ -9826,6 +12368,118 @@ components:
           type: array
           items:
             $ref: "#/components/schemas/HostnameGenerator"
+          description: The items of this page.
+        next:
+          type:
+          - string
+          - "null"
+          description: URL of the next page, or null on the last page.
+    IssuerMetadata:
+      type: object
+      properties:
+        type:
+          type: string
+          enum:
+          - IssuerMetadata
+        mesh:
+          readOnly: true
+          description: Ignored.
+        name:
+          type: string
+          minLength: 1
+        labels:
+          type:
+          - object
+          - "null"
+          additionalProperties:
+            type: string
+        creationTime:
+          type:
+          - string
+          - "null"
+          format: date-time
+          readOnly: true
+        modificationTime:
+          type:
+          - string
+          - "null"
+          format: date-time
+          readOnly: true
+        kri:
+          type: string
+          readOnly: true
+          description: Kuma resource identifier.
+        status:
+          readOnly: true
+          description: Ignored.
+        spec:
+          type: object
+          properties:
+            issuer:
+              type:
+              - string
+              - "null"
+              description: The issuer.
+            keys:
+              type:
+              - string
+              - "null"
+              description: The last usable JSON Web Key Set. Absent if none was ever fetched.
+            authorizationEndpoint:
+              type:
+              - string
+              - "null"
+              description: From discovery, the URL of the login page.
+            tokenEndpoint:
+              type:
+              - string
+              - "null"
+              description: From discovery, the URL that exchanges a code for tokens.
+            endSessionEndpoint:
+              type:
+              - string
+              - "null"
+              description: From discovery, the URL that ends the session at the provider.
+            needsBasicAuth:
+              type:
+              - boolean
+              - "null"
+              description: >-
+                Whether the token endpoint takes the client secret only in the Authorization
+                header.
+            fetchedAt:
+              type:
+              - string
+              - "null"
+              description: When the keys changed. While `error` is set, when they were last fetched.
+            error:
+              type:
+              - string
+              - "null"
+              description: Why fetching fails.
+          description: >-
+            What a zone has fetched from an issuer. The zone writes it, and it never leaves
+            the zone.
+      additionalProperties: false
+      required:
+      - type
+      - name
+      - spec
+    IssuerMetadataList:
+      type: object
+      description: One page of a list.
+      required:
+      - total
+      - items
+      properties:
+        total:
+          type: integer
+          description: Number of matches on all pages.
+          minimum: 0
+        items:
+          type: array
+          items:
+            $ref: "#/components/schemas/IssuerMetadata"
           description: The items of this page.
         next:
           type:
@@ -10210,7 +12864,9 @@ components:
                         - "null"
                         additionalProperties:
                           type: string
-                        description: Settings for other implementations. Torii defines none.
+                        description: >-
+                          Torii defines `torii.io/acme`, which orders the certificate. Others have no
+                          effect.
                     description: Required for `HTTPS` and `TLS`.
                   allowedRoutes:
                     type:
@@ -20666,6 +23322,81 @@ components:
           - string
           - "null"
           description: URL of the next page, or null on the last page.
+    OpaqueSecret:
+      type: object
+      properties:
+        type:
+          type: string
+          enum:
+          - OpaqueSecret
+        mesh:
+          readOnly: true
+          description: Ignored.
+        name:
+          type: string
+          minLength: 1
+        labels:
+          type:
+          - object
+          - "null"
+          additionalProperties:
+            type: string
+        creationTime:
+          type:
+          - string
+          - "null"
+          format: date-time
+          readOnly: true
+        modificationTime:
+          type:
+          - string
+          - "null"
+          format: date-time
+          readOnly: true
+        kri:
+          type: string
+          readOnly: true
+          description: Kuma resource identifier.
+        status:
+          readOnly: true
+          description: Ignored.
+        spec:
+          type: object
+          properties:
+            data:
+              type:
+              - object
+              - "null"
+              additionalProperties:
+                type: string
+              description: Its entries, as text. From a cluster, only those that policies use.
+          description: A Secret of type `Opaque` that an edge policy refers to.
+      additionalProperties: false
+      required:
+      - type
+      - name
+      - spec
+    OpaqueSecretList:
+      type: object
+      description: One page of a list.
+      required:
+      - total
+      - items
+      properties:
+        total:
+          type: integer
+          description: Number of matches on all pages.
+          minimum: 0
+        items:
+          type: array
+          items:
+            $ref: "#/components/schemas/OpaqueSecret"
+          description: The items of this page.
+        next:
+          type:
+          - string
+          - "null"
+          description: URL of the next page, or null on the last page.
     ProxyTemplate:
       type: object
       properties:
@@ -21115,6 +23846,185 @@ components:
           - string
           - "null"
           description: URL of the next page, or null on the last page.
+    RateLimitPolicy:
+      type: object
+      properties:
+        type:
+          type: string
+          enum:
+          - RateLimitPolicy
+        mesh:
+          readOnly: true
+          description: Ignored.
+        name:
+          type: string
+          minLength: 1
+        labels:
+          type:
+          - object
+          - "null"
+          additionalProperties:
+            type: string
+        creationTime:
+          type:
+          - string
+          - "null"
+          format: date-time
+          readOnly: true
+        modificationTime:
+          type:
+          - string
+          - "null"
+          format: date-time
+          readOnly: true
+        kri:
+          type: string
+          readOnly: true
+          description: Kuma resource identifier.
+        status:
+          readOnly: true
+          description: Ignored.
+        spec:
+          type: object
+          properties:
+            targetRefs:
+              type:
+              - array
+              - "null"
+              items:
+                type: object
+                properties:
+                  group:
+                    type:
+                    - string
+                    - "null"
+                    description: "`gateway.networking.k8s.io`, or `kuma.io` for Kuma's kinds. By default that of the kind."
+                  kind:
+                    type:
+                    - string
+                    - "null"
+                    description: "`Gateway`, `ListenerSet`, `HTTPRoute`, `GRPCRoute`, `TLSRoute` or `TCPRoute` in the policy's namespace, or `MeshGateway`, `MeshGatewayRoute` or `MeshHTTPRoute`."
+                  name:
+                    type:
+                    - string
+                    - "null"
+                    description: Name of the target.
+                  sectionName:
+                    type:
+                    - string
+                    - "null"
+                    description: >-
+                      Selects the listener or the rule with this name. Only for the kinds of Gateway
+                      API.
+                  mesh:
+                    type:
+                    - string
+                    - "null"
+                    description: The mesh of a Kuma target. Defaults to `default`.
+                  tags:
+                    type:
+                    - object
+                    - "null"
+                    additionalProperties:
+                      type: string
+                    description: Selects the listeners of a MeshGateway that have these tags.
+                description: A gateway or route that a policy applies to.
+              description: >-
+                The gateways, listeners, routes or rules that the policy applies to. May be
+                empty if rules name the policy in an `ExtensionRef` filter.
+            requests:
+              type:
+              - integer
+              - "null"
+              minimum: 0
+              description: The number of requests that pass in each interval. The others get 429.
+            interval:
+              type:
+              - string
+              - "null"
+              pattern: ^[-+]?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))+)$
+              description: From 1s to 24h. It starts with a client's first request.
+            key:
+              type:
+              - array
+              - "null"
+              items:
+                type: object
+                properties:
+                  clientAddress:
+                    type:
+                    - boolean
+                    - "null"
+                    description: The client's IPv4 address or IPv6 /64 network.
+                  header:
+                    type:
+                    - string
+                    - "null"
+                    description: Name of a request header.
+                  claim:
+                    type:
+                    - array
+                    - "null"
+                    items:
+                      type: string
+                    description: The path of a string claim of the verified token.
+                  client:
+                    type:
+                    - boolean
+                    - "null"
+                    description: The client of the API key, or the user of basic authentication.
+                description: One part of the key of a counter. Set exactly one field.
+              description: >-
+                What identifies a client. Requests that lack a value share one counter, as all
+                do without a key.
+            mode:
+              type:
+              - string
+              - "null"
+              enum:
+              - Limit
+              - Shadow
+              - null
+              description: "`Limit` (the default), or `Shadow` to only count the requests that would get 429."
+            onError:
+              type:
+              - string
+              - "null"
+              enum:
+              - Deny
+              - Allow
+              - null
+              description: "What happens while the zone control plane is unreachable: `Allow` (the default) or `Deny`."
+          description: >-
+            Limits the requests of each client, across all routes and hostnames of the
+            targets and all replicas of a gateway in one zone. Every RateLimitPolicy of a request
+            applies.
+      additionalProperties: false
+      required:
+      - type
+      - name
+      - spec
+    RateLimitPolicyList:
+      type: object
+      description: One page of a list.
+      required:
+      - total
+      - items
+      properties:
+        total:
+          type: integer
+          description: Number of matches on all pages.
+          minimum: 0
+        items:
+          type: array
+          items:
+            $ref: "#/components/schemas/RateLimitPolicy"
+          description: The items of this page.
+        next:
+          type:
+          - string
+          - "null"
+          description: URL of the next page, or null on the last page.
     ReferenceGrant:
       type: object
       properties:
@@ -21552,6 +24462,144 @@ components:
           type: array
           items:
             $ref: "#/components/schemas/Secret"
+          description: The items of this page.
+        next:
+          type:
+          - string
+          - "null"
+          description: URL of the next page, or null on the last page.
+    SessionPersistencePolicy:
+      type: object
+      properties:
+        type:
+          type: string
+          enum:
+          - SessionPersistencePolicy
+        mesh:
+          readOnly: true
+          description: Ignored.
+        name:
+          type: string
+          minLength: 1
+        labels:
+          type:
+          - object
+          - "null"
+          additionalProperties:
+            type: string
+        creationTime:
+          type:
+          - string
+          - "null"
+          format: date-time
+          readOnly: true
+        modificationTime:
+          type:
+          - string
+          - "null"
+          format: date-time
+          readOnly: true
+        kri:
+          type: string
+          readOnly: true
+          description: Kuma resource identifier.
+        status:
+          readOnly: true
+          description: Ignored.
+        spec:
+          type: object
+          properties:
+            targetRefs:
+              type:
+              - array
+              - "null"
+              items:
+                type: object
+                properties:
+                  group:
+                    type:
+                    - string
+                    - "null"
+                    description: "`gateway.networking.k8s.io`, or `kuma.io` for Kuma's kinds. By default that of the kind."
+                  kind:
+                    type:
+                    - string
+                    - "null"
+                    description: "`Gateway`, `ListenerSet`, `HTTPRoute`, `GRPCRoute`, `TLSRoute` or `TCPRoute` in the policy's namespace, or `MeshGateway`, `MeshGatewayRoute` or `MeshHTTPRoute`."
+                  name:
+                    type:
+                    - string
+                    - "null"
+                    description: Name of the target.
+                  sectionName:
+                    type:
+                    - string
+                    - "null"
+                    description: >-
+                      Selects the listener or the rule with this name. Only for the kinds of Gateway
+                      API.
+                  mesh:
+                    type:
+                    - string
+                    - "null"
+                    description: The mesh of a Kuma target. Defaults to `default`.
+                  tags:
+                    type:
+                    - object
+                    - "null"
+                    additionalProperties:
+                      type: string
+                    description: Selects the listeners of a MeshGateway that have these tags.
+                description: A gateway or route that a policy applies to.
+              description: >-
+                The gateways, listeners, routes or rules that the policy applies to. May be
+                empty if rules name the policy in an `ExtensionRef` filter.
+            sessionName:
+              type:
+              - string
+              - "null"
+              description: >-
+                The start of the cookie's name. A hash of the rule's backends follows. Defaults
+                to `torii-session`.
+            absoluteTimeout:
+              type:
+              - string
+              - "null"
+              pattern: ^[-+]?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))+)$
+              description: How long a session lasts. By default, until the browser is closed.
+            sameSite:
+              type:
+              - string
+              - "null"
+              enum:
+              - Lax
+              - Strict
+              - None
+              - null
+              description: "The cookie's `SameSite` attribute: `Lax` (the default), `Strict` or `None`."
+          description: >-
+            Sends each client to the same backend and endpoint, with a cookie. Its value is
+            the endpoint's address in Base64.
+      additionalProperties: false
+      required:
+      - type
+      - name
+      - spec
+    SessionPersistencePolicyList:
+      type: object
+      description: One page of a list.
+      required:
+      - total
+      - items
+      properties:
+        total:
+          type: integer
+          description: Number of matches on all pages.
+          minimum: 0
+        items:
+          type: array
+          items:
+            $ref: "#/components/schemas/SessionPersistencePolicy"
           description: The items of this page.
         next:
           type:
@@ -23624,13 +26672,23 @@ components:
       additionalProperties: false
     Resource:
       oneOf:
+      - $ref: "#/components/schemas/ACMECertificate"
+      - $ref: "#/components/schemas/ACMEStatus"
       - $ref: "#/components/schemas/AccessRole"
       - $ref: "#/components/schemas/AccessRoleBinding"
+      - $ref: "#/components/schemas/AuthenticationPolicy"
+      - $ref: "#/components/schemas/AuthorizationPolicy"
       - $ref: "#/components/schemas/BackendService"
       - $ref: "#/components/schemas/BackendTLSPolicy"
+      - $ref: "#/components/schemas/BodyLimitPolicy"
       - $ref: "#/components/schemas/CABundle"
+      - $ref: "#/components/schemas/CORSPolicy"
       - $ref: "#/components/schemas/CircuitBreaker"
+      - $ref: "#/components/schemas/ClientTrafficPolicy"
+      - $ref: "#/components/schemas/CompressionPolicy"
+      - $ref: "#/components/schemas/ConfigMapData"
       - $ref: "#/components/schemas/Dataplane"
+      - $ref: "#/components/schemas/ErrorPagePolicy"
       - $ref: "#/components/schemas/ExternalService"
       - $ref: "#/components/schemas/FaultInjection"
       - $ref: "#/components/schemas/GRPCRoute"
@@ -23638,8 +26696,10 @@ components:
       - $ref: "#/components/schemas/GatewayClass"
       - $ref: "#/components/schemas/GlobalSecret"
       - $ref: "#/components/schemas/HTTPRoute"
+      - $ref: "#/components/schemas/HTTPRouteFilter"
       - $ref: "#/components/schemas/HealthCheck"
       - $ref: "#/components/schemas/HostnameGenerator"
+      - $ref: "#/components/schemas/IssuerMetadata"
       - $ref: "#/components/schemas/KubernetesNamespace"
       - $ref: "#/components/schemas/KubernetesService"
       - $ref: "#/components/schemas/ListenerSet"
@@ -23669,11 +26729,14 @@ components:
       - $ref: "#/components/schemas/MeshTrafficPermission"
       - $ref: "#/components/schemas/MeshTrust"
       - $ref: "#/components/schemas/MeshZoneAddress"
+      - $ref: "#/components/schemas/OpaqueSecret"
       - $ref: "#/components/schemas/ProxyTemplate"
       - $ref: "#/components/schemas/RateLimit"
+      - $ref: "#/components/schemas/RateLimitPolicy"
       - $ref: "#/components/schemas/ReferenceGrant"
       - $ref: "#/components/schemas/Retry"
       - $ref: "#/components/schemas/Secret"
+      - $ref: "#/components/schemas/SessionPersistencePolicy"
       - $ref: "#/components/schemas/TCPRoute"
       - $ref: "#/components/schemas/TLSRoute"
       - $ref: "#/components/schemas/TLSSecret"

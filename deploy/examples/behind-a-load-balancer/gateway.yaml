@@ -1,4 +1,4 @@
-# Two listeners behind load balancers. The ProxyTemplate configures how each listener gets the original client details.
+# Two listeners behind load balancers. A ClientTrafficPolicy configures how each listener gets the original client details.
 type: MeshGateway
 mesh: default
 name: edge-gateway
@@ -11,10 +11,12 @@ conf:
       protocol: HTTP
       tags:
         example: balancer
+        balancer: http
     - port: 8081
       protocol: HTTP
       tags:
         example: balancer
+        balancer: tcp
 ---
 type: MeshGatewayRoute
 mesh: default
@@ -34,33 +36,16 @@ conf:
           - destination:
               kuma.io/service: echo
 ---
-type: ProxyTemplate
-mesh: default
-name: behind-a-load-balancer
-selectors:
-  - match:
-      kuma.io/service: edge-gateway
-conf:
-  imports:
-    - gateway-proxy
-  modifications:
-    - networkFilter:
-        operation: patch
-        match:
-          name: envoy.filters.network.http_connection_manager
-          listenerName: edge-gateway:HTTP:8080
-        value: |
-          name: envoy.filters.network.http_connection_manager
-          typedConfig:
-            '@type': type.googleapis.com/envoy.extensions.filters.network.http_connection_manager.v3.HttpConnectionManager
-            # Number of load balancers in front of the gateway.
-            xffNumTrustedHops: 1
-    - listener:
-        operation: patch
-        match:
-          name: edge-gateway:HTTP:8081
-        value: |
-          listenerFilters:
-            - name: envoy.filters.listener.proxy_protocol
-              typedConfig:
-                '@type': type.googleapis.com/envoy.extensions.filters.listener.proxy_protocol.v3.ProxyProtocol
+apiVersion: torii.io/v1alpha1
+kind: ClientTrafficPolicy
+metadata: {name: http-balancer}
+spec:
+  targetRefs: [{kind: MeshGateway, name: edge-gateway, tags: {balancer: http}}]
+  clientAddress: {trustedSources: [127.0.0.0/8], forwardedForHops: 1}
+---
+apiVersion: torii.io/v1alpha1
+kind: ClientTrafficPolicy
+metadata: {name: tcp-balancer}
+spec:
+  targetRefs: [{kind: MeshGateway, name: edge-gateway, tags: {balancer: tcp}}]
+  clientAddress: {trustedSources: [127.0.0.0/8], proxyProtocol: true}
