@@ -194,6 +194,8 @@ def test_route_opts_out_of_login_of_its_gateway(site, token_requests):
 
 
 def test_login_takes_no_path_of_another_route(site, token_requests):
+    # `--wait` fails only for what the command has changed, and the previous run leaves the same policy.
+    serve_login(site)
     client_secret, login, _ = from_guide("login.md", 0, CLIENT_SECRET=CLIENT_SECRET, HTTPRoute=site.kind)
     login["spec"]["oidc"].update(issuer="https://localhost:9443", caRef={"name": "ca"}, logoutPath="/checkout")
     routes = [site.route("app"), site.route("admin", "/admin", listener="https")]

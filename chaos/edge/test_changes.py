@@ -82,6 +82,7 @@ def test_policy_changes_close_no_connection(site, issuer):
 def test_no_request_without_credentials_reaches_protected_backend(site, issuer, token_requests):
     """Every generated state protects /secret/N in some way, and leaves /open alone. Clients never have credentials."""
     seed = int(os.environ.get("TORII_EDGE_SEED", time.time()))
+    print(f"TORII_EDGE_SEED={seed}")
     generator, app = random.Random(seed), site.deployment.app
     oidc = {"issuer": "https://localhost:9443", "clientId": "gateway", "clientSecretRef": {"name": "login"}, "caRef": {"name": "ca"}}
     restrictions = [

@@ -59,6 +59,8 @@ def test_sessions_stay_until_their_endpoint_stops(site):
         jar.update(line.split(";")[0].split("=", 1) for line in response.headers.get_all("set-cookie", []))
         return response.echo["port"]
 
+    # Envoy has ejected the endpoint that the previous run stopped.
+    wait_until(lambda: len({port_of({}) for _ in range(40)}) == 4, 120)
     ports = [port_of(jar) for jar in jars]
     assert len(set(ports)) == 4
     for _ in range(9):

@@ -6097,11 +6097,11 @@ components:
         spec:
           type: object
           properties:
-            isExternalName:
+            externalName:
               type:
-              - boolean
+              - string
               - "null"
-              description: Whether the type is `ExternalName`, which routes may not use.
+              description: The DNS name, if the type is `ExternalName`.
             ports:
               type:
               - array

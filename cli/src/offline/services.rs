@@ -21,9 +21,10 @@ pub(crate) struct ServiceManifests {
 }
 
 #[derive(Default, Deserialize)]
-#[serde(default)]
+#[serde(default, rename_all = "camelCase")]
 struct ServiceSpec {
     r#type: String,
+    external_name: String,
     ports: Vec<BackendPort>,
 }
 
@@ -90,7 +91,7 @@ impl ServiceManifests {
                 port.endpoints = endpoints.collect::<BTreeSet<_>>().into_iter().collect();
             }
             let spec = BackendService {
-                is_external_name: spec.r#type == "ExternalName",
+                external_name: (spec.r#type == "ExternalName").then_some(spec.external_name),
                 ports: spec.ports,
             };
             let text =

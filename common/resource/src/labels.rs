@@ -35,13 +35,14 @@ const MAX_LABEL_BYTES: usize = 63;
 const IMMUTABLE_LABELS: [&str; 3] = [label::ORIGIN, label::ZONE, label::DISPLAY_NAME];
 
 /// Torii labels that users set.
-const USER_LABELS: [&str; 6] = [
+const USER_LABELS: [&str; 7] = [
     OWNER,
     label::ZONES,
     NAMESPACES_LABEL,
     label::TUNNEL_TARGET_ZONE,
     label::TUNNEL_PORT,
     label::INSECURE_SKIP_VERIFY,
+    gateway_api::label::ALLOW_EXTERNAL_NAME,
 ];
 /// Torii labels that zones and `torii-kube` set, and that control planes trust.
 const SYSTEM_LABELS: [&str; 6] = [
@@ -135,12 +136,24 @@ pub fn check(
     for (label, reason) in tunnel::check(descriptor, user_labels, mode) {
         violations.add(label_path(label), reason);
     }
-    if let Some(value) = user_labels.get(label::INSECURE_SKIP_VERIFY) {
-        let path = label_path(label::INSECURE_SKIP_VERIFY);
-        if descriptor.name != ExternalService::DESCRIPTOR.name {
-            violations.add(path, "applies only to an ExternalService: remove it");
+    for (label, article, kind) in [
+        (
+            label::INSECURE_SKIP_VERIFY,
+            "an",
+            ExternalService::DESCRIPTOR.name,
+        ),
+        (gateway_api::label::ALLOW_EXTERNAL_NAME, "a", "GatewayClass"),
+    ] {
+        let Some(value) = user_labels.get(label) else {
+            continue;
+        };
+        if descriptor.name != kind {
+            violations.add(
+                label_path(label),
+                format!("applies only to {article} {kind}: remove it"),
+            );
         } else if !matches!(value, "true" | "false") {
-            violations.add(path, "must be 'true' or 'false'");
+            violations.add(label_path(label), "must be 'true' or 'false'");
         }
     }
     let mut require = |label: &str, expected: &str, reason: &str| {

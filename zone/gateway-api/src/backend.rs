@@ -6,6 +6,7 @@ use std::sync::Arc;
 use torii_resource::gateway_api::{
     self as api, BackendPort, MeshBackend, NamespacedName, SourceMeta,
 };
+use torii_resource::hostname;
 use torii_resource::namespace::{NAMESPACES_LABEL, NamespaceList};
 
 use crate::backend_tls::TlsPolicyTable;
@@ -84,11 +85,12 @@ impl RouteBackends<'_, '_> {
         };
         let service = &used.service;
         let (port_name, app_protocol) = match objects.services.find(service, false) {
-            Some(found) if found.spec.is_external_name => {
-                let message = format!(
-                    "Service {service} has the type ExternalName, which is not supported: use an ExternalService"
-                );
-                return Err(ApiFailure::new("InvalidKind", message));
+            Some(found) if found.spec.external_name.is_some() => {
+                self.check_external_name(service, &found.spec)?;
+                // Such a Service need not list its ports.
+                find_port(&found.spec, &used).map_or(("", None), |(_, port)| {
+                    (port.name.as_str(), port.app_protocol.as_deref())
+                })
             }
             Some(found) => match find_port(&found.spec, &used) {
                 Some((_, port)) => (port.name.as_str(), port.app_protocol.as_deref()),
@@ -136,6 +138,43 @@ impl RouteBackends<'_, '_> {
         } else {
             target
         })
+    }
+
+    /// The owner of a Service can name any host, also a Service of another namespace. The classes of all
+    /// the route's Gateways must therefore allow the type.
+    fn check_external_name(
+        &self,
+        name: &NamespacedName,
+        service: &api::BackendService,
+    ) -> Result<(), ApiFailure> {
+        let is_allowed = !self.parents.is_empty()
+            && self
+                .parents
+                .iter()
+                .all(|parent| parent.allows_external_name);
+        let host = service.external_name.as_deref().unwrap_or_default();
+        let is_host = hostname::normalize(host.strip_suffix('.').unwrap_or(host))
+            .is_some_and(|host| !host.starts_with('*'));
+        let (reason, cause) = if !is_allowed {
+            (
+                "InvalidKind",
+                "which is not allowed: use an ExternalService, or ask an administrator to label the GatewayClass of every parent with torii.io/allow-external-name=true",
+            )
+        } else if self.usage == BackendUse::Udp {
+            (
+                "UnsupportedProtocol",
+                "which a UDPRoute cannot use: use a Service with endpoints",
+            )
+        } else if !is_host {
+            (
+                "BackendNotFound",
+                "but its externalName is not a DNS name: correct it",
+            )
+        } else {
+            return Ok(());
+        };
+        let message = format!("Service {name} has the type ExternalName, {cause}");
+        Err(ApiFailure::new(reason, message))
     }
 
     /// Returns the mesh service that stands for a Service that the zone lacks. Only a global route
@@ -255,7 +294,13 @@ pub(crate) fn resolve_service(
     policies: &TlsPolicyTable,
 ) -> Option<ResolvedService> {
     let assumed = BackendPort::default();
-    let (source, port) = match objects.services.find(&used.service, false) {
+    let service = objects.services.find(&used.service, false);
+    let external_name = service.and_then(|service| service.spec.external_name.clone());
+    let (source, port) = match service {
+        Some(service) if external_name.is_some() => {
+            let port = find_port(&service.spec, used).map_or(&assumed, |(_, port)| port);
+            (service.field("spec.externalName"), port)
+        }
         Some(service) => {
             let (index, port) = find_port(&service.spec, used)?;
             (service.field(format!("spec.ports[{index}]")), port)
@@ -284,5 +329,6 @@ pub(crate) fn resolve_service(
         ),
         tls: policy.map(|policy| policy.tls.clone()).transpose().ok()?,
         endpoints,
+        external_address: external_name.map(|host| (host, used.port)),
     })
 }

@@ -45,6 +45,7 @@ impl CheckedTlsPolicy {
                 source: policy.field("spec.validation"),
                 hostname: spec.hostname.to_ascii_lowercase(),
                 ca,
+                skips_verification: skips_verification(spec),
                 dns_names,
                 uris,
                 options: (!policy.spec.options.is_empty()).then(|| policy.field("spec.options")),
@@ -68,6 +69,12 @@ impl CheckedTlsPolicy {
     }
 }
 
+/// Gateway API lets an implementation add values with its own prefix to `wellKnownCACertificates`.
+fn skips_verification(spec: &api::BackendValidation) -> bool {
+    spec.ca_certificate_refs.is_empty()
+        && spec.well_known_ca_certificates.as_deref() == Some("torii.io/insecure-skip-verify")
+}
+
 /// Returns the DNS names and the URIs that a certificate may have.
 fn validate(spec: &api::BackendValidation) -> Result<(Vec<String>, Vec<String>), ApiFailure> {
     let invalid = |message: &str| {
@@ -80,10 +87,20 @@ fn validate(spec: &api::BackendValidation) -> Result<(Vec<String>, Vec<String>),
     else {
         return invalid("hostname: must be a DNS name");
     };
+    if skips_verification(spec) {
+        if !spec.subject_alt_names.is_empty() {
+            return invalid(
+                "subjectAltNames: cannot be checked without a CA: remove them, or set caCertificateRefs",
+            );
+        }
+        return Ok(Default::default());
+    }
     if spec.ca_certificate_refs.is_empty()
         && spec.well_known_ca_certificates.as_deref() != Some("System")
     {
-        return invalid("wellKnownCACertificates: must be System unless caCertificateRefs is set");
+        return invalid(
+            "wellKnownCACertificates: must be System or torii.io/insecure-skip-verify unless caCertificateRefs is set",
+        );
     }
     let (mut dns_names, mut uris) = (Vec::new(), Vec::new());
     for (index, name) in spec.subject_alt_names.iter().enumerate() {

@@ -11,7 +11,7 @@ use torii_resource::gateway_api::{self as api, NamespacedName, SourceMeta};
 use crate::dependencies::ResolverInput;
 use crate::listener::{AttachmentRules, CheckedListener, PortClaims, mark_overlaps};
 use crate::model::ResolvedCertificate;
-use crate::objects::{ApiObject, MeshedGateway};
+use crate::objects::{ApiObject, ConfiguredClass, MeshedGateway};
 use crate::reference::{ApiFailure, CertificateRole, ObjectReader, resolved_refs};
 
 /// A Gateway or ListenerSet as routes see it.
@@ -21,6 +21,7 @@ pub(crate) struct RouteParent {
     pub(crate) is_global: bool,
     pub(crate) gateway: NamespacedName,
     pub(crate) mesh: Arc<str>,
+    pub(crate) allows_external_name: bool,
     /// `None` if the parent is rejected as a whole.
     pub(crate) listeners: Option<Vec<AttachmentRules>>,
 }
@@ -102,6 +103,7 @@ pub(crate) struct GatewayListeners {
     /// Gateways with the name.
     pub(crate) owners: Vec<ListenerOwner>,
     pub(crate) client_certificate: Option<Arc<ResolvedCertificate>>,
+    allows_external_name: bool,
 }
 
 impl GatewayListeners {
@@ -110,13 +112,15 @@ impl GatewayListeners {
         let objects = reader.objects;
         let gateway = objects.gateways.find(name, true)?;
         let mut claims = PortClaims::default();
+        let class = find_class(gateway, reader);
         let mut resolved = Self {
+            allows_external_name: matches!(class, Ok(Some(class)) if class.allows_external_name),
             gateway: gateway.clone(),
             owners: Vec::new(),
             client_certificate: None,
         };
-        let own = match check_class(gateway, reader) {
-            Ok(()) => resolved.resolve_own(&mut claims, reader),
+        let own = match class {
+            Ok(_) => resolved.resolve_own(&mut claims, reader),
             Err(why) => ListenerOwner::rejected(gateway, &why),
         };
         let is_rejected = own.is_rejected;
@@ -249,6 +253,7 @@ impl GatewayListeners {
             is_global: owner.meta.is_global,
             gateway: self.gateway.meta.name.clone(),
             mesh: self.gateway.spec.mesh.clone(),
+            allows_external_name: self.allows_external_name,
             listeners: (!owner.is_rejected).then(|| rules.collect()),
         }
     }
@@ -271,20 +276,20 @@ fn check<T>(
 }
 
 /// A stored Gateway is Torii's unless its class is stored too and names another controller.
-fn check_class(
+fn find_class<'a>(
     gateway: &ApiObject<MeshedGateway>,
-    reader: &mut ObjectReader<'_>,
-) -> Result<(), ApiFailure> {
+    reader: &mut ObjectReader<'a>,
+) -> Result<Option<&'a ConfiguredClass>, ApiFailure> {
     let name = NamespacedName::new("", &gateway.spec.spec.gateway_class_name);
     reader.depend_on("GatewayClass", &name);
     match reader.objects.classes.find(&name, gateway.meta.is_global) {
-        Some(class) if class.spec.controller_name != api::CONTROLLER => Err(ApiFailure::new(
+        Some(class) if !class.spec.is_own => Err(ApiFailure::new(
             "Invalid",
             format!(
                 "spec.gatewayClassName: GatewayClass {name} belongs to another controller: use a class of {}",
                 api::CONTROLLER
             ),
         )),
-        _ => Ok(()),
+        class => Ok(class.map(|class| &class.spec)),
     }
 }

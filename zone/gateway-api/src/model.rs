@@ -361,6 +361,8 @@ pub struct ResolvedService {
     pub tls: Option<Arc<ResolvedBackendTls>>,
     /// The ready endpoints, or the terminating ones that still serve if none is ready. Sorted.
     pub endpoints: Vec<BackendEndpoint>,
+    /// The DNS name and the port of an `ExternalName` Service. They replace `endpoints`.
+    pub external_address: Option<(String, u32)>,
 }
 
 /// A valid BackendTLSPolicy.
@@ -372,6 +374,8 @@ pub struct ResolvedBackendTls {
     pub hostname: String,
     /// `None` selects the trust store of the proxy's host.
     pub ca: Option<Arc<CaBundle>>,
+    /// Whether any certificate is accepted.
+    pub skips_verification: bool,
     /// The certificate must have one of these DNS names or one of `uris`. If the policy lists
     /// neither, this is `hostname`.
     pub dns_names: Vec<String>,

@@ -124,6 +124,15 @@ impl<T> ObjectTable<T> {
     }
 }
 
+/// What the spec and the labels of a GatewayClass say.
+#[derive(Debug)]
+pub(crate) struct ConfiguredClass {
+    /// Whether Torii is its controller.
+    pub(crate) is_own: bool,
+    pub(crate) has_parameters: bool,
+    pub(crate) allows_external_name: bool,
+}
+
 /// The certificate of a Secret, and that of its last known good version.
 #[derive(Debug)]
 pub(crate) struct ParsedCertificate {
@@ -148,7 +157,7 @@ pub(crate) struct MeshedGateway {
 /// All objects that the resolver reads.
 #[derive(Debug, Default)]
 pub(crate) struct ApiObjects {
-    pub(crate) classes: ObjectTable<api::GatewayClass>,
+    pub(crate) classes: ObjectTable<ConfiguredClass>,
     pub(crate) gateways: ObjectTable<MeshedGateway>,
     pub(crate) listener_sets: ObjectTable<api::ListenerSet>,
     pub(crate) sets_by_gateway: MultiMap<NamespacedName, ResourceKey>,
@@ -238,7 +247,14 @@ impl ApiObjects {
         let mut change = ObjectChange::default();
         match key.kind.as_str() {
             "GatewayClass" => {
-                change.put::<api::GatewayClass, _>(&mut self.classes, key, resource, |spec| spec)
+                let setting = resource.and_then(|own| own.label(api::label::ALLOW_EXTERNAL_NAME));
+                change.put::<api::GatewayClass, _>(&mut self.classes, key, resource, |spec| {
+                    ConfiguredClass {
+                        is_own: spec.controller_name == api::CONTROLLER,
+                        has_parameters: spec.parameters_ref.is_some(),
+                        allows_external_name: setting == Some("true"),
+                    }
+                });
             }
             "KubernetesNamespace" => {
                 change.put::<api::KubernetesNamespace, _>(
@@ -422,7 +438,7 @@ impl ApiObjects {
                 .map(|port| (&port.name, port.port, &port.protocol));
             Some((
                 &service.meta.name,
-                service.spec.is_external_name,
+                &service.spec.external_name,
                 Vec::from_iter(ports),
             ))
         });

@@ -227,17 +227,18 @@ impl GatewayResolver {
 
     fn update_class(&mut self, key: &ResourceKey) {
         let class = self.objects.classes.get(key);
-        let class = class.filter(|class| class.spec.controller_name == api::CONTROLLER);
+        let class = class.filter(|class| class.spec.is_own);
         let status = class.map(|class| ObjectStatus {
             observed_generation: class.meta.generation,
-            conditions: vec![match class.spec.parameters_ref {
-                None => ApiCondition::ok(ACCEPTED),
-                Some(_) => ApiCondition::new(
+            conditions: vec![if class.spec.has_parameters {
+                ApiCondition::new(
                     ACCEPTED,
                     false,
                     "InvalidParameters",
                     "spec.parametersRef: is not supported: set spec.infrastructure.parametersRef on each Gateway",
-                ),
+                )
+            } else {
+                ApiCondition::ok(ACCEPTED)
             }],
             ..ObjectStatus::default()
         });

@@ -62,8 +62,13 @@ impl Cluster {
     /// host.
     pub fn system_verified_service(&self) -> Option<&ServiceTls> {
         match &self.upstream {
-            Upstream::Service { tls, .. } => tls.as_deref().filter(|tls| tls.ca.is_none()),
-            Upstream::Mesh { .. } | Upstream::External { .. } => None,
+            Upstream::Service { tls, .. }
+            | Upstream::External {
+                service_tls: tls, ..
+            } => tls
+                .as_deref()
+                .filter(|tls| tls.ca.is_none() && !tls.skips_verification),
+            Upstream::Mesh { .. } => None,
         }
     }
 
@@ -108,6 +113,9 @@ pub enum Upstream {
         /// Whether hostnames may resolve to IPv6 addresses.
         #[serde(skip_serializing_if = "is_default")]
         ipv6: bool,
+        /// TLS to an `ExternalName` Service.
+        #[serde(skip_serializing_if = "is_default")]
+        service_tls: Option<Arc<ServiceTls>>,
     },
     /// Directly, at the endpoints of a Kubernetes Service, which are a separate node.
     Service {
@@ -131,7 +139,10 @@ pub struct ServiceTls {
     pub sni: String,
     /// The trusted CAs. `None` selects the trust store of the proxy's host.
     pub ca: Option<SecretName>,
-    /// The server's certificate must have one of these names or of `uris`. Never both empty.
+    /// Whether any certificate is accepted. There is then no CA and no name.
+    #[serde(skip_serializing_if = "is_default")]
+    pub skips_verification: bool,
+    /// The server's certificate must have one of these names or of `uris`.
     #[serde(skip_serializing_if = "is_default")]
     pub dns_names: Vec<String>,
     /// Accepted URI subject alternative names.

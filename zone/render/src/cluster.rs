@@ -63,9 +63,21 @@ pub fn render(name: &str, cluster: &ir::Cluster, system_ca: &str) -> XdsResource
             let secrets = secrets.into_iter().chain(sidecar_secrets).flatten();
             XdsResource::new(name, &message).with_secrets(secrets)
         }
-        Upstream::External { endpoints, ipv6 } => {
+        Upstream::External {
+            endpoints,
+            ipv6,
+            service_tls,
+        } => {
+            let tls = service_tls
+                .as_ref()
+                .map(|tls| service::upstream(tls, system_ca));
+            let (transport_socket, secrets) = tls.map(|tls| (tls.socket, tls.secrets)).unzip();
+            let message = Cluster {
+                transport_socket,
+                ..message
+            };
             let body = encode_external(message, &cluster.service, endpoints, *ipv6, system_ca);
-            XdsResource::from_body(name, body)
+            XdsResource::from_body(name, body).with_secrets(secrets.unwrap_or_default())
         }
     }
 }

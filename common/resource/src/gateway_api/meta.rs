@@ -21,6 +21,8 @@ pub mod label {
     pub const TENANT: &str = "torii.io/tenant";
     /// Makes `torii apply` store a Secret or ConfigMap for edge policies, instead of skipping it.
     pub const POLICY_DATA: &str = "torii.io/policy-data";
+    /// On a GatewayClass: `true` lets the routes of its Gateways use Services of the type `ExternalName`.
+    pub const ALLOW_EXTERNAL_NAME: &str = "torii.io/allow-external-name";
 }
 
 /// The namespace and name of a Kubernetes object. Displayed as `NAMESPACE/NAME`.

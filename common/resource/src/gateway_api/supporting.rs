@@ -34,8 +34,9 @@ impl JsonKind for KubernetesNamespace {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "camelCase")]
 pub struct BackendService {
-    /// Whether the type is `ExternalName`, which routes may not use.
-    pub is_external_name: bool,
+    /// The DNS name, if the type is `ExternalName`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub external_name: Option<String>,
     /// The ports of the Service.
     pub ports: Vec<BackendPort>,
 }

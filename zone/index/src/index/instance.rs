@@ -89,11 +89,14 @@ impl Index {
             .endpoints
             .iter()
             .any(|own| (own.address, own.port) == (address.ip(), port));
-        exists.then(|| Instance {
+        let external = resolved.external_address.as_ref();
+        let is_external =
+            external.is_some_and(|(host, port)| self.matches_address(host, *port, address));
+        (exists || is_external).then(|| Instance {
             service: Arc::from(service),
             resource: resolved.source.resource.key(),
             port,
-            endpoint_count: resolved.endpoints.len(),
+            endpoint_count: resolved.endpoints.len().max(1),
         })
     }
 

@@ -24,8 +24,9 @@ pub(super) fn service_ports(service: Service) -> BackendService {
         app_protocol: port.app_protocol,
         endpoints: Vec::new(),
     });
+    let is_alias = spec.type_.as_deref() == Some("ExternalName");
     BackendService {
-        is_external_name: spec.type_.as_deref() == Some("ExternalName"),
+        external_name: is_alias.then(|| spec.external_name.unwrap_or_default()),
         ports: Box::<[_]>::from_iter(ports).into(),
     }
 }

@@ -182,10 +182,19 @@ fn document(key: &WatchedKey, spec: Value, cache: &ClusterCache, cluster: &Clust
         if (key.kind.is_edge() || orders_certificate) && *key.namespace != cluster.namespace {
             labels[source::TENANT] = "true".into();
         }
-        if let Some(mesh) = object.label(label::MESH) {
-            labels[label::MESH] = mesh.into();
+        let is_class = key.kind == WatchedKind::GatewayClass;
+        let setting = if is_class {
+            source::ALLOW_EXTERNAL_NAME
+        } else {
+            label::MESH
+        };
+        if let Some(value) = object.label(setting) {
+            labels[setting] = value.into();
         }
-        if let Some(zones) = object.annotation(label::ZONES).filter(|_| is_global) {
+        if let Some(zones) = object
+            .annotation(label::ZONES)
+            .filter(|_| is_global && !is_class)
+        {
             labels[label::ZONES] = zones.into();
         }
     }

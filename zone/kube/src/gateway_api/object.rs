@@ -64,7 +64,7 @@ pub(super) struct ApiObject {
     status: Box<str>,
     /// Whether `managedFields` shows that Torii has written to the status.
     pub(super) has_own_status: bool,
-    /// Set for a Gateway, without the fields that change with its status.
+    /// Set for a Gateway or GatewayClass, without the fields that change with its status.
     pub(super) metadata: Option<Box<ObjectMeta>>,
     /// The ports of a Gateway's listeners, or of a ListenerSet's accepted listeners.
     pub(super) ports: Vec<GatewayPort>,
@@ -101,7 +101,8 @@ impl ApiObject {
                 entry.manager.as_deref() == Some(FIELD_MANAGER)
                     && entry.subresource.as_deref() == Some("status")
             }),
-            metadata: (kind == WatchedKind::Gateway).then(|| Box::new(trim(meta))),
+            metadata: matches!(kind, WatchedKind::Gateway | WatchedKind::GatewayClass)
+                .then(|| Box::new(trim(meta))),
             ports: listener_ports(kind, spec, status),
         };
         let mut links = ObjectLinks::default();
@@ -137,12 +138,12 @@ impl ApiObject {
         serde_json::from_str(&self.status).unwrap_or_default()
     }
 
-    /// Returns a label of a Gateway.
+    /// Returns a label of a Gateway or GatewayClass.
     pub(super) fn label(&self, key: &str) -> Option<&str> {
         Some(self.metadata.as_ref()?.labels.as_ref()?.get(key)?)
     }
 
-    /// Returns an annotation of a Gateway.
+    /// Returns an annotation of a Gateway or GatewayClass.
     pub(super) fn annotation(&self, key: &str) -> Option<&str> {
         Some(self.metadata.as_ref()?.annotations.as_ref()?.get(key)?)
     }

@@ -122,7 +122,6 @@ cases:
 - - type: BackendService
     name: api.shop
     spec:
-      isExternalName: false
       ports:
       - name: http
         port: 80
@@ -130,6 +129,9 @@ cases:
         appProtocol: kubernetes.io/h2c
         endpoints: [{address: 10.0.0.3, port: 80, mesh: default}, {address: 10.0.0.4, port: 80, isTerminating: true}]
   - {type: Mesh, name: default, mtls: {enabledBackend: ca, backends: [{name: ca, type: builtin}]}}
+  - *route
+- - {type: BackendService, name: api.shop, spec: {externalName: a.example}}
+  - {type: GatewayClass, name: torii, labels: {torii.io/allow-external-name: 'true'}, spec: {controllerName: torii.io/gateway-controller}}
   - *route
 - - {type: BackendService, name: api.shop, spec: {ports: [{name: http, port: 80}]}}
   - {<<: *backend_tls, spec: {targetRefs: [{group: '', kind: Service, name: api, sectionName: http}], validation: {wellKnownCACertificates: System, hostname: a.example}}}

@@ -127,3 +127,42 @@ spec: {parentRefs: [{name: edge}], rules: [{backendRefs: [{name: app, port: 443}
     let fields: Vec<_> = notes.map(|note| &note.field).collect();
     assert_eq!(fields, ["spec.options", "spec.listeners[1].tls.options"]);
 }
+
+#[test]
+fn group_reference_in_standard_rewrite_is_reported() {
+    let gateway =
+        crate::gateway_api_updates::gateway("listeners: [{name: http, port: 80, protocol: HTTP}]");
+    let rules = ["/$1", "/$metadata", "/a/$2/b"].map(|path| {
+        format!("{{backendRefs: [{{name: app, port: 80}}], filters: [{{type: URLRewrite, urlRewrite: {{path: {{type: ReplaceFullPath, replaceFullPath: '{path}'}}}}}}]}}")
+    });
+    let documents = format!(
+        "{}\n---\ntype: HTTPRoute\nname: app.ns\nspec: {{parentRefs: [{{name: edge}}], rules: [{}]}}",
+        gateway.replace("$IP", "10.0.0.1"),
+        rules.join(", ")
+    );
+    let notes = render_gateway_proxy(&parse_resources(&documents).0, "gw").notes;
+    let notes = notes.iter().filter(|note| note.reason.contains("$1"));
+    let fields: Vec<_> = notes.map(|note| &note.field).collect();
+    assert_eq!(fields, ["spec.rules[0].filters", "spec.rules[2].filters"]);
+}
+
+#[test]
+fn link_local_external_name_is_skipped() {
+    use crate::gateway_api_updates::{gateway, route};
+    let label = "name: torii\nlabels: {torii.io/allow-external-name: 'true'}";
+    let documents = [
+        gateway("listeners: [{name: http, port: 80, protocol: HTTP}]").replacen(
+            "name: torii",
+            label,
+            1,
+        ),
+        route("HTTPRoute", "app", "http", "", &["app"]),
+        "type: BackendService\nname: app.ns\nspec: {externalName: 169.254.0.1}".to_owned(),
+    ];
+    let documents = documents.join("\n---\n").replace("$IP", "10.0.0.1");
+    let rendered = render_gateway_proxy(&parse_resources(&documents).0, "gw");
+    let errors = rendered.errors.iter();
+    let skipped = errors.filter(|error| error.reason.starts_with("endpoint skipped"));
+    let fields: Vec<_> = skipped.map(|error| &error.field).collect();
+    assert_eq!(fields, ["spec.externalName"]);
+}

@@ -42,7 +42,7 @@ pub(crate) fn upstream(tls: &ir::ServiceTls, system_ca: &str) -> TlsSocket {
             tls_certificate_sds_secret_configs: certificates
                 .map(context::sds_secret_config)
                 .collect(),
-            validation_context_type: Some(validation),
+            validation_context_type: (!tls.skips_verification).then_some(validation),
             ..CommonTlsContext::default()
         }),
         sni: tls.sni.clone(),

@@ -81,16 +81,17 @@ fn find_instance(unhealthy: &UnhealthyEndpoint, index: &Index) -> Option<Instanc
     if key.service.starts_with("localhost:") {
         return index.application_instance(proxy, key.address.port().into());
     }
-    let of_service = index.service_instance(proxy, service, key.address);
-    of_service.or_else(|| {
-        let instance = index.instance(mesh, service, key.address)?;
-        // Only Envoy knows the addresses of an external hostname, so every address matches it. One
-        // that was removed from DNS gets no more requests that could clear its failures.
-        let matches = |address| index.instance(mesh, service, address).as_ref() == Some(&instance);
-        let any_address = SocketAddr::from(([0_u8; 4], key.address.port()));
-        let is_replaced = unhealthy.successor.is_some_and(matches) && matches(any_address);
-        (!is_replaced).then_some(instance)
-    })
+    let find = |address| {
+        let of_service = index.service_instance(proxy, service, address);
+        of_service.or_else(|| index.instance(mesh, service, address))
+    };
+    let instance = find(key.address)?;
+    // Only Envoy knows the addresses of an external hostname, so every address matches it. One
+    // that was removed from DNS gets no more requests that could clear its failures.
+    let matches = |address| find(address).as_ref() == Some(&instance);
+    let any_address = SocketAddr::from(([0_u8; 4], key.address.port()));
+    let is_replaced = unhealthy.successor.is_some_and(matches) && matches(any_address);
+    (!is_replaced).then_some(instance)
 }
 
 /// An ingress or egress serves all meshes, so its cluster names include the mesh.

@@ -105,6 +105,7 @@ fn changed_backends(previous: Option<ApiInput<'_>>, input: ApiInput<'_>) -> Vec<
     let has_new_policies = previous.policies != input.policies;
     if has_new_policies
         || before.mesh != after.mesh
+        || before.ipv6 != after.ipv6
         || before.local_addresses != after.local_addresses
         || client_certificate(previous) != client_certificate(input)
     {
@@ -189,19 +190,24 @@ fn translate_service(
     service: &ResolvedService,
 ) -> ClusterParts {
     let mut report = Diagnostics::default();
-    let endpoints = service::endpoints(input, spec.name, service, &mut report);
-    let failure = endpoints.no_endpoints.map(|reason| {
+    let cluster = service::cluster(input, spec, service, &mut report);
+    let is_external = cluster
+        .as_ref()
+        .is_some_and(|own| matches!(own.upstream, ir::Upstream::External { .. }));
+    let endpoints =
+        (!is_external).then(|| service::endpoints(input, spec.name, service, &mut report));
+    let no_endpoints = endpoints.as_ref().and_then(|own| own.no_endpoints);
+    let failure = no_endpoints.map(|reason| {
         let service = name::service(spec.destination).unwrap_or_default();
         let reason = format!("service '{service}': {reason}; {}", outcome(spec));
         (Category::Endpoints, reason)
     });
     let (upstreams, policies) = (&input.view.upstreams, spec.policy_source);
     locality::report_untagged_endpoints(upstreams, spec.destination, policies, &mut report);
-    let cluster = service::cluster(input, spec, service, &mut report);
     let tls = service.tls.as_deref();
     report_tls_options(tls.and_then(|tls| tls.options.as_ref()), &mut report);
     ClusterParts {
-        endpoints: cluster.is_some().then_some(endpoints),
+        endpoints: endpoints.filter(|_| cluster.is_some()),
         cluster,
         bundle: tls.and_then(|tls| {
             let bundle = trust_bundle(&tls.source, tls.ca.as_ref()?);

@@ -26,10 +26,42 @@ pub(super) fn cluster(
     report: &mut Diagnostics,
 ) -> Option<ir::Cluster> {
     let upstreams = &input.view.upstreams;
-    let upstream = match &service.tls {
+    let tls = service.tls.as_ref();
+    let tls = tls.map(|tls| Arc::new(translate_tls(input, tls)));
+    let external = service.external_address.as_ref().filter(|(host, port)| {
+        let Some(why) = upstreams
+            .local_addresses
+            .registered_loop_reason(host, *port)
+        else {
+            return true;
+        };
+        let location = ir::DiagnosticLocation {
+            xds_name: spec.name,
+            resource: &service.source.resource.key(),
+        };
+        let reason = format!("endpoint skipped: '{host}:{port}' {}", why.reason());
+        report.error(location, &*service.source.field, reason);
+        false
+    });
+    let upstream = match external {
+        Some((host, port)) => Upstream::External {
+            endpoints: vec![ir::ExternalEndpoint {
+                endpoint: ir::Endpoint {
+                    host: host.clone(),
+                    port: *port,
+                    weight: 1,
+                    tags: CompactMap::default(),
+                    source: service.source.clone(),
+                },
+                failover_order: 0,
+                tls: None,
+            }],
+            ipv6: upstreams.ipv6,
+            service_tls: tls,
+        },
         // A sidecar would pass plaintext to an application that expects TLS.
-        Some(tls) => Upstream::Service {
-            tls: Some(Arc::new(translate_tls(input, tls))),
+        None if tls.is_some() => Upstream::Service {
+            tls,
             sidecar_tls: None,
         },
         None => Upstream::Service {
@@ -54,6 +86,7 @@ fn translate_tls(input: ApiInput<'_>, tls: &ResolvedBackendTls) -> ir::ServiceTl
         source: tls.source.clone(),
         sni: tls.hostname.clone(),
         ca: tls.ca.as_ref().map(|_| ca_name(tls)),
+        skips_verification: tls.skips_verification,
         dns_names: tls.dns_names.clone(),
         uris: tls.uris.clone(),
         client_certificate: client_certificate.map(certificate_name),

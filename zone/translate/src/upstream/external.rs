@@ -68,6 +68,7 @@ pub(super) fn upstream(
     (!endpoints.is_empty()).then_some(Upstream::External {
         endpoints,
         ipv6: view.ipv6,
+        service_tls: None,
     })
 }
 

@@ -189,6 +189,33 @@ async fn tenant_label_depends_only_on_namespace_and_spec() {
     }
 }
 
+#[tokio::test]
+async fn only_a_class_can_allow_external_names() {
+    let label = torii_resource::gateway_api::label::ALLOW_EXTERNAL_NAME;
+    let mut cache = cluster(SyncTarget::Zone);
+    for (kind, id, spec, expected) in [
+        (
+            Kind::GatewayClass,
+            "torii",
+            "controllerName: torii.io/gateway-controller",
+            json!("true"),
+        ),
+        (
+            Kind::Gateway,
+            "a/edge",
+            "gatewayClassName: torii",
+            Value::Null,
+        ),
+    ] {
+        let extra = json!({ "metadata": { "labels": { label: "true" } } });
+        put_with(&mut cache, kind, id, spec, extra);
+        assert_eq!(
+            document(&cache, &key(kind, id)).await["labels"][label],
+            expected
+        );
+    }
+}
+
 #[test]
 fn field_beside_the_spec_makes_a_policy_invalid() {
     let parse = |extra| {

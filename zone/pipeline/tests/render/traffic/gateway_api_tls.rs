@@ -21,6 +21,7 @@ use crate::gateway_api_updates::{bundle, ca_refs, gateway, route, secret, servic
 type Identity = (Certificate, KeyPair);
 
 const CERTIFICATE: &str = "tls: {certificateRefs: [{name: cert}]}";
+const UNVERIFIED: &str = "wellKnownCACertificates: torii.io/insecure-skip-verify";
 const SPIFFE_ID: &str = "spiffe://example.com/a";
 
 fn issue(network: &Network) -> Identity {
@@ -227,6 +228,47 @@ fn client_certificates_are_validated_per_port() {
 
 #[test]
 #[ignore = "needs Envoy"]
+fn external_name_service_needs_label_of_class() {
+    for (is_allowed, expected) in [(true, [200, 200, 503, 500]), (false, [500; 4])] {
+        let mut network = Network::new();
+        let _plain = App::start(network.address(7000));
+        https_app(&network, 7001, false);
+        let label =
+            format!("name: torii\nlabels: {{torii.io/allow-external-name: '{is_allowed}'}}");
+        let mut documents = vec![
+            gateway("listeners: [{name: http, port: 8080, protocol: HTTP}]").replacen(
+                "name: torii",
+                &label,
+                1,
+            ),
+            bundle("own", &network.ca().pem()),
+            tls_policy(
+                "s1",
+                &format!("hostname: a.example.com, {}", ca_refs("own")),
+            ),
+            tls_policy(
+                "s2",
+                &format!("hostname: a.example.net, {}", ca_refs("own")),
+            ),
+        ];
+        let backends = [("$IP", 7000), ("$IP", 7001), ("$IP", 7001), ("a b", 7000)];
+        for (n, (host, port)) in backends.into_iter().enumerate() {
+            let name = &format!("s{n}");
+            documents.extend([
+                format!("type: BackendService\nname: {name}.ns\nspec: {{externalName: '{host}'}}"),
+                route("HTTPRoute", name, "http", &format!("{name}.test"), &[name])
+                    .replace("port: 80", &format!("port: {port}")),
+            ]);
+        }
+        start(&mut network, &documents);
+        let statuses =
+            [0, 1, 2, 3].map(|n| network.status(8080, "GET /", &[&format!("host: s{n}.test")]));
+        assert_eq!(statuses, expected);
+    }
+}
+
+#[test]
+#[ignore = "needs Envoy"]
 fn backend_tls_policy_verifies_server_and_presents_client_certificate() {
     let mut network = Network::new();
     https_app(&network, 7000, true);
@@ -250,6 +292,13 @@ fn backend_tls_policy_verifies_server_and_presents_client_certificate() {
         (
             "hostname: a.example.net, wellKnownCACertificates: System".to_owned(),
             503,
+        ),
+        (format!("hostname: a.example.net, {UNVERIFIED}"), 200),
+        (
+            format!(
+                "hostname: a.example.net, {UNVERIFIED}, subjectAltNames: [{{type: URI, uri: '{SPIFFE_ID}'}}]"
+            ),
+            500,
         ),
         (alt_name("type: Hostname, hostname: example.org"), 200),
         (alt_name("type: Hostname, hostname: example.net"), 503),

@@ -42,6 +42,14 @@ pub(super) fn translate(
         };
         routing::report_zero_weights(&source("backendRefs[0]"), outcome, context.table, report);
     }
+    if rule.path.as_ref().is_some_and(has_group_reference) {
+        let location = DiagnosticLocation {
+            xds_name: context.table,
+            resource: &route.resource.key(),
+        };
+        let reason = "the new path has a reference such as $1, which is sent unchanged: to insert the groups of a regular expression, use pathRewrite of an HTTPRouteFilter";
+        report.note(location, source("filters").field, reason);
+    }
     if rule.backends.is_empty() {
         let cors = "the CORS filter has no effect on a rule without backends: add the headers with a ResponseHeaderModifier";
         let mirror = "a RequestMirror filter has no effect on a rule without backends: remove it, or add a backend";
@@ -105,6 +113,15 @@ pub(super) fn translate(
             grpc,
         }),
     }
+}
+
+/// Returns whether a rewrite has nginx's syntax for a group, which ingress2gateway copies from an Ingress.
+fn has_group_reference(rewrite: &ir::PathRewrite) -> bool {
+    let (ir::PathRewrite::Full(path) | ir::PathRewrite::Prefix(path)) = rewrite else {
+        return false;
+    };
+    let mut after_dollars = path.split('$').skip(1);
+    after_dollars.any(|rest| rest.starts_with(|next: char| next.is_ascii_digit()))
 }
 
 fn failure(rule: &ResolvedRule, grpc: bool) -> ir::FailedRule {

@@ -25,7 +25,7 @@ impl Checker<'_> {
             let action = format!("write {}, which a route names in a filter", new.key);
             return Err(self.permissions.denied(
                 &action,
-                &format!("requires UPDATE of every {} that names it", route.kind),
+                format!("requires UPDATE of every {} that names it", route.kind),
             ));
         }
         for secret in edge_policies::ordered_secrets(&new.key, &new.spec) {

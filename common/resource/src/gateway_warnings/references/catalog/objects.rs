@@ -109,7 +109,8 @@ impl<'a> Catalog<'a> {
             let fix = self.fix(name, all.iter().filter_map(|one| one["name"].as_str()));
             return Some(format!("{noun} {name:?}: {fix}"));
         }
-        let port = port?;
+        // An ExternalName Service need not list its ports.
+        let port = port.filter(|_| object.json()["externalName"].is_null())?;
         let within = name
             .map(|name| format!(" in {noun} {name:?}"))
             .unwrap_or_default();
