@@ -136,9 +136,20 @@ impl Session {
     /// Forgets route configurations and extension configs that nothing can reference, including
     /// their uncertain versions.
     fn forget_unreachable(&mut self, snapshot: &XdsSnapshot) {
-        if let Some(used) = self.possibly_referenced(&ROUTE_USERS, |resource| &resource.routes) {
+        let referenced_by = |users| self.possibly_referenced(users, |resource| &resource.routes);
+        if let Some(by_listeners) = referenced_by(&[TypeUrl::Listener])
+            && let Some(by_scopes) = referenced_by(&[TypeUrl::ScopedRoute])
+        {
+            // Envoy drops its scopes when the last scoped listener has drained. The only sign is that
+            // it unsubscribes from their route configurations.
+            let listeners = self.types[TypeUrl::Listener as usize].possible_versions();
+            let is_scoped = listeners.flatten().any(|listener| listener.scoped);
             let routes = &mut self.types[TypeUrl::Route as usize];
-            routes.uncertain.retain(|name, _| used.contains(name));
+            routes.uncertain.retain(|name, _| {
+                by_listeners.contains(name)
+                    || by_scopes.contains(name)
+                        && (is_scoped || routes.subscription.is_subscribed(name))
+            });
         }
         if let Some(used) =
             self.possibly_referenced(&EXTENSION_USERS, |resource| &resource.extensions)

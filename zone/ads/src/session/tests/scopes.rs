@@ -172,6 +172,36 @@ fn scopes_are_resent_when_scoped_listener_is_added_again() {
 }
 
 #[test]
+fn scopes_of_drained_listener_do_not_keep_clusters() {
+    let mut envoy = started(&hosts(1, &[("one", "", "blue")]), &["one"]);
+    // The zone keeps the scopes after a switch to one table, for the listener that drains.
+    let unscoped = |revision, backend| {
+        let mut resources = vec![listener("l", "all", &["all"]), route("all", "", &[backend])];
+        resources.extend(host_resources(&[("one", "", backend)]));
+        config(revision, &resources)
+    };
+    let ack_all = |envoy: &mut ScriptedEnvoy| {
+        let mut summaries = Vec::new();
+        while let sent @ [_, ..] = &envoy.sent()[..] {
+            summaries.extend(sent.iter().map(summary));
+            sent.iter().for_each(|response| envoy.ack(response));
+        }
+        summaries
+    };
+    envoy.desired(&unscoped(2, "blue"));
+    envoy.subscribe(R, &["all"]);
+    assert_eq!(ack_all(&mut envoy), ["L+l", "R+all"]);
+    envoy.unsubscribe(R, &["one"]);
+    envoy.desired(&unscoped(3, "green"));
+    envoy.subscribe(E, &["green"]);
+    assert_eq!(
+        ack_all(&mut envoy),
+        ["C+green", "E+green", "R+all", "C-blue"]
+    );
+    assert_eq!(envoy.progress().acknowledged, Revision(3));
+}
+
+#[test]
 fn sotw_response_contains_all_scopes() {
     let before = hosts(1, &[("one", "", "blue"), ("two", "", "blue")]);
     let mut envoy = started_with(XdsVariant::Sotw, &before, &["one", "two"]);
