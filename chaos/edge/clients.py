@@ -95,6 +95,9 @@ def http3_status(address, path="/", headers=None, host=HOST, server_name=None):
         async with connect(address, 443, configuration=configuration, create_protocol=Http3) as client:
             fields = {":method": "GET", ":scheme": "https", ":authority": host, ":path": path, **(headers or {})}
             encoded = [(name.encode(), value.encode()) for name, value in fields.items()]
+            # With TLS 1.3, the server refuses a client only after the client has finished its handshake.
+            if client._quic.is_closing():
+                return None
             client.http.send_headers(client._quic.get_next_available_stream_id(), encoded, end_stream=True)
             client.transmit()
             return await client.status

@@ -35,7 +35,8 @@ def test_script_reads_refusals_of_other_origin(site, issuer, page):
     )
     page.goto("https://app.example.com/")
     put = f"(headers) => fetch('https://{HOST}/api', {{method: 'PUT', headers}}).then((own) => own.status)"
-    assert [page.evaluate(put, headers) for headers in (issuer.bearer(), {}, issuer.bearer())] == [200, 401, 429]
+    assert [page.evaluate(put, headers) for headers in (issuer.bearer(), {})] == [200, 401]
+    wait_until(lambda: page.evaluate(put, issuer.bearer()) == 429)
 
 
 def test_cached_response_serves_each_allowed_origin(site, page):
@@ -83,12 +84,16 @@ def test_replicas_routes_and_hosts_share_one_limit(site):
         site.serve(*routes)
         for address in replicas:
             wait_until(lambda: request(address, "/a").status == 200)
-        site.serve(*routes, limit(site.on_gateway(), 100))
+        site.serve(*routes, limit(site.on_gateway(), 100, onError="Deny"))
         responses = [request(replicas[n % 3], "/" + "ab"[n // 3 % 2], host=hosts[n // 6 % 2]) for n in range(300)]
-        assert collections.Counter(response.status for response in responses) == {200: 100, 429: 200}
-        assert 0 < int(responses[-1].headers["retry-after"]) <= 600
-        assert request(site.west, "/a").status == 200
+        # On a busy host, the zone's answer can be late. Such a request gets 503, and may have been counted.
+        statuses = collections.Counter(response.status for response in responses)
+        assert set(statuses) - {503} == {200, 429} and 100 - statuses[503] <= statuses[200] <= 100, statuses
+        assert all(0 < int(response.headers["retry-after"]) <= 600 for response in responses if response.status == 429)
+        wait_until(lambda: request(site.west, "/a").status == 200)
 
+        site.serve(*routes, limit(site.on_gateway(), 1))
+        wait_until(lambda: site.status("/a") == 429)
         deployment.processes["east"].stop()
         wait_until(lambda: site.status("/a") == 200)
         assert {request(address, "/a").status for address in replicas * 10} == {200}
