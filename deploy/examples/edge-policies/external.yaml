@@ -4,5 +4,5 @@ metadata: {name: external, namespace: shop}
 spec:
   targetRefs: [{kind: HTTPRoute, name: shop}]
   external:
-    backendRef: {group: kuma.io, kind: MeshService, name: backend}
+    backendRef: {name: authz, port: 80}
     http: {allowedResponseHeaders: [x-user]}

@@ -1,7 +1,7 @@
 # A Gateway with three routes to the example service `echo`.
 apiVersion: gateway.networking.k8s.io/v1
 kind: Gateway
-metadata: {name: edge, namespace: shop}
+metadata: {name: edge, namespace: shop, annotations: {torii.io/zones: east}}
 spec:
   gatewayClassName: torii-global
   listeners:
@@ -14,7 +14,7 @@ spec:
   parentRefs: [{name: edge}]
   rules:
     - matches: [{path: {value: /}}]
-      backendRefs: [{group: kuma.io, kind: MeshService, name: echo}]
+      backendRefs: [{name: echo, port: 80}]
 ---
 apiVersion: gateway.networking.k8s.io/v1
 kind: HTTPRoute
@@ -23,7 +23,7 @@ spec:
   parentRefs: [{name: edge}]
   rules:
     - matches: [{path: {value: /api}}]
-      backendRefs: [{group: kuma.io, kind: MeshService, name: echo}]
+      backendRefs: [{name: echo, port: 80}]
 ---
 apiVersion: gateway.networking.k8s.io/v1
 kind: HTTPRoute
@@ -32,4 +32,4 @@ spec:
   parentRefs: [{name: edge}]
   rules:
     - matches: [{path: {value: /admin}}]
-      backendRefs: [{group: kuma.io, kind: MeshService, name: echo}]
+      backendRefs: [{name: echo, port: 80}]

@@ -11,13 +11,17 @@ use crate::transparent_proxy::rerun_in_namespace;
 use crate::with_envoy;
 
 const TRANSPARENT_PROXY_PAGE: &str = "docs/guides/traffic/transparent-proxy.md";
+const KUMA_TUTORIAL: &str = "docs/tutorials/kuma.md";
+
+/// A guide that has this link starts with the commands of that section.
+const EXAMPLE_GATEWAY_LINK: &str = "setup.md#start-the-example-gateway";
 
 /// Defines a test for each `name: page, deployment;` entry.
 macro_rules! guides {
     ($($name:ident: $page:literal, $deployment:ident;)*) => {
         /// The guides that have a test.
         pub(super) const PAGES: &[&str] =
-            &[TRANSPARENT_PROXY_PAGE, $(concat!("docs/guides/", $page)),*];
+            &[TRANSPARENT_PROXY_PAGE, KUMA_TUTORIAL, $(concat!("docs/guides/", $page)),*];
 
         $(
             #[tokio::test(flavor = "multi_thread")]
@@ -31,11 +35,10 @@ macro_rules! guides {
 
 guides! {
     setup: "setup.md", full_demo;
-    access_logs: "observability/access-logs.md", one_zone;
     audit_log: "observability/audit-log.md", one_zone;
     check_a_route: "observability/check-a-route.md", two_zones;
     metrics_and_alerts: "observability/metrics-and-alerts.md", one_zone;
-    tracing: "observability/tracing.md", one_zone;
+    proxy_telemetry: "observability/proxy-telemetry.md", one_zone;
     traffic: "observability/traffic.md", one_zone;
     backup_and_restore: "operations/backup-and-restore.md", full_demo;
     cli: "operations/cli.md", one_zone;
@@ -58,22 +61,24 @@ guides! {
     cross_mesh: "traffic/cross-mesh.md", one_zone;
     delegated_gateway: "traffic/delegated-gateway.md", one_zone;
     external_services: "traffic/external-services.md", one_zone;
-    fault_injection: "traffic/fault-injection.md", one_zone;
-    grpc_and_websockets: "traffic/grpc-and-websockets.md", one_zone;
     health_checks: "traffic/health-checks.md", one_zone;
-    http3: "traffic/http3.md", one_zone;
     http_routing: "traffic/http-routing.md", one_zone;
     load_balancer: "traffic/load-balancer.md", one_zone;
-    proxy_template: "traffic/proxy-template.md", one_zone;
+    protocols: "traffic/protocols.md", one_zone;
+    proxy_patch: "traffic/proxy-patch.md", one_zone;
     rate_limiting: "traffic/rate-limiting.md", one_zone;
     responses: "traffic/responses.md", one_zone;
     reverse_tunnels: "traffic/reverse-tunnels.md", two_zones;
-    rewrites_and_redirects: "traffic/rewrites-and-redirects.md", one_zone;
-    tcp_and_tls: "traffic/tcp-and-tls.md", one_zone;
     timeouts_and_retries: "traffic/timeouts-and-retries.md", one_zone;
     traffic_splitting: "traffic/traffic-splitting.md", one_zone;
     zone_egress: "traffic/zone-egress.md", one_zone;
     zone_ingress: "traffic/zone-ingress.md", two_zones;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Envoy, curl"]
+async fn kuma_tutorial() {
+    run_guide(KUMA_TUTORIAL, two_zones(with_envoy())).await;
 }
 
 /// The guides of the edge policies start with deploy/examples/gateway-api, and use the files in
@@ -119,6 +124,12 @@ async fn run_guide(page: &str, options: LocalOptions) {
     let mut runner = ExampleRunner::new(&deployment, &envoy);
     if page == TRANSPARENT_PROXY_PAGE {
         runner.install_fake_sudo();
+    }
+    let text = std::fs::read_to_string(repository_root().join(page)).unwrap();
+    if text.contains(EXAMPLE_GATEWAY_LINK) {
+        runner
+            .run_section("docs/guides/setup.md", "Start the example Gateway")
+            .await;
     }
     runner.run_page(page).await;
     stop_deployment(deployment, runner).await;

@@ -2,6 +2,7 @@
 //!
 //! A command starts with `$ ` and continues on the next line after a `\`. It must succeed and print
 //! the lines shown below it, if there are any. A command that ends in ` &` runs in the background.
+//! One that ends in `<<'YAML'` includes the following lines, up to the line `YAML`.
 
 use std::fmt::Write as _;
 use std::fs::{self, File};
@@ -96,6 +97,13 @@ impl ExampleRunner {
     pub(crate) async fn run_page(&mut self, page: &str) {
         let text = self.read_substituted(&repository_root().join(page));
         self.run_markdown(page, &text).await;
+    }
+
+    /// Runs the section of a Markdown file that has the second-level heading `title`.
+    pub(crate) async fn run_section(&mut self, page: &str, title: &str) {
+        let text = self.read_substituted(&repository_root().join(page));
+        let section = text.split("\n## ").find(|part| part.starts_with(title));
+        self.run_markdown(page, section.expect(title)).await;
     }
 
     /// Runs the `console` blocks of `text`.
@@ -300,10 +308,18 @@ fn parse_steps(markdown: &str) -> Vec<Step> {
     let mut steps: Vec<Step> = Vec::new();
     for block in markdown.split("```console\n").skip(1) {
         let block = block.split("```").next().unwrap().replace("\\\n", "");
-        for line in block.trim_end().lines().map(str::trim) {
+        let mut lines = block.trim_end().lines();
+        while let Some(line) = lines.next().map(str::trim) {
             if let Some(command) = line.strip_prefix("$ ") {
+                let mut command = command.to_owned();
+                if command.ends_with("<<'YAML'") {
+                    while !command.ends_with("\nYAML") {
+                        command.push('\n');
+                        command.push_str(lines.next().expect("the line YAML is missing"));
+                    }
+                }
                 steps.push(Step {
-                    command: command.to_owned(),
+                    command,
                     expected: Vec::new(),
                 });
             } else {
@@ -346,6 +362,13 @@ fn parse_steps_reads_commands_and_output() {
         .map(|step| (step.command.as_str(), step.expected.len()))
         .collect();
     assert_eq!(parsed, [("a b", 2), ("e f &", 0)]);
+}
+
+#[test]
+fn parse_steps_keeps_a_here_document_in_its_command() {
+    let steps = parse_steps("```console\n$ cat <<'YAML'\na:\n  b: c\nYAML\nd\n```\n");
+    assert_eq!(steps[0].command, "cat <<'YAML'\na:\n  b: c\nYAML");
+    assert_eq!(steps[0].expected, ["d"]);
 }
 
 #[tokio::test]
