@@ -22,6 +22,17 @@ function showTimes(scope) {
   for (const time of scope.querySelectorAll("time")) time.textContent = relative(Date.parse(time.dateTime));
 }
 
+/** Copies each column's heading to its cells, which show it on a narrow screen. */
+function labelCells(scope) {
+  for (const table of scope.querySelectorAll("table:has(thead)")) {
+    const headings = [...table.tHead.rows[0].cells].map((cell) => [...cell.childNodes].map((part) => part.textContent).join(" · "));
+    for (const cell of table.querySelectorAll("td")) {
+      const label = headings.slice(cell.cellIndex, cell.cellIndex + cell.colSpan).join(", ");
+      if (label) cell.dataset.label = label;
+    }
+  }
+}
+
 /** Makes the children of `node` equal to those of `next`. Keeps focus, input and open details. */
 function morph(node, next) {
   const wanted = [...next.childNodes];
@@ -113,6 +124,7 @@ function followPage() {
   const update = (data) => {
     const next = new DOMParser().parseFromString(JSON.parse(data), "text/html").body;
     showTimes(next);
+    labelCells(next);
     morph($("#content"), next);
     confirm();
   };
@@ -224,6 +236,7 @@ function startEditor(form) {
 
 function start() {
   showTimes(document);
+  labelCells(document);
   setInterval(() => showTimes(document), 1000);
   if ("stream" in document.body.dataset) followPage();
   if ($("#login")) startLogin($("#login"));

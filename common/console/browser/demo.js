@@ -57,6 +57,18 @@ function rule(prefix, weights = { [SERVICE]: 1 }, match = {}) {
   return { matches: [{ path: { match: "PREFIX", value: prefix }, ...match }], backends };
 }
 
+/** Returns the IDs of the processes whose command line contains all `parts`. */
+function findProcesses(...parts) {
+  return fs.readdirSync("/proc").filter((pid) => {
+    try {
+      const line = fs.readFileSync(`/proc/${pid}/cmdline`, "utf8");
+      return parts.every((part) => line.includes(part));
+    } catch {
+      return false;
+    }
+  });
+}
+
 /** Stops processes and waits until they have exited. */
 function stopAll(children) {
   const running = children.filter((child) => child.exitCode === null && child.signalCode === null);
@@ -185,4 +197,4 @@ class Demo {
   }
 }
 
-module.exports = { Demo, GATEWAY, NET, SERVICE, gatewayProxy, get, route, rule, serviceProxy, stopAll, waitUntil };
+module.exports = { Demo, GATEWAY, NET, SERVICE, findProcesses, gatewayProxy, get, route, rule, serviceProxy, stopAll, waitUntil };

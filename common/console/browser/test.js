@@ -8,7 +8,8 @@ const http = require("node:http");
 const path = require("node:path");
 const { after, afterEach, before, describe, it } = require("node:test");
 const axe = require("axe-core");
-const { Demo, GATEWAY, NET, SERVICE, gatewayProxy, get, route, rule, serviceProxy, stopAll, waitUntil } = require("./demo.js");
+const { Demo, GATEWAY, NET, SERVICE, findProcesses, gatewayProxy, get, route, rule, serviceProxy, stopAll, waitUntil } = require("./demo.js");
+const { checkLayout } = require("./layout.js");
 
 const SCREENSHOTS = process.env.TORII_SCREENSHOTS ?? path.join(__dirname, "../../../target/console");
 const ROUTE = "?kind=MeshGatewayRoute&mesh=default&name=shop";
@@ -17,7 +18,7 @@ const MARKUP = "<img src=x onerror=alert(1)>";
 
 let demo, page;
 
-/** Checks accessibility and width in both themes, and saves a screenshot of each. */
+/** Checks accessibility in both themes and the layout at small widths, and saves a screenshot of each. */
 async function inspect(name, subject = page) {
   await subject.locator("main").waitFor();
   await subject.evaluate(axe.source);
@@ -28,10 +29,7 @@ async function inspect(name, subject = page) {
     const serious = violations.filter(({ impact }) => ["serious", "critical"].includes(impact));
     assert.deepEqual(serious.map(({ id, nodes }) => `${id}: ${nodes[0].html} ${nodes[0].failureSummary}`), [], `${name}, ${colorScheme}`);
   }
-  const size = subject.viewportSize();
-  await subject.setViewportSize({ ...size, width: 1024 });
-  assert.ok(await subject.evaluate(() => document.documentElement.scrollWidth <= innerWidth), `${name} is wider than 1024 px`);
-  await subject.setViewportSize(size);
+  await checkLayout(subject, `${SCREENSHOTS}/${name}-phone.png`);
 }
 
 /** Removes the error that Chromium logs for a response that is meant to fail. */
@@ -57,18 +55,6 @@ function sendUntil(host, ...selectors) {
   return waitUntil(`the page has ${selectors.join(" and ")}`, async () => {
     await Promise.all(Array.from({ length: 5 }, () => get(host, 8080, "/")));
     return (await Promise.all(selectors.map((selector) => page.locator(selector).count()))).every(Boolean);
-  });
-}
-
-/** Returns the IDs of the processes whose command line contains all `parts`. */
-function findProcesses(...parts) {
-  return fs.readdirSync("/proc").filter((pid) => {
-    try {
-      const line = fs.readFileSync(`/proc/${pid}/cmdline`, "utf8");
-      return parts.every((part) => line.includes(part));
-    } catch {
-      return false;
-    }
   });
 }
 
@@ -101,6 +87,10 @@ describe("console", () => {
   it("shows the demo's traffic without a reload", async () => {
     await page.locator("[data-zone=west] .rate").waitFor();
     await page.locator(".tile .chart").first().waitFor();
+    await demo.apply([route("marked", [rule("/marked")])]);
+    await demo.torii(["delete", "meshgatewayroute", "marked"]);
+    await page.locator(".chart .revision").first().waitFor({ state: "attached" });
+    await see(/revision \d+/, page.locator(".revisions"));
   });
 
   const pages = {
@@ -110,6 +100,8 @@ describe("console", () => {
     zones: ["/gui/zones", "west"],
     zone: ["/gui/zone?name=east", "default/gateway-east"],
     proxy: ["/gui/proxy?zone=east&id=default/gateway-east", "Acknowledged"],
+    "proxy-endpoints": ["/gui/proxy?zone=east&id=default/gateway-east&view=traffic", `${EAST}:5101`],
+    "proxy-statistics": ["/gui/proxy?zone=east&id=default/gateway-east&view=traffic&q=uptime", "server.uptime"],
     "proxy-config": ["/gui/proxy/config?zone=east&id=default/gateway-east&q=/checkout", "pathSeparatedPrefix: /checkout"],
     topology: ["/gui/topology", "checkout.mesh"],
     resources: ["/gui/resources", "edge-gateway-route"],
@@ -307,6 +299,13 @@ describe("console", () => {
     await press("Apply");
     await see("Served everywhere");
     assert.equal(await get(WEST, 8081, "/older"), 302);
+    // The example of a new resource works as it is.
+    await page.goto("/gui/resources");
+    await follow("New resource");
+    for (const button of ["Review changes", "Apply"]) await press(button);
+    await see("Served everywhere");
+    assert.equal(await get(WEST, 8081, "/example"), 302);
+    await demo.torii(["delete", "httproute", "example.kuma-demo"]);
     await stopAll([proxy]);
     for (const kind of ["httproute", "gateway"]) await demo.torii(["delete", kind, "web.kuma-demo"]);
   });

@@ -1,4 +1,4 @@
-//! The style sheet, script and icon, which are embedded in the binary.
+//! The style sheets, script and icon, which are embedded in the binary.
 
 use std::sync::LazyLock;
 
@@ -8,9 +8,14 @@ use axum::http::header::{CACHE_CONTROL, CONTENT_TYPE};
 use axum::response::{IntoResponse as _, Response};
 
 /// Name, media type and content.
-const ASSETS: [(&str, &str, &str); 4] = [
+const ASSETS: [(&str, &str, &str); 5] = [
     ("base.css", "text/css", include_str!("../assets/base.css")),
     ("pages.css", "text/css", include_str!("../assets/pages.css")),
+    (
+        "narrow.css",
+        "text/css",
+        include_str!("../assets/narrow.css"),
+    ),
     (
         "console.js",
         "text/javascript",

@@ -1,6 +1,8 @@
 //! The pages. Names are query parameters, because they can contain any character.
 
 mod editor;
+mod envoy_admin;
+mod examples;
 mod explain;
 mod gateway;
 mod history;

@@ -6,7 +6,7 @@ use torii_api_types::traffic::{OutcomeCounts, TrafficPoint, TrafficReport, Traff
 use crate::links;
 use crate::page::{ConsoleError, PageRequest};
 use crate::view::chart::figure;
-use crate::view::chart::{self, ChartSeries};
+use crate::view::chart::{self, ChartSeries, RevisionMark};
 use crate::view::widgets::{Tone, callout, count, time};
 
 /// The share of errors that is pointed out, as in the alert ToriiGatewayErrors. It changes no state.
@@ -65,7 +65,7 @@ pub(crate) fn cells(row: Option<&TrafficRow>) -> Markup {
 }
 
 /// Renders the totals of gateway rows that have a history, with their charts.
-pub(crate) fn tiles(report: &TrafficReport) -> Markup {
+pub(crate) fn tiles(report: &TrafficReport, marks: &[RevisionMark]) -> Markup {
     let rows = Vec::from_iter(report.rows.iter().filter(|row| !row.stale));
     let steps = rows.iter().map(|row| row.history.len()).max().unwrap_or(0);
     // The points of all rows at each step, oldest first.
@@ -141,6 +141,8 @@ pub(crate) fn tiles(report: &TrafficReport) -> Markup {
             },
         ),
     ];
+    let span = steps as u64 * report.step_seconds;
+    let marked = Vec::from_iter(marks.iter().filter(|mark| mark.age_seconds < span));
     let stale = Vec::from_iter(report.zones.iter().filter(|zone| zone.stale));
     let ages = html! {
         p {
@@ -161,13 +163,22 @@ pub(crate) fn tiles(report: &TrafficReport) -> Markup {
                     @match value {
                         Some(value) => {
                             p.figure { (figure(*value)) small { (series.unit) } }
-                            (chart::area(title, series, report.step_seconds))
+                            (chart::area(title, series, report.step_seconds, marks))
                         }
                         None => {
                             p.figure.muted { "–" }
                             p.muted { @if stale.is_empty() { "No recent requests were counted." } @else { "Unknown." } }
                         }
                     }
+                }
+            }
+        }
+        @if !marked.is_empty() {
+            p.revisions.muted {
+                "Dashed lines mark changes by users:"
+                @for (index, mark) in marked.iter().enumerate() {
+                    @if index > 0 { "," } " "
+                    a href=(links::revision(mark.revision)) { "revision " (mark.revision) }
                 }
             }
         }
@@ -226,7 +237,7 @@ mod tests {
             rows: vec![row],
             ..TrafficReport::default()
         };
-        let shown = tiles(&report).into_string();
+        let shown = tiles(&report, &[]).into_string();
         assert!(
             shown.contains("last reported <time") && !shown.contains("<small>"),
             "{shown}"

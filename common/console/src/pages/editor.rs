@@ -11,9 +11,10 @@ use serde::Deserialize;
 use torii_api_types::batch::AppliedBatch;
 use torii_auth::AccessVerb;
 use torii_resource::format::{FormatError, ReadOptions, from_text, universal};
-use torii_resource::{Document, Outcome, Resource, ResourceKey, Scope, Stamp};
+use torii_resource::{Document, Outcome, Resource, ResourceKey, Stamp};
 use torii_runtime::blocking_pool;
 
+use super::examples;
 use super::resource::{below_kind, to_revision};
 use crate::document::ResourceAddress;
 use crate::page::{ConsoleError, ConsolePage, PageRequest, PageResult};
@@ -63,12 +64,7 @@ pub(super) async fn open(request: PageRequest) -> PageResult {
     let address = ResourceAddress::from_request(&request)?;
     let mut form = EditForm::default();
     if address.name.is_empty() {
-        let mesh = if address.kind.scope == Scope::Mesh {
-            "mesh: default\n"
-        } else {
-            ""
-        };
-        form.text = format!("type: {}\n{mesh}name: \n", address.kind.name);
+        form.text = examples::for_kind(&request, address.kind).await?;
     } else {
         let stored = address.read(&request, "").await?;
         request.require_access(AccessVerb::Update, &address).await?;

@@ -100,6 +100,7 @@ pub(super) async fn page(request: PageRequest) -> PageResult {
         .zones
         .retain(|zone| gateway.zones.contains_key(zone.name.as_str()));
     let by_zone = read(&[("byZone", "true")]).await?;
+    let marks = super::history::marks(&request, status.revision).await;
     let (mut keys, mut names) = (Vec::new(), BTreeSet::new());
     for own in results.iter().flatten() {
         for route in &own.list.routes {
@@ -143,7 +144,7 @@ pub(super) async fn page(request: PageRequest) -> PageResult {
     });
     let body = html! {
         (widgets::problems(&request, &Vec::from_iter(problems)))
-        (traffic::tiles(&totals))
+        (traffic::tiles(&totals, &marks))
         @if let Some(row) = traffic::current(totals.rows.first()).filter(|row| row.recent.requests() > 0) {
             (traffic::outcomes(&row.recent))
         }

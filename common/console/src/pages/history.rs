@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use axum::http::{Request, StatusCode};
 use axum::response::Redirect;
+use jiff::Timestamp;
 use maud::{Markup, html};
 use torii_api_types::audit::AuditPage;
 use torii_api_types::batch::AppliedBatch;
@@ -15,6 +16,7 @@ use super::resource::to_revision;
 use crate::fleet::{self, StateLabel};
 use crate::links;
 use crate::page::{ConsoleError, ConsolePage, PageRequest, PageResult};
+use crate::view::chart::RevisionMark;
 use crate::view::code;
 use crate::view::widgets::{self, PAGE_SIZE, Tone, badge, callout, card, empty, paged, time};
 
@@ -26,6 +28,8 @@ const MAX_WINDOWS: usize = 10;
 const MAX_REVISIONS_READ: u64 = 200;
 /// Number of resources that the list names for each revision.
 const MAX_CHANGES_LISTED: usize = 3;
+/// Number of revisions that a chart marks.
+const MAX_MARKS: usize = 8;
 
 async fn audit(
     request: &PageRequest,
@@ -39,6 +43,28 @@ async fn audit(
     let mut page: AuditPage = request.rest.get(&path).await?;
     page.records.retain(|record| record.revision.0 <= through);
     Ok(page.records)
+}
+
+/// Returns the last changes by users up to revision `latest`, oldest first. Only the audit log has
+/// their times, so there are none for a user who cannot read it.
+pub(super) async fn marks(request: &PageRequest, latest: u64) -> Vec<RevisionMark> {
+    if !request.access.reads_audit_log {
+        return Vec::new();
+    }
+    // The status pages must also open while the audit log cannot be read.
+    let records = audit(request, latest.saturating_sub(MAX_REVISIONS_READ), latest).await;
+    let mut records = records.unwrap_or_default();
+    records.retain(is_by_user);
+    let now = Timestamp::now();
+    let marks = records.iter().skip(records.len().saturating_sub(MAX_MARKS));
+    Vec::from_iter(marks.map(|record| RevisionMark {
+        revision: record.revision.0,
+        age_seconds: u64::try_from(now.duration_since(record.time).as_secs()).unwrap_or(0),
+    }))
+}
+
+fn is_by_user(record: &AuditRecord) -> bool {
+    record.by.starts_with("user ")
 }
 
 pub(super) async fn list(request: PageRequest) -> PageResult {
@@ -73,7 +99,7 @@ pub(super) async fn list(request: PageRequest) -> PageResult {
                 .into_iter()
                 .rev()
                 .filter(|record| {
-                    (is_all || record.by.starts_with("user "))
+                    (is_all || is_by_user(record))
                         && (record.by.contains(&search)
                             || record.affects(|key| key.to_string().contains(&search)))
                 }),

@@ -18,6 +18,7 @@ pub(super) async fn page(request: PageRequest) -> PageResult {
     let status = request.rest.status().await?;
     let totals = traffic::read(&request, &[("history", "true")]).await?;
     let by_zone = traffic::read(&request, &[("byZone", "true")]).await?;
+    let marks = super::history::marks(&request, status.revision).await;
     let errors = status
         .problems
         .iter()
@@ -33,7 +34,7 @@ pub(super) async fn page(request: PageRequest) -> PageResult {
     let proxies = status.zones.iter().map(|zone| zone.proxies.len()).sum();
     let body = html! {
         (widgets::problems(&request, &Vec::from_iter(&status.problems)))
-        (traffic::tiles(&totals))
+        (traffic::tiles(&totals, &marks))
         (grid(&request, &status, &by_zone))
         div.columns { (members(&status)) (expirations(&status)) }
     };

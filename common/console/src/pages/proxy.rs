@@ -1,4 +1,4 @@
-//! A proxy: its xDS state, its certificates and its Envoy configuration.
+//! A proxy: its xDS state, its traffic, its certificates and its Envoy configuration.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -11,7 +11,7 @@ use torii_resource::format::yaml;
 use torii_resource::http_path::encode_segment;
 use x509_parser::pem::parse_x509_pem;
 
-use super::zone;
+use super::{envoy_admin, zone};
 use crate::page::{ConsoleError, ConsolePage, PageRequest, PageResult};
 use crate::view::code;
 use crate::view::widgets::{self, Tone, badge, callout, card, empty, paged, time};
@@ -22,12 +22,34 @@ const MAX_LINES: usize = 400;
 /// Number of lines that are shown before the first line that matches a search.
 const LINES_BEFORE_MATCH: usize = 8;
 
-fn views(zone: &str, id: &str, is_config: bool) -> Markup {
+/// A tab of the page.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum ProxyView {
+    Status,
+    Traffic,
+    Config,
+}
+
+fn views(zone: &str, id: &str, current: ProxyView) -> Markup {
+    let tabs = [
+        (ProxyView::Status, "Status", "/gui/proxy", ""),
+        (
+            ProxyView::Traffic,
+            "Traffic and endpoints",
+            "/gui/proxy",
+            "traffic",
+        ),
+        (
+            ProxyView::Config,
+            "Configuration and certificates",
+            "/gui/proxy/config",
+            "",
+        ),
+    ];
     html! {
         div.tabs {
-            a href=(links::proxy(zone, id)) aria-current=[(!is_config).then_some("true")] { "Status" }
-            a href=(links::with_query("/gui/proxy/config", &[("zone", zone), ("id", id)])) aria-current=[is_config.then_some("true")] {
-                "Configuration and certificates"
+            @for (tab, label, path, view) in tabs {
+                a href=(links::with_query(path, &[("zone", zone), ("id", id), ("view", view)])) aria-current=[(tab == current).then_some("true")] { (label) }
             }
         }
     }
@@ -43,6 +65,19 @@ pub(super) async fn page(request: PageRequest) -> PageResult {
     let proxy = proxy.ok_or_else(|| {
         ConsoleError::not_found(format!("proxy {id} not found in zone {}", zone.name))
     })?;
+    if request.parameter("view") == "traffic" {
+        let command = links::command(&["torii", "inspect", "proxy", &id, "--type", "clusters"]);
+        let body = envoy_admin::cards(&request, &zone.name, &id).await;
+        let page = ConsolePage {
+            actions: views(&zone.name, &id, ProxyView::Traffic),
+            // Each rendering queries the proxy's Envoy.
+            is_static: true,
+            ..ConsolePage::new(&id, command, body)
+        };
+        return Ok(page
+            .below("Zones", "/gui/zones")
+            .below(&zone.name, links::zone(&zone.name)));
+    }
     let problems = status
         .problems
         .iter()
@@ -88,7 +123,7 @@ pub(super) async fn page(request: PageRequest) -> PageResult {
     };
     let page = ConsolePage {
         summary: badge(fleet::proxy_state(proxy)),
-        actions: views(&zone.name, &id, false),
+        actions: views(&zone.name, &id, ProxyView::Status),
         ..ConsolePage::new(&id, "torii status", body)
     };
     Ok(page
@@ -115,7 +150,7 @@ pub(super) async fn config(request: PageRequest) -> PageResult {
         Err(error) => error.markup(),
     };
     let page = ConsolePage {
-        actions: views(&zone, &id, true),
+        actions: views(&zone, &id, ProxyView::Config),
         is_static: true,
         ..ConsolePage::new(
             &id,

@@ -21,6 +21,12 @@ const GROUPS: [&str; 3] = [
     "Meshes and infrastructure",
 ];
 
+/// The kinds of HTTP routes, the recommended one first.
+const ROUTE_KINDS: [&str; 3] = ["HTTPRoute", "MeshHTTPRoute", "MeshGatewayRoute"];
+
+/// The name of a kind, its group and the number of its resources.
+type KindCount = (&'static str, &'static str, usize);
+
 fn group(kind: &KindEntry) -> &'static str {
     let name = kind.descriptor.name;
     if name.contains("Gateway")
@@ -46,11 +52,18 @@ pub(super) fn readable_kinds(
 pub(super) async fn list(request: PageRequest) -> PageResult {
     let [kind, mesh, search, filter] =
         ["kind", "mesh", "q", "label"].map(|name| request.parameter(name));
-    let kind = find_kind(match request.access.readable_kinds.first() {
-        _ if !kind.is_empty() => &kind,
-        Some(first) if !request.can_read("MeshGatewayRoute") => first,
-        _ => "MeshGatewayRoute",
+    let counts = count_resources(&request).await?;
+    let is_chosen = !kind.is_empty();
+    let kind = find_kind(if is_chosen {
+        &kind
+    } else {
+        default_kind(&counts)
     })?;
+    let new_kind = if !is_chosen && request.can_write(ROUTE_KINDS[0]) {
+        ROUTE_KINDS[0]
+    } else {
+        kind.name
+    };
     let has_mesh = kind.scope == Scope::Mesh;
     let path = if has_mesh && !mesh.is_empty() {
         format!("/meshes/{}/{}", encode_segment(&mesh), kind.plural)
@@ -88,7 +101,7 @@ pub(super) async fn list(request: PageRequest) -> PageResult {
     let statuses = request.rest.resource_statuses(&keys).await?;
     let body = html! {
         div.browser {
-            (kinds(&request, kind.name).await?)
+            (kinds(counts, kind.name))
             section.card {
                 header {
                     h2 { (kind.name) }
@@ -115,7 +128,7 @@ pub(super) async fn list(request: PageRequest) -> PageResult {
     };
     Ok(ConsolePage {
         actions: html! {
-            @if request.can_write(kind.name) && !is_written_by_control_plane(kind.name) { a.button.primary href=(links::with_query("/gui/edit", &[("kind", kind.name)])) { "New resource" } }
+            @if request.can_write(new_kind) && !is_written_by_control_plane(new_kind) { a.button.primary href=(links::with_query("/gui/edit", &[("kind", new_kind)])) { "New resource" } }
         },
         ..ConsolePage::new(
             "Resources",
@@ -125,8 +138,8 @@ pub(super) async fn list(request: PageRequest) -> PageResult {
     })
 }
 
-/// Renders the kinds that have resources by group, and the others in a closed list.
-async fn kinds(request: &PageRequest, selected: &str) -> Result<Markup, ConsoleError> {
+/// Counts the resources of each kind that the user can list, sorted by kind.
+async fn count_resources(request: &PageRequest) -> Result<Vec<KindCount>, ConsoleError> {
     let mut kinds = Vec::new();
     for kind in readable_kinds(request) {
         let path = format!("/{}?size=1&consistency=stale", kind.descriptor.plural);
@@ -134,6 +147,21 @@ async fn kinds(request: &PageRequest, selected: &str) -> Result<Markup, ConsoleE
         kinds.push((kind.descriptor.name, group(kind), list.total));
     }
     kinds.sort_unstable();
+    Ok(kinds)
+}
+
+/// Returns the kind that the page opens with: the first kind of route that is in use.
+fn default_kind(counts: &[KindCount]) -> &'static str {
+    let find = |kind: &&str| counts.iter().find(|(name, ..)| name == kind);
+    let routes = ROUTE_KINDS.iter().filter_map(find);
+    let first = routes.min_by_key(|(.., total)| *total == 0);
+    first
+        .or_else(|| counts.first())
+        .map_or(ROUTE_KINDS[0], |(name, ..)| name)
+}
+
+/// Renders the kinds that have resources by group, and the others in a closed list.
+fn kinds(kinds: Vec<KindCount>, selected: &str) -> Markup {
     let (used, unused): (Vec<_>, Vec<_>) = kinds
         .into_iter()
         .partition(|(name, _, total)| *total > 0 || *name == selected);
@@ -144,7 +172,7 @@ async fn kinds(request: &PageRequest, selected: &str) -> Result<Markup, ConsoleE
             }
         }
     };
-    Ok(html! {
+    html! {
         nav.kinds aria-label="Kinds" {
             @for title in GROUPS {
                 @let members = Vec::from_iter(used.iter().filter(|(_, group, _)| *group == title));
@@ -153,7 +181,7 @@ async fn kinds(request: &PageRequest, selected: &str) -> Result<Markup, ConsoleE
             }
             details { summary { (unused.len()) " unused kinds" } @for (name, ..) in &unused { (link(name, 0)) } }
         }
-    })
+    }
 }
 
 fn key_of(kind: &str, item: &Value) -> ResourceKey {

@@ -84,6 +84,7 @@ pub(super) async fn page(request: PageRequest) -> PageResult {
     let status = request.rest.status().await?;
     let zone = find(&status, &request.parameter("name"))?;
     let report = traffic::read(&request, &[("zone", &zone.name), ("history", "true")]).await?;
+    let marks = super::history::marks(&request, status.revision).await;
     let search = request.parameter("q");
     let proxies = zone
         .proxies
@@ -106,7 +107,7 @@ pub(super) async fn page(request: PageRequest) -> PageResult {
                 } }
             }
         }
-        @if fleet::is_reporting(&status, zone) { (traffic::tiles(&report)) }
+        @if fleet::is_reporting(&status, zone) { (traffic::tiles(&report, &marks)) }
         (card("Proxies", &widgets::search(&request, "Search proxies", &["name"]), &proxy_table(&request, &proxies)))
     };
     let page = ConsolePage {

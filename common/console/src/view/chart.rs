@@ -15,8 +15,19 @@ pub(crate) struct ChartSeries {
     pub(crate) values: Vec<Option<f64>>,
 }
 
-/// Renders a series from zero to its peak.
-pub(crate) fn area(title: &str, series: &ChartSeries, step_seconds: u64) -> Markup {
+/// A revision that the charts mark.
+pub(crate) struct RevisionMark {
+    pub(crate) revision: u64,
+    pub(crate) age_seconds: u64,
+}
+
+/// Renders a series from zero to its peak, with a vertical line for each mark within its time.
+pub(crate) fn area(
+    title: &str,
+    series: &ChartSeries,
+    step_seconds: u64,
+    marks: &[RevisionMark],
+) -> Markup {
     let values = &series.values;
     let peak = values.iter().flatten().copied().fold(0.0, f64::max);
     let step = WIDTH / values.len().max(1) as f64;
@@ -42,6 +53,10 @@ pub(crate) fn area(title: &str, series: &ChartSeries, step_seconds: u64) -> Mark
         svg class={ "chart " (class) } viewBox={ "0 0 " (WIDTH) " " (HEIGHT) } preserveAspectRatio="none"
             role="img" aria-label={ (title) " since " (start) ", " (peak) } {
             line x2=(WIDTH) y1=(HEIGHT) y2=(HEIGHT) {}
+            @for mark in marks.iter().filter(|mark| mark.age_seconds < seconds) {
+                @let x = format!("{:.1}", WIDTH * (1.0 - mark.age_seconds as f64 / seconds as f64));
+                line.revision x1=(x) x2=(x) y2=(HEIGHT) { title { "Revision " (mark.revision) } }
+            }
             @for run in points.split(Option::is_none) {
                 @if let (Some(Some(first)), Some(Some(last))) = (run.first(), run.last()) {
                     @let (left, right) = (first.0 - step / 2.0, last.0 + step / 2.0);
@@ -129,14 +144,22 @@ mod tests {
     use super::*;
 
     #[test]
-    fn lone_value_is_a_line_across_its_step() {
+    fn lone_value_spans_its_step_and_marks_are_at_their_age() {
         let series = ChartSeries {
             class: "accent",
             unit: "/s",
             min_top: 1.0,
             values: vec![None, Some(2.0)],
         };
-        let shown = area("Requests", &series, 5).into_string();
+        let marks = [(8, 2), (7, 11)].map(|(revision, age_seconds)| RevisionMark {
+            revision,
+            age_seconds,
+        });
+        let shown = area("Requests", &series, 5, &marks).into_string();
+        assert!(
+            shown.contains("x1=\"240.0\"") && !shown.contains("Revision 7"),
+            "{shown}"
+        );
         assert!(
             shown.contains("\"150.0,7.0 225.0,7.0 300.0,7.0 \""),
             "{shown}"

@@ -63,6 +63,7 @@ fn head(title: &str) -> Markup {
             link rel="icon" href=(assets::url("icon.svg"));
             link rel="stylesheet" href=(assets::url("base.css"));
             link rel="stylesheet" href=(assets::url("pages.css"));
+            link rel="stylesheet" href=(assets::url("narrow.css"));
             script src=(assets::url("console.js")) {}
         }
     }
