@@ -82,6 +82,13 @@ fn exit_code_reports_whether_route_matches() {
     }
 }
 
+#[test]
+fn url_without_port_names_default_port_that_has_no_listener() {
+    let printed = text(&explain(&["https://any.com/"]).stdout);
+    let expected = "no listener on port 443, the default for https: connection refused";
+    assert!(printed.contains(expected), "{printed}");
+}
+
 const POLICIES: &str = "
 {type: AuthorizationPolicy, name: office.shop, spec: {targetRefs: [{kind: MeshGateway, name: edge}], sourceIPs: {allow: [192.0.2.0/24]}}}
 ---

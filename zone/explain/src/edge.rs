@@ -13,6 +13,8 @@ use torii_ir::edge::{
 };
 use torii_ir::{Chain, CorsRules, HttpPolicies, Source, Sourced, Traffic};
 
+use crate::limits::format_duration;
+
 pub(crate) use check::{PolicyCheck, challenge_reply};
 
 /// Maximum number of entries of a list that are shown.
@@ -126,7 +128,8 @@ impl<'a> PolicyNode<'a> {
             Self::RateLimit(limit) => {
                 return Some(format!(
                     "shared limit {}/{}",
-                    limit.requests, limit.interval
+                    limit.requests,
+                    format_duration(limit.interval)
                 ));
             }
             Self::BodyLimit(_) => "body limit",
@@ -186,7 +189,8 @@ impl<'a> PolicyNode<'a> {
                 };
                 format!(
                     "asks {}; if that fails or takes {}, requests {failure}",
-                    service.cluster, service.timeout
+                    service.cluster,
+                    format_duration(service.timeout)
                 )
             }
             Self::Identity(rule) => format!(
@@ -276,7 +280,8 @@ fn describe_limit(limit: &SharedRateLimit) -> String {
     };
     format!(
         "allows {} requests per {} for {key} in the zone; {excess}",
-        limit.requests, limit.interval
+        limit.requests,
+        format_duration(limit.interval)
     )
 }
 

@@ -2,8 +2,18 @@
 
 use torii_api_types::explain::RequestLimits;
 use torii_ir::{self as ir, Duration, Retry, Sourced};
+use torii_resource::duration::DurationArg;
 
 use crate::traffic_policies::{self, RouteCluster};
+
+/// Formats a duration in the largest unit that divides it: `30m`, `90s`.
+pub(crate) fn format_duration(time: Duration) -> String {
+    let (seconds, nanos) = time.seconds_and_nanos();
+    let exact = std::time::Duration::new(seconds.unsigned_abs(), nanos.unsigned_abs());
+    // Envoy ignores fractions of a millisecond.
+    let millis = u64::try_from(exact.as_millis()).unwrap_or(u64::MAX);
+    DurationArg(std::time::Duration::from_millis(millis)).to_string()
+}
 
 /// Returns the limits for a request with `method` on a route that forwards it.
 pub(crate) fn for_request(
@@ -26,7 +36,7 @@ pub(crate) fn for_route(
     clusters: &[RouteCluster<'_>],
     method: &str,
 ) -> RequestLimits {
-    let describe = |time: Duration| time.nonzero().map(|time| time.to_string());
+    let describe = |time: Duration| time.nonzero().map(format_duration);
     let timeout = |time: &Option<Sourced<Duration>>| describe(time.as_ref()?.value);
     let connect_timeout = clusters
         .iter()
@@ -65,16 +75,20 @@ fn describe_rate_limit(limit: &ir::RateLimit) -> String {
     format!(
         "{} requests per {} for this route on each proxy, shared by all clients, then status {} ({})",
         limit.requests,
-        limit.interval,
+        format_duration(limit.interval),
         limit.status.unwrap_or(429),
         limit.source.resource
     )
 }
 
 pub(crate) fn describe_faults(faults: &ir::FaultInjection) -> String {
-    let delay = faults
-        .delay
-        .map(|fault| format!("delay {} % by {}", fault.percentage.get(), fault.value));
+    let delay = faults.delay.map(|fault| {
+        format!(
+            "delay {} % by {}",
+            fault.percentage.get(),
+            format_duration(fault.value)
+        )
+    });
     let abort = faults.abort.map(|fault| {
         format!(
             "abort {} % with status {}",

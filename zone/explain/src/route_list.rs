@@ -10,6 +10,7 @@ use torii_ir::{self as ir, Action, DownstreamTls, PathMatch, Traffic};
 use torii_resource::gateway_api::original_name;
 
 use crate::edge::PolicyNode;
+use crate::limits::format_duration;
 use crate::matching::describe_conditions;
 use crate::{backend, other_policies};
 
@@ -211,7 +212,11 @@ fn policies(chain: &ir::Chain, host: &ir::VirtualHost, route: &ir::Route) -> Vec
     if let Action::Forward(forward) = &route.rule.action {
         let traffic = &forward.traffic;
         if let Some(limit) = &traffic.rate_limit {
-            let effect = format!("limit {}/{}", limit.requests, limit.interval);
+            let effect = format!(
+                "limit {}/{}",
+                limit.requests,
+                format_duration(limit.interval)
+            );
             add(&effect, Some(&limit.source));
         }
         if let Some(faults) = &traffic.fault {
@@ -220,7 +225,7 @@ fn policies(chain: &ir::Chain, host: &ir::VirtualHost, route: &ir::Route) -> Vec
         let timeout = traffic.request_timeout.as_ref();
         if let Some(timeout) = timeout.filter(|timeout| timeout.value.nonzero().is_some()) {
             add(
-                &format!("timeout {}", timeout.value),
+                &format!("timeout {}", format_duration(timeout.value)),
                 timeout.source.as_ref(),
             );
         }

@@ -87,8 +87,10 @@ pub(crate) fn no_listener(request: &GatewayRequest, step: &TraceStep) -> Request
         _ if names.is_empty() => "the gateway has no listeners".to_owned(),
         Some(port) => format!("no listener on port {port}: connection refused"),
         None => format!(
-            "the URL has no port and the listener is ambiguous; specify the port of one of {}",
-            names.join(", ")
+            "no listener on port {}, the default for {}: connection refused; use the scheme and port of {}",
+            default_port(request.tls),
+            request.scheme(),
+            names.join(" or ")
         ),
     };
     RequestOutcome::Closed { reason }

@@ -5,6 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use torii_ir::{self as ir, Balancer, Detection, HashInput, ProbeRequest, Source};
 
+use crate::limits::format_duration;
+
 /// A cluster that a route sends requests to, and its endpoints if it is in the mesh.
 pub(crate) type RouteCluster<'a> = (&'a ir::Cluster, Option<&'a ir::Endpoints>);
 
@@ -125,7 +127,10 @@ fn describe_health_check(check: &ir::HealthCheck) -> String {
         ProbeRequest::Http { path, .. } => format!("GET {path}"),
         ProbeRequest::Grpc { .. } => "gRPC".to_owned(),
     };
-    format!("health check {request} every {}", probe.interval)
+    format!(
+        "health check {request} every {}",
+        format_duration(probe.interval)
+    )
 }
 
 fn algorithm(balancer: Option<&Balancer>) -> &'static str {
