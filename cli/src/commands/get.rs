@@ -18,7 +18,7 @@ use torii_client::context::ConnectionFlags;
 
 use super::connect;
 use super::edit::as_written;
-use super::kind_arg::{has_placement, plural, read_failure};
+use super::kind_arg::{confusable_with, has_placement, plural, read_failure};
 use super::resource_arg::{ScopeArgs, read, split};
 
 mod column;
@@ -150,10 +150,31 @@ impl Get {
             warn(&format!("failed to read the status: {error}"), terminal);
         }
         self.show(&target, &found)?;
+        if let [(kind, resources)] = &found[..]
+            && resources.is_empty()
+            && self.selector.is_none()
+            && self.shows_current_state()
+        {
+            self.suggest_other_kinds(&client, kind).await;
+        }
         if let Some(from) = from {
             watch::watch(&client, &self, &target, &found, from).await?;
         }
         Ok(Exit::Success)
+    }
+
+    /// Names the kinds that the user may have meant and that have resources.
+    async fn suggest_other_kinds(&self, client: &RestClient, kind: &Descriptor) {
+        for other in confusable_with(kind) {
+            let target = GetTarget::Kinds(vec![other]);
+            let found = target.list(client, &self.scope, self.all_meshes, None);
+            // The user may not be allowed to read that kind.
+            let found = found.await.unwrap_or_default();
+            if found.iter().any(|(_, resources)| !resources.is_empty()) {
+                let name = plural(other);
+                print_stderr(&format!("there are {name}; run `torii get {name}`"));
+            }
+        }
     }
 
     /// Checks the flags and the mesh for `items` that are derived from resources and have their own

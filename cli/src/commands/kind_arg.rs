@@ -50,6 +50,18 @@ pub(super) fn readable() -> impl Iterator<Item = &'static Descriptor> {
     kinds.filter(|kind| kind.access != Access::Internal)
 }
 
+/// Returns the kinds that are easily confused with `kind`, such as MeshGateway with Gateway.
+pub(super) fn confusable_with(kind: &Descriptor) -> impl Iterator<Item = &'static Descriptor> {
+    let family = |name: &'static str| {
+        let mut suffixes = ["Route", "Secret"].into_iter();
+        // Every mesh has a default TrafficRoute.
+        let suffix = suffixes.find(|suffix| name.ends_with(suffix) && name != "TrafficRoute");
+        suffix.unwrap_or_else(|| name.trim_start_matches("Mesh"))
+    };
+    let name = kind.name;
+    readable().filter(move |other| other.name != name && family(other.name) == family(name))
+}
+
 /// Returns the plural names of all kinds that users can read.
 pub(super) fn readable_plurals() -> Vec<&'static str> {
     static PLURALS: LazyLock<Vec<String>> = LazyLock::new(|| readable().map(plural).collect());
@@ -103,6 +115,23 @@ mod tests {
         assert!(!failure.to_string().contains("did you mean"), "{failure}");
         assert!(!failure.to_string().contains("configs"), "{failure}");
         assert_eq!(find("configs").unwrap_err().exit().code(), 2);
+    }
+
+    #[test]
+    fn kinds_for_same_purpose_are_confusable() {
+        for (one, other, expected) in [
+            ("Gateway", "MeshGateway", true),
+            ("HTTPRoute", "MeshGatewayRoute", true),
+            ("MeshTimeout", "Timeout", true),
+            ("Secret", "TLSSecret", true),
+            ("Gateway", "Gateway", false),
+            ("Gateway", "MeshGatewayRoute", false),
+        ] {
+            for (from, to) in [(one, other), (other, one)] {
+                let found = confusable_with(find(from).unwrap()).any(|kind| kind.name == to);
+                assert_eq!(found, expected, "{from} {to}");
+            }
+        }
     }
 
     #[test]
