@@ -55,6 +55,8 @@ pub(super) fn add(file: &mut ContextFile, name: &str, context: Context) -> Strin
 /// Builds a context for nodes at the given addresses.
 pub(super) fn build(addresses: &[IpAddr], port: u16, ca_pem: &str, token: &str) -> Context {
     let mut urls = addresses.iter().map(|address| match address {
+        // A wildcard address is no destination. The certificate also names localhost.
+        _ if address.is_unspecified() => format!("https://localhost:{port}"),
         IpAddr::V4(address) => format!("https://{address}:{port}"),
         IpAddr::V6(address) => format!("https://[{address}]:{port}"),
     });
@@ -70,6 +72,18 @@ pub(super) fn build(addresses: &[IpAddr], port: u16, ca_pem: &str, token: &str) 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn wildcard_address_becomes_localhost() {
+        for (address, expected) in [
+            ("0.0.0.0", "https://localhost:5682"),
+            ("::", "https://localhost:5682"),
+            ("fd00::1", "https://[fd00::1]:5682"),
+        ] {
+            let context = build(&[address.parse().unwrap()], 5682, "ca", "token");
+            assert_eq!(context.address.as_deref(), Some(expected));
+        }
+    }
 
     #[test]
     fn new_control_plane_becomes_current_and_keeps_other_contexts() {
