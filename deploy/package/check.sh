@@ -15,10 +15,11 @@ fail() {
 
 sha256sum --check --quiet SHA256SUMS
 tar --extract --file torii-*-linux-"$arch".tar.gz --directory "$work" --strip-components=1
-for program in torii torii-kube; do
+for program in torii torii-kube envoy; do
     "$work/bin/$program" --help >/dev/null
 done
-for file in systemd/torii-zone.service doc/LICENSE doc/examples/services/README.md; do
+for file in systemd/torii.service systemd/run.env doc/LICENSE doc/envoy/LICENSE doc/envoy/NOTICE \
+    doc/examples/services/README.md; do
     [ -e "$work/$file" ] || fail "the archive lacks $file"
 done
 

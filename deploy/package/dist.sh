@@ -1,6 +1,7 @@
 #!/bin/sh
 # Builds the release artifacts in target/package. For each architecture, there is one archive with `torii` and
-# `torii-kube`, and a Debian package and an SBOM for each of the two. SHA256SUMS lists all files.
+# `torii-kube`, and a Debian package and an SBOM for each of the two. The archive and the package of `torii` include Envoy.
+# SHA256SUMS lists all files.
 #
 # Environment:
 #   ARCH     Architectures to build, for example "amd64 arm64". Fails if a toolchain is missing. If unset, builds every
@@ -35,6 +36,8 @@ write_archive() {
     done
     mkdir "$root/$name"
     mv "$root/usr/bin" "$root/$name/bin"
+    mv "$root"/usr/lib/torii/* "$root/$name/bin"
+    mv "$root/etc/torii/run.env" "$root/lib/systemd/system"
     mv "$root/usr/share/doc/torii" "$root/$name/doc"
     mv "$root/lib/systemd/system" "$root/$name/systemd"
     mv "$root/etc/logrotate.d/torii" "$root/$name/systemd/logrotate"
@@ -79,6 +82,8 @@ for arch in ${ARCH:-amd64 arm64}; do
         fast=
         "$cargo" build "$@" -p torii-cli -p torii-kube
     fi
+    # cli/Cargo.toml names this path.
+    deploy/package/envoy.sh "$arch" target/envoy/envoy
     # The built-in compressors are very slow in the unoptimized cargo-deb that .ci/tool installs.
     for package in torii-cli torii-kube; do
         .ci/tool cargo deb "$@" --no-build --compress-system ${fast:+--fast --compress-type gz} \

@@ -1,6 +1,6 @@
 #!/bin/sh
-# Smoke test for the Debian package. Installs it in a temporary root, runs the command of torii-global.service as the
-# service user, and removes the package.
+# Smoke test for the Debian package. Installs it in a temporary root, runs the commands of torii-global.service and
+# torii.service as the service user, and removes the package.
 #
 # Usage: deploy/package/try.sh PACKAGE.deb
 #
@@ -27,7 +27,7 @@ inside)
     mount -t tmpfs none "$root/tmp"
     mount -t tmpfs none "$root/run"
     cp "$package" "$root/tmp/torii.deb"
-    cp "$0" "$root/tmp/try.sh"
+    cp "$0" "$(dirname "$0")/try-gateway.sh" "$root/tmp"
     ip link set lo up
     exec chroot "$root" /tmp/try.sh /tmp/torii.deb installed
     ;;
@@ -40,7 +40,7 @@ dpkg --install "$package"
 unit=/lib/systemd/system/torii-global.service
 if command -v systemd-analyze >/dev/null; then
     systemd-analyze verify /lib/systemd/system/torii-global.service /lib/systemd/system/torii-zone.service \
-        /lib/systemd/system/torii-transparent-proxy.service
+        /lib/systemd/system/torii-transparent-proxy.service /lib/systemd/system/torii.service
 fi
 nofile_limit=$(sed -n 's/^LimitNOFILE=//p' "$unit")
 exec_start=$(sed -n 's/^ExecStart=//p' "$unit")
@@ -68,6 +68,20 @@ done
 (exec_as_service torii get meshes)
 kill -TERM "$service_pid"
 wait "$service_pid" || { echo "the service exited with status $? after SIGTERM" >&2; exit 1; }
+
+# This PATH has no Envoy, so this also checks that `torii` finds the package's.
+unit=/lib/systemd/system/torii.service
+# shellcheck disable=SC2034 # ExecStart uses it
+FLAGS=$(sed -n 's/^Environment="FLAGS=\(.*\)"$/\1/p' "$unit")
+eval "set -- $(sed -n 's/^ExecStart=//p' "$unit")"
+rm -r "$home/.config"
+install -d -o torii -g torii -m 0700 "/run/$(sed -n 's/^RuntimeDirectory=//p' "$unit")"
+# shellcheck disable=SC2046 # one argument per variable
+env -i PATH=/usr/bin $(sed -n '/FLAGS/!s/^Environment=//p' "$unit") /tmp/try-gateway.sh \
+    setpriv --reuid torii --regid torii --clear-groups --no-new-privs \
+    --inh-caps=-all,+net_bind_service --ambient-caps=+net_bind_service "$@"
+[ -s "$home/.config/torii/context.yaml" ] || { echo 'torii.service did not write the default context file' >&2; exit 1; }
+
 has_nft_rules() { nft list table inet torii >/dev/null 2>&1; }
 if command -v nft >/dev/null && torii install transparent-proxy; then
     has_nft_rules
