@@ -41,9 +41,11 @@ else
         mv "$base_layer.$$" "$base_layer"
     fi
 fi
-cp "$bin_dir/torii" "$bin_dir/torii-kube" "$context"
-cp "$envoy" "$context/envoy"
+printf 'FROM scratch\nADD root.tar /\n' >"$context/base"
+buildah build --isolation chroot --layers --iidfile "$context/base.id" --file "$context/base" "$context"
+./collect.sh "$bin_dir" "$envoy" "$context/out"
 for image in torii torii-dp; do
-    buildah build --isolation chroot --layers --target "$image" --tag "$image:$tag" --file Containerfile "$context"
+    buildah build --isolation chroot --layers --target "$image" --tag "$image:$tag" \
+        --build-arg "BASE=$(cat "$context/base.id")" --build-context "build=$context" --file Containerfile "$context"
 done
 buildah images

@@ -1,6 +1,7 @@
 #!/bin/sh
-# Smoke test for the `torii-dp` image. Runs a global control plane, a zone control plane and a gateway in one container
-# and checks that the gateway is serving. Then installs the transparent proxy rules, as a pod with a sidecar does at startup.
+# Smoke test for the `torii-dp` image. Runs the command of compose.yaml, and then a global control plane, a zone control
+# plane and a gateway in one container, and checks that each gateway is serving. Then installs the transparent proxy rules,
+# as a pod with a sidecar does at startup.
 #
 # Usage: deploy/container/try.sh [TAG]
 #
@@ -13,6 +14,16 @@ ip link set lo up
 tag=${1:-$(sed -n 's/^appVersion: //p' "$(dirname "$0")/../helm/torii/Chart.yaml")}
 container=$(buildah from "localhost/torii-dp:$tag")
 trap 'buildah rm "$container" > /dev/null' EXIT
+
+scripts=$(dirname "$0")
+setting() { sed -n "s/^ *$1: //p" "$scripts/compose.yaml"; }
+setting net.ipv4.ip_unprivileged_port_start >/proc/sys/net/ipv4/ip_unprivileged_port_start
+buildah copy --quiet "$container" "$scripts/../package/try-gateway.sh" /tmp/
+buildah run --isolation chroot --user 0:0 "$container" -- install -d -o 5678 /etc/torii/resources
+# shellcheck disable=SC2046 # the command must be split into arguments
+buildah run --isolation chroot --env "TORII_CONFIG=$(setting TORII_CONFIG)" "$container" -- \
+    /tmp/try-gateway.sh torii $(setting command)
+
 buildah run --isolation chroot --user 5678:5678 --env HOME=/tmp "$container" -- timeout 120 sh -eu -c '
     trap "tail -n 3 /tmp/*.log" EXIT
     torii global run > /tmp/global.log 2>&1 &
