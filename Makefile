@@ -38,7 +38,7 @@ make docs        regenerate docs/reference and build the book into target/book
 make screenshot  take the README's picture of the console again (needs Node.js)
 make chaos       simulate the store under faults (MINUTES=2; SEED=n replays one run)
 make bench       run the benchmarks; results are also written to target/bench/*.json
-make dist        build release archives, Debian packages, checksums and SBOMs
+make dist        build release archives, Debian packages, checksums and SBOMs; they include Envoy
 make fuzz        fuzz a parser (TARGET=name, MINUTES=2; see chaos/fuzz/README.md)
 make envoy       install Envoy $(ENVOY_VERSION) into .envoy/ unless one is found
 
@@ -49,6 +49,8 @@ make test-NAME   run a longer test suite:
   complexity     check that the slowest parsers take linear time and memory
   advisories     check the dependencies against the RustSec database (downloads it)
   package        package the debug binaries and install the Debian package (needs root)
+  release        also build the images, sign everything with a temporary key, and push it to a temporary registry
+                 (needs root, apt, micromamba and jq)
   conformance    compare the route engine with Envoy: 500 gateways, 30,000 requests
   isolation      check that generated objects of one namespace change no other (CASES=400 per kind; SEED=n)
   status         compare every status surface with real requests and writes in 300 scenarios with faults
@@ -199,6 +201,8 @@ test-targetref = $(if $(CASES),TORII_TARGETREF_CASES='$(abspath $(CASES))') $(if
 	$(CARGO) test --workspace --test e2e recorded_cases:: -- --include-ignored --nocapture
 test-advisories = .ci/tool cargo deny check advisories
 test-package = $(BUILD) -p torii-kube && PROFILE=dev deploy/package/dist.sh && deploy/package/check.sh $(OUT)/package
+test-release = $(BUILD) -p torii-kube && .ci/install buildah jq mmdebstrap && export PROFILE=dev && \
+	deploy/package/release.sh build && deploy/package/try-release.sh
 # The following suites run their ignored tests unconditionally, and fail if a prerequisite is missing.
 test-complexity = $(CARGO) test --workspace --test resource complexity:: -- --ignored
 # TORII_CONFORMANCE_SEED=n selects other random requests.

@@ -126,6 +126,8 @@ SUITES = [
     Suite("kuma", "make test-kuma", None, ("Kuma", "root", "nftables", "iptables", "IPv6")),
     # Its result can change without a commit, so it must not stop an unrelated one.
     Suite("advisories", "make test-advisories", None, ("the RustSec database",)),
+    # It checks the scripts of a release, which few commits change.
+    Suite("release", "make test-release", None, ("root", "dpkg", "micromamba")),
     # Its warm-up alone is longer than the slot.
     Suite("soak", "make test-soak MINUTES=60", None, ("root",)),
     # Each of these first builds Torii in another way, which takes longer than the slot.
