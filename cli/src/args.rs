@@ -6,9 +6,9 @@ use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 use torii_client::context::without_empty_variables;
 
 use crate::commands::{
-    api_resources, apply, audit, auth, completions, console, context, delete, demo, demo_app,
-    describe, diff, dp, edit, exec_child, explain, generate, get, global, inspect, install, login,
-    migrate, status, tokens, top, translate, undo, uninstall, version, zone,
+    api_resources, apply, audit, auth, completions, console, context, create, delete, demo,
+    demo_app, describe, diff, dp, edit, exec_child, explain, generate, get, global, inspect,
+    install, login, migrate, status, tokens, top, translate, undo, uninstall, version, zone,
 };
 
 const EXAMPLES: &str = "\
@@ -73,6 +73,7 @@ pub(crate) struct Torii {
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
     Apply(apply::Apply),
+    Create(create::Create),
     Get(get::Get),
     Describe(describe::Describe),
     Edit(edit::Edit),
@@ -140,7 +141,7 @@ mod tests {
     #[test]
     fn wait_accepts_duration_with_or_without_equals_sign() {
         let wait = |line: &str| match parse(line).unwrap().command {
-            Command::Apply(apply) => apply.wait.timeout.map(|span| span.to_string()),
+            Command::Apply(apply) => apply.submit.wait.timeout.map(|span| span.to_string()),
             other => panic!("{other:?}"),
         };
         assert_eq!(wait("torii apply -f a.yaml"), None);
@@ -168,7 +169,7 @@ mod tests {
             "torii dp run --dataplane-var novalue",
             "torii translate -f a.yaml",
             "torii translate --proxy default/a",
-            "torii translate -f a.yaml --proxy a",
+            "torii translate -f a.yaml --proxy a/b/c",
             "torii translate -f a.yaml --proxy default/a --zone _",
             "torii explain",
             "torii explain a.com",

@@ -14,6 +14,7 @@ mod batch_arg;
 pub(crate) mod completions;
 pub(crate) mod console;
 pub(crate) mod context;
+pub(crate) mod create;
 pub(crate) mod delete;
 pub(crate) mod demo;
 pub(crate) mod demo_app;

@@ -64,9 +64,10 @@ fn run(command: Command, terminal: Terminal) -> Result<Exit, Failure> {
 async fn dispatch(command: Command, terminal: Terminal) -> Result<Exit, Failure> {
     match command {
         Command::Apply(command) => command.run(terminal).await,
+        Command::Create(command) => command.run(terminal).await,
         Command::Get(command) => command.run(terminal).await,
         Command::Describe(command) => command.run(terminal).await,
-        Command::Edit(command) => command.run(terminal).await,
+        Command::Edit(command) => Box::pin(command.run(terminal)).await,
         Command::Diff(command) => command.run(terminal).await,
         Command::Undo(command) => command.run(terminal).await,
         Command::Delete(command) => command.run(terminal).await,
@@ -92,7 +93,7 @@ async fn dispatch(command: Command, terminal: Terminal) -> Result<Exit, Failure>
         Command::Context(command) => command.run(terminal).await,
         Command::Demo(command) => Box::pin(command.run(terminal)).await,
         Command::Version(command) => command.run(),
-        Command::Completions(command) => command.run(),
+        Command::Completions(command) => command.run(terminal).await,
         Command::DemoApp(command) => command.run().await,
         Command::ExecChild(command) => Err(command.run()),
     }

@@ -10,6 +10,7 @@ use torii_client::BatchResponse;
 use torii_client::context::ConnectionFlags;
 
 use super::batch_arg::BatchArgs;
+use super::manifests::Manifests;
 use super::wait::{EXIT_CODES, WaitArgs};
 use super::{connect, diff};
 
@@ -32,16 +33,23 @@ pub(crate) struct Apply {
     #[command(flatten)]
     batch: BatchArgs,
 
+    #[command(flatten)]
+    pub(crate) submit: SubmitArgs,
+}
+
+/// How a command sends documents to the control plane and reports the result.
+#[derive(Args, Debug)]
+pub(crate) struct SubmitArgs {
     /// Validate the resources and show the result without applying them
     #[arg(long, conflicts_with = "wait")]
-    dry_run: bool,
+    pub(super) dry_run: bool,
 
     #[command(flatten)]
     pub(crate) wait: WaitArgs,
 
     /// Output format
     #[arg(short, long, value_name = "FORMAT", value_enum, default_value_t)]
-    output: OutputFormat,
+    pub(super) output: OutputFormat,
 
     #[command(flatten)]
     connection: ConnectionFlags,
@@ -58,9 +66,21 @@ struct ApplyOutput<'a> {
 impl Apply {
     pub(crate) async fn run(self, terminal: Terminal) -> Result<Exit, Failure> {
         let manifests = self.batch.read(terminal)?;
+        self.submit.run(&self.batch, &manifests, terminal).await
+    }
+}
+
+impl SubmitArgs {
+    /// Applies or previews `manifests`, prints the outcome, and waits if asked to.
+    pub(super) async fn run(
+        self,
+        batch: &BatchArgs,
+        manifests: &Manifests,
+        terminal: Terminal,
+    ) -> Result<Exit, Failure> {
         let client = connect(&self.connection, terminal)?;
         let wait = self.wait.prepare(&client).await;
-        let sent = self.batch.send(&client, &manifests, self.dry_run, terminal);
+        let sent = batch.send(&client, manifests, self.dry_run, terminal);
         let applied = diff::redact_secrets(sent.await?);
         let is_table = self.output == OutputFormat::Table;
         if is_table {

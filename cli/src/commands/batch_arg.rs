@@ -14,7 +14,7 @@ use crate::output::{Terminal, error};
 use super::manifests::Manifests;
 
 /// The files of a batch and their owner.
-#[derive(Args, Debug)]
+#[derive(Args, Debug, Default)]
 pub(super) struct BatchArgs {
     /// YAML or JSON file with any number of documents, a directory with such files at any depth,
     /// or - for standard input

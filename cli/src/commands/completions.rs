@@ -1,19 +1,51 @@
 //! `torii completions`.
 
+use std::time::Duration;
+
 use clap::builder::PossibleValuesParser;
-use clap::{Args, Command, CommandFactory as _};
+use clap::{ArgMatches, Args, Command, CommandFactory as _, FromArgMatches as _};
 use clap_complete::Shell;
+use torii_resource::gateway_api::original_name;
 
 use crate::args::Torii;
+use crate::argv::normalize;
 use crate::error::{Exit, Failure};
-use crate::output::print;
+use crate::output::{Terminal, print};
 use torii_client::context::{ConnectionFlags, ContextFile};
 
-use super::kind_arg;
+use super::get::target::GetTarget;
+use super::resource_arg::ScopeArgs;
+use super::{connect, kind_arg};
+
+/// Time for which a completion waits for the control plane.
+const LIST_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// Stands for the word that is being completed.
+const CURRENT_WORD: &str = "<current>";
+
+/// Extends clap's script for Bash, which offers the same words at every position. `COMP_WORDS` is not
+/// used because it splits a URL at its colons.
+const BASH_NAMES: &str = r#"
+_torii_with_names() {
+    local line=${COMP_LINE:0:COMP_POINT} words names
+    read -ra words <<<"${line% *}"
+    if [[ ${#words[@]} -gt 2 && ${line##* } != -* ]] && names=$("${words[0]}" completions bash -- "${words[@]:1}" 2>/dev/null); then
+        # Not compgen, which would expand text from the control plane.
+        local name
+        COMPREPLY=()
+        while read -r name; do
+            if [[ -n $name && $name == "$2"* ]]; then COMPREPLY+=("$name"); fi
+        done <<<"$names"
+        compopt +o default +o bashdefault 2>/dev/null
+        return 0
+    fi
+    _torii "$@"
+}
+complete -F _torii_with_names -o bashdefault -o default torii"#;
 
 const EXAMPLES: &str = "\
 Examples:
-  source <(torii completions bash)            add to ~/.bashrc; also completes kinds and contexts
+  source <(torii completions bash)            add to ~/.bashrc; also completes kinds, names and contexts
   torii completions zsh > \"${fpath[1]}/_torii\"";
 
 /// Print a shell completion script
@@ -23,10 +55,23 @@ pub(crate) struct Completions {
     /// Shell to generate completions for
     #[arg(value_name = "SHELL", value_enum)]
     shell: Shell,
+
+    /// Print the resource names that can follow these arguments; exit with 1 if no name belongs there
+    #[arg(last = true, hide = true, value_name = "WORD")]
+    words: Vec<String>,
 }
 
 impl Completions {
-    pub(crate) fn run(self) -> Result<Exit, Failure> {
+    pub(crate) async fn run(self, terminal: Terminal) -> Result<Exit, Failure> {
+        if !self.words.is_empty() {
+            let Some(matches) = command_that_expects_name(&self.words) else {
+                return Ok(Exit::Error);
+            };
+            // An error message would garble the command line.
+            let names = tokio::time::timeout(LIST_TIMEOUT, list_names(&matches, terminal)).await;
+            print(&names.ok().flatten().unwrap_or_default().join("\n"))?;
+            return Ok(Exit::Success);
+        }
         // A missing context file means that there are no contexts to complete.
         let file = ContextFile::load(&ConnectionFlags::from_env().path()).unwrap_or_default();
         // clap requires `'static` strings. Leaking them is harmless because the process exits soon.
@@ -35,6 +80,41 @@ impl Completions {
         print(&generate_script(self.shell, &contexts))?;
         Ok(Exit::Success)
     }
+}
+
+/// Returns the arguments of the command in `words` if the next word is the name of a resource.
+fn command_that_expects_name(words: &[String]) -> Option<ArgMatches> {
+    let words = words.iter().map(String::as_str);
+    let line = ["torii"].into_iter().chain(words).chain([CURRENT_WORD]);
+    let root = Torii::command().try_get_matches_from(normalize(line.map(Into::into)));
+    let (command, matches) = root.ok()?.remove_subcommand()?;
+    let is_current = |id| {
+        let values = matches.try_get_many::<String>(id).ok().flatten();
+        values.is_some_and(|mut values| values.any(|value| value == CURRENT_WORD))
+    };
+    let takes_name = ["get", "describe", "edit", "delete", "audit"].contains(&command.as_str());
+    (takes_name && (is_current("name") || is_current("more"))).then_some(matches)
+}
+
+async fn list_names(matches: &ArgMatches, terminal: Terminal) -> Option<Vec<String>> {
+    let kind = kind_arg::find(matches.get_one::<String>("kind")?).ok()?;
+    let scope = ScopeArgs::from_arg_matches(matches).ok()?;
+    let client = connect(&ConnectionFlags::from_arg_matches(matches).ok()?, terminal).ok()?;
+    let target = GetTarget::Kinds(vec![kind]);
+    let (_, resources) = target
+        .list(&client, &scope, false, None)
+        .await
+        .ok()?
+        .pop()?;
+    let suffix = scope.namespace.map(|namespace| format!(".{namespace}"));
+    let names = resources.iter().filter_map(|resource| {
+        let name = original_name(kind.name, resource["name"].as_str()?);
+        let short = suffix
+            .as_deref()
+            .and_then(|suffix| name.strip_suffix(suffix));
+        Some(short.unwrap_or(name).to_owned())
+    });
+    Some(names.collect())
 }
 
 fn generate_script(shell: Shell, contexts: &[&'static str]) -> String {
@@ -47,6 +127,9 @@ fn generate_script(shell: Shell, contexts: &[&'static str]) -> String {
         .subcommands(visible.map(|command| with_possible_values(command.clone(), contexts)));
     let mut script = Vec::new();
     clap_complete::generate(shell, &mut command, "torii", &mut script);
+    if shell == Shell::Bash {
+        script.extend(BASH_NAMES.as_bytes());
+    }
     String::from_utf8_lossy(&script).into_owned()
 }
 
@@ -119,6 +202,25 @@ mod tests {
             possible_values("global init NAME").is_empty(),
             "a new context"
         );
+    }
+
+    #[test]
+    fn name_is_expected_only_after_kind() {
+        for (line, expected) in [
+            ("get httproute", true),
+            ("--context east describe -m shop dataplane", true),
+            ("edit gateway -n sales", true),
+            ("delete zones a b", true),
+            ("audit mesh", true),
+            ("get", false),
+            ("get httproute -n", false),
+            ("get httproute shop", false),
+            ("context use", false),
+        ] {
+            let words = Vec::from_iter(line.split(' ').map(str::to_owned));
+            let found = command_that_expects_name(&words);
+            assert_eq!(found.is_some(), expected, "{line}");
+        }
     }
 
     #[test]

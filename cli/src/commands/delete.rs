@@ -24,6 +24,8 @@ use super::{connect, kind_arg};
 const EXAMPLES: &str = "\
 Examples:
   torii delete meshgatewayroute edge-gateway-route
+  torii delete httproutes shop blog -n sales
+  torii delete httproute/shop gateway/edge --dry-run
   torii delete -f gateway.yaml                delete every resource in the file, in reverse order
   torii delete meshgateway edge-gateway --wait
   torii delete httproutes -l team=shop --dry-run
@@ -38,6 +40,10 @@ kinds, or all for every kind except Meshes, Zones and credentials.";
 pub(crate) struct Delete {
     #[command(flatten)]
     resource: Option<ResourceArg>,
+
+    /// Further names, or further KIND/NAME
+    #[arg(value_name = "NAME")]
+    more: Vec<String>,
 
     /// Delete the resources in this file or directory (- for standard input)
     #[arg(short = 'f', long = "file", value_name = "FILE", conflicts_with_all = ["kind", "name", "namespace", "selector", "all_meshes"])]
@@ -130,8 +136,7 @@ impl Delete {
 
     fn keys(&self, terminal: Terminal) -> Result<Vec<ResourceKey>, Failure> {
         if let Some(resource) = &self.resource {
-            let (_, key) = resource.find(&self.scope)?;
-            return Ok(vec![key]);
+            return resource.find_all(&self.more, &self.scope);
         }
         let manifests = Manifests::read(&self.files, ParseMode::Write, terminal)?;
         for warning in manifests.warnings() {

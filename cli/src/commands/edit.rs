@@ -6,6 +6,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use clap::Args;
+use futures::FutureExt as _;
 use serde_json::Value;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use torii_resource::format::gateway_api::to_manifest;
@@ -17,11 +18,13 @@ use torii_client::context::ConnectionFlags;
 
 use super::kind_arg::read_failure;
 use super::resource_arg::{ResourceArg, ScopeArgs};
+use super::wait::{EXIT_CODES, WaitArgs};
 use super::{connect, kind_arg};
 
 const EXAMPLES: &str = "\
 Examples:
   torii edit meshgateway edge-gateway
+  torii edit httproute shop -n sales --wait
   VISUAL='code --wait' torii edit meshgatewayroute edge-gateway-route
 
 If the resource changes while you edit it, nothing is stored. If the control plane rejects your changes, they are saved
@@ -29,13 +32,16 @@ to a file whose path is printed.";
 
 /// Edit a resource in your editor
 #[derive(Args, Debug)]
-#[command(after_help = EXAMPLES)]
+#[command(after_help = format!("{EXAMPLES}\n\n{EXIT_CODES}"))]
 pub(crate) struct Edit {
     #[command(flatten)]
     resource: ResourceArg,
 
     #[command(flatten)]
     scope: ScopeArgs,
+
+    #[command(flatten)]
+    wait: WaitArgs,
 
     #[command(flatten)]
     connection: ConnectionFlags,
@@ -74,25 +80,36 @@ impl Edit {
         let options = serde_saphyr::options! { with_snippet: false };
         let stored = match serde_saphyr::from_str_with_options::<Value>(&after, options) {
             Ok(resource) => {
-                let replaced = client.replace(kind, &key.mesh, &key.name, &resource, etag);
-                until_interrupted(replaced).await.map(|warnings| {
-                    for warning in warnings {
-                        error::warn(&format!("{title}: {warning}"), terminal);
-                    }
-                })
+                let write = async {
+                    let wait = self.wait.prepare(&client).await;
+                    let replaced = client.replace(kind, &key.mesh, &key.name, &resource, etag);
+                    Ok((wait, replaced.await?))
+                };
+                until_interrupted(write, "check whether the change was stored").await
             }
             Err(error) => Err(Failure::Other(format!("invalid YAML: {error}"))),
         };
-        if let Err(failure) = stored {
-            let (_, path) = file.keep().map_err(|error| Failure::Output(error.error))?;
-            error::warn(
-                &format!("your changes were saved to {}", path.display()),
-                terminal,
-            );
-            return Err(failure);
+        let (wait, (revision, warnings)) = match stored {
+            Ok(stored) => stored,
+            Err(failure) => {
+                let (_, path) = file.keep().map_err(|error| Failure::Output(error.error))?;
+                error::warn(
+                    &format!("your changes were saved to {}", path.display()),
+                    terminal,
+                );
+                return Err(failure);
+            }
+        };
+        for warning in warnings {
+            error::warn(&format!("{title}: {warning}"), terminal);
         }
         print(&format!("{title} updated"))?;
-        Ok(Exit::Success)
+        let Some((wait, revision)) = wait.zip(revision) else {
+            return Ok(Exit::Success);
+        };
+        let waited = wait.run(&client, revision, vec![key], terminal);
+        let hint = "the change is stored, but may not be in effect";
+        until_interrupted(waited.map(Ok), hint).await?.finish(true)
     }
 }
 
@@ -124,19 +141,21 @@ fn listen_for_interrupts() -> Result<[Signal; 2], Failure> {
     ])
 }
 
-/// Waits for the request to complete, or for the user to interrupt it.
-async fn until_interrupted(
-    replaced: impl Future<Output = Result<Vec<String>, ClientError>>,
-) -> Result<Vec<String>, Failure> {
+/// Waits for the request to complete, or for the user to interrupt it. Once they have had a listener,
+/// the signals no longer terminate the process.
+async fn until_interrupted<T>(
+    request: impl Future<Output = Result<T, ClientError>>,
+    hint: &str,
+) -> Result<T, Failure> {
     let [mut interrupt, mut quit] = listen_for_interrupts()?;
     tokio::select! {
-        replaced = replaced => return replaced.map_err(Failure::from),
+        response = request => return response.map_err(Failure::from),
         _ = interrupt.recv() => {}
         _ = quit.recv() => {}
     }
-    Err(Failure::Other(
-        "interrupted before a response; check whether the change was stored".to_owned(),
-    ))
+    Err(Failure::Other(format!(
+        "interrupted before a response; {hint}"
+    )))
 }
 
 /// Runs the user's editor and waits for it to exit.

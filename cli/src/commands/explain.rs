@@ -182,19 +182,7 @@ impl Explain {
 
     /// Resolves a Dataplane's `[MESH/]NAME` with `--mesh`.
     fn proxy_id(&self, text: &str) -> Result<ProxyId, Failure> {
-        let mesh = self.mesh.as_deref();
-        let id = if text.contains('/') {
-            proxy_arg::parse(text)
-        } else {
-            proxy_arg::parse(&format!("{}/{text}", mesh.unwrap_or("default")))
-        };
-        let id = id.map_err(|error| Failure::Usage(format!("invalid proxy '{text}': {error}")))?;
-        match mesh.filter(|mesh| *mesh != id.mesh) {
-            Some(mesh) => Err(Failure::Usage(format!(
-                "proxy {id} is not in mesh {mesh}; remove --mesh"
-            ))),
-            None => Ok(id),
-        }
+        proxy_arg::resolve(text, self.mesh.as_deref())
     }
 
     /// Reads the files given with `-f`. Returns `None` if there are none and a zone must be

@@ -53,6 +53,16 @@ impl Manifests {
         })
     }
 
+    /// Parses a document that a command has made from its arguments.
+    pub(super) fn from_document(document: &serde_json::Value) -> Result<Self, Failure> {
+        let file = InputFile {
+            name: "command line".to_owned(),
+            text: document.to_string(),
+            argument: 0,
+        };
+        Self::parse(&[file], ParseMode::Write, &mut drop)
+    }
+
     fn parse(
         files: &[InputFile],
         mode: ParseMode,

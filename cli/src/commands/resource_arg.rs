@@ -62,6 +62,38 @@ impl ResourceArg {
         })?;
         Ok((kind, scope.key(kind, name)))
     }
+
+    /// Returns the distinct keys of `KIND NAME...` or `KIND/NAME...`, of which `more` are the
+    /// arguments after the second.
+    ///
+    /// # Errors
+    /// Fails if a kind is unknown, a name is missing, or the two forms are mixed.
+    pub(super) fn find_all(
+        &self,
+        more: &[String],
+        scope: &ScopeArgs,
+    ) -> Result<Vec<ResourceKey>, Failure> {
+        let rest = self.name.iter().chain(more);
+        let pairs: Vec<_> = if self.kind.contains('/') || self.name.is_none() {
+            let all = std::iter::once(&self.kind).chain(rest);
+            all.map(|word| (word, None)).collect()
+        } else {
+            rest.map(|name| (&self.kind, Some(name))).collect()
+        };
+        let mut keys = Vec::new();
+        for (kind, name) in pairs {
+            if self.name.is_some() && name.unwrap_or(kind).contains('/') == name.is_some() {
+                let reason = "write either KIND NAME NAME or KIND/NAME KIND/NAME";
+                return Err(Failure::Usage(reason.to_owned()));
+            }
+            let (kind, name) = (kind.clone(), name.cloned());
+            let (_, key) = Self { kind, name }.find(scope)?;
+            if !keys.contains(&key) {
+                keys.push(key);
+            }
+        }
+        Ok(keys)
+    }
 }
 
 impl MeshArg {
@@ -181,6 +213,25 @@ mod tests {
         let found = resource.find(&scope(None));
         let found = found.map(|(_, key)| key.to_string());
         found.map_err(|failure| failure.exit().code())
+    }
+
+    #[test]
+    fn several_resources_share_a_kind_or_each_name_one() {
+        for (line, expected) in [
+            ("zone a", Some("Zone a")),
+            ("zones a b a c", Some("Zone a, Zone b, Zone c")),
+            ("zone/a mesh/b zone/c", Some("Zone a, Mesh b, Zone c")),
+            ("zone", None),
+            ("zone/a b", None),
+            ("zone a mesh/b", None),
+        ] {
+            let mut words = line.split(' ').map(str::to_owned);
+            let (kind, name) = (words.next().unwrap(), words.next());
+            let keys = ResourceArg { kind, name }.find_all(&Vec::from_iter(words), &scope(None));
+            let keys = keys.map(|keys| Vec::from_iter(keys.iter().map(ToString::to_string)));
+            let keys = keys.ok().map(|keys| keys.join(", "));
+            assert_eq!(keys.as_deref(), expected, "{line}");
+        }
     }
 
     #[test]

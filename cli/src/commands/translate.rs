@@ -44,7 +44,7 @@ pub(crate) struct Translate {
     files: Vec<PathBuf>,
 
     /// Dataplane to render, from the documents; also accepts ZoneIngress/NAME and ZoneEgress/NAME
-    #[arg(long, value_name = "MESH/NAME", value_parser = proxy_arg::parse, required_unless_present = "gateway")]
+    #[arg(long, value_name = "[MESH/]NAME", value_parser = proxy_arg::parse, required_unless_present = "gateway")]
     proxy: Option<ProxyId>,
 
     /// Gateway API Gateway to render, from the documents; it needs no Dataplane

@@ -57,6 +57,7 @@ mod reconnect;
 mod recorded;
 mod recorded_cases;
 mod regions;
+mod resource_commands;
 mod roles;
 mod scale;
 mod scoped_routes;

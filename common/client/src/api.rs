@@ -235,7 +235,8 @@ impl RestClient {
         ))
     }
 
-    /// Replaces a resource if its `ETag` still matches `etag`, and returns any warnings.
+    /// Replaces a resource if its `ETag` still matches `etag`. Returns the revision, if the control
+    /// plane reports one, and any warnings.
     ///
     /// # Errors
     /// Fails if the resource has changed (412) or the new version is rejected.
@@ -246,7 +247,7 @@ impl RestClient {
         name: &str,
         resource: &Value,
         etag: Option<String>,
-    ) -> Result<Vec<String>, ClientError> {
+    ) -> Result<(Option<u64>, Vec<String>), ClientError> {
         let path = format!(
             "{}/{}",
             collection_path(kind, Some(mesh)),
@@ -260,7 +261,7 @@ impl RestClient {
         }
         let response = self.request(&request).await?;
         let warnings = response.decode().map(|body: WriteResponse| body.warnings);
-        Ok(warnings.unwrap_or_default())
+        Ok((response.revision().ok(), warnings.unwrap_or_default()))
     }
 
     /// Lists all resources of a kind in one mesh or in all meshes, following pagination.

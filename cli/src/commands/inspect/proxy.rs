@@ -13,7 +13,7 @@ use torii_client::context::ConnectionFlags;
 
 const EXAMPLES: &str = "\
 Examples:
-  torii inspect proxy default/edge-gateway-1
+  torii inspect proxy edge-gateway-1
   torii inspect proxy default/edge-gateway-1 -o json | jq '.listeners | keys'
   torii inspect proxy default/edge-gateway-1 --type policies
   torii inspect proxy default/edge-gateway-1 --type stats --filter upstream_rq_5xx
@@ -33,8 +33,12 @@ directly with --context ZONE.";
 #[command(after_help = EXAMPLES)]
 pub(super) struct Proxy {
     /// Dataplane of the proxy
-    #[arg(value_name = "MESH/NAME", value_parser = proxy_arg::parse)]
-    proxy: ProxyId,
+    #[arg(value_name = "[MESH/]NAME")]
+    proxy: String,
+
+    /// Mesh of the Dataplane [default: default]
+    #[arg(short, long, value_name = "MESH")]
+    mesh: Option<String>,
 
     /// What to show
     #[arg(
@@ -76,8 +80,9 @@ impl Proxy {
         if self.filter.is_some() && self.inspected != Inspected::Stats {
             return Err(Failure::Usage("--filter requires --type stats".to_owned()));
         }
+        let proxy = proxy_arg::resolve(&self.proxy, self.mesh.as_deref())?;
         let client = connect(&self.connection, terminal)?;
-        let ProxyId { mesh, name } = &self.proxy;
+        let ProxyId { mesh, name } = &proxy;
         let output = self.output.unwrap_or_default().into();
         let is_dump = self.inspected == Inspected::ConfigDump;
         let is_json = is_dump || self.output.is_some();
@@ -108,9 +113,8 @@ impl Proxy {
             print(&text)?;
             return Ok(Exit::Success);
         }
-        let document: Value = serde_json::from_str(&text).map_err(|error| {
-            Failure::Other(format!("invalid response from {}: {error}", self.proxy))
-        })?;
+        let document: Value = serde_json::from_str(&text)
+            .map_err(|error| Failure::Other(format!("invalid response from {proxy}: {error}")))?;
         // Only a running Envoy reports its bootstrap.
         if is_dump && !text.contains("envoy.admin.v3.BootstrapConfigDump") {
             error::warn(
