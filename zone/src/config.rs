@@ -51,6 +51,17 @@ pub struct ZoneFlags {
         value_delimiter = ','
     )]
     pub global_address: Vec<String>,
+    /// Also connect to the nodes that the global control plane reports as its members, so that nodes
+    /// can be added later. The zone must be able to reach their addresses [default: false]
+    #[arg(
+        long,
+        env = "TORII_ZONE_DISCOVER_GLOBAL_NODES",
+        value_name = "BOOL",
+        num_args = 0..=1,
+        require_equals = true,
+        default_missing_value = "true"
+    )]
+    pub discover_global_nodes: Option<bool>,
     /// CA certificate for verifying the global control plane, or the self-signed certificate of a
     /// Kuma global [default: the CA of a local global that uses the default data directory]
     #[arg(long, env = "TORII_ZONE_GLOBAL_CA_FILE", value_name = "FILE")]
@@ -186,6 +197,8 @@ pub struct ZoneConfig {
     pub name: String,
     /// Addresses of the global control plane nodes.
     pub globals: Vec<GlobalAddress>,
+    /// Whether the nodes that the global control plane reports are used besides `globals`.
+    pub discover_global_nodes: bool,
     /// CA certificate for verifying the global control plane.
     pub global_ca_file: Option<PathBuf>,
     /// Name that the global control plane's certificate may have in place of its host.
@@ -347,6 +360,10 @@ impl ZoneFlags {
                 .iter()
                 .map(|url| parse_global_address(url))
                 .collect::<Result<_, _>>()?,
+            discover_global_nodes: self
+                .discover_global_nodes
+                .or(file.discover_global_nodes)
+                .unwrap_or(false),
             global_ca_file: self
                 .global_ca_file
                 .or(file.global_ca_file)

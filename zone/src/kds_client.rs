@@ -6,6 +6,7 @@
 
 mod attestation;
 mod connect;
+mod global_nodes;
 mod global_to_zone;
 mod ingest;
 mod insights;
@@ -234,7 +235,10 @@ impl KdsClient {
         let mut backoff = Backoff::new(RECONNECT_BACKOFF.0, RECONNECT_BACKOFF.1);
         let mut failures = FailedAttempts::new();
         let mut limits = SilenceLimits::default();
-        for address in rotate_addresses(&self.config) {
+        for attempt in 0.. {
+            let Some(address) = &global_nodes::pick(&self.config, attempt).await else {
+                return;
+            };
             let disconnect = tokio::select! {
                 () = stop.cancelled() => return,
                 disconnect = self.run_connection(address, &mut limits) => disconnect,
@@ -389,16 +393,4 @@ async fn retry<F: Future<Output = String>>(mut stream: impl FnMut() -> F) -> Inf
         }
         backoff.wait().await;
     }
-}
-
-/// Cycles through the global's nodes. The starting node depends on the zone name, which spreads
-/// zones across nodes.
-fn rotate_addresses(config: &ZoneConfig) -> impl Iterator<Item = &GlobalAddress> {
-    let first = config
-        .name
-        .bytes()
-        .fold(0, |sum, byte| (sum * 31 + usize::from(byte)) % 65_521);
-    let nodes = config.globals.len();
-    let first = first.checked_rem(nodes).unwrap_or_default();
-    config.globals.iter().cycle().skip(first)
 }

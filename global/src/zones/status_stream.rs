@@ -16,6 +16,7 @@ use super::registry::StreamRegistration;
 use super::report_check::ReportChecker;
 use super::session::run_until_closed;
 use super::state::KdsServerState;
+use crate::peers::member_list;
 use crate::status::aggregate::ReportStream;
 
 /// Capacity of the outgoing acknowledgment queue.
@@ -53,6 +54,8 @@ async fn receive(
 ) -> Status {
     let mut sequence = 0;
     let mut checker = ReportChecker::default();
+    let mut members = zones.store.members();
+    members.mark_changed();
     let set_error = |error| {
         zones
             .shared
@@ -85,7 +88,15 @@ async fn receive(
             Ok(Err(status)) => return status,
             Err(_) => {}
         }
-        if acks.send(ReportAck { sequence }).await.is_err() {
+        let mut ack = ReportAck {
+            sequence,
+            global_nodes: Vec::new(),
+        };
+        if members.has_changed().unwrap_or_default() {
+            let nodes = member_list(&members.borrow_and_update());
+            ack.global_nodes = nodes.iter().map(|node| node.address.to_string()).collect();
+        }
+        if acks.send(ack).await.is_err() {
             return Status::unavailable("the zone stopped reading acknowledgments");
         }
     }

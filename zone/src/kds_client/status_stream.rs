@@ -47,7 +47,7 @@ pub(super) async fn run(kds: &KdsClient, channel: Channel, liveness: &Liveness) 
     let reading = async {
         loop {
             match acks.message().await {
-                Ok(Some(_)) => {}
+                Ok(Some(ack)) => super::global_nodes::save(&kds.config, &ack.global_nodes).await,
                 Ok(None) => return "the global control plane closed the status stream".to_owned(),
                 Err(status) => return status.to_string(),
             }

@@ -1,0 +1,44 @@
+//! Chooses the global node to connect to, among the configured ones and those that the global has
+//! reported. The latter are kept in a file, because the configured nodes may be gone after a restart.
+
+use std::net::IpAddr;
+
+use torii_auth::tls::write_public;
+
+use crate::config::{GlobalAddress, ZoneConfig};
+
+/// Name of the file in the data directory. It has one IP address per line.
+const FILE: &str = "global-nodes";
+
+/// Saves the addresses that the global has reported. An empty list means that they have not changed.
+pub(super) async fn save(config: &ZoneConfig, nodes: &[String]) {
+    if nodes.is_empty() || !config.discover_global_nodes {
+        return;
+    }
+    let (path, text) = (config.data_dir.join(FILE), nodes.join("\n"));
+    let written = tokio::task::spawn_blocking(move || write_public(&path, text.as_bytes()));
+    if let Ok(Err(error)) = written.await {
+        tracing::warn!(%error, "failed to save the addresses of the global nodes");
+    }
+}
+
+/// Returns the node for a connection attempt. The first one depends on the zone name, which spreads
+/// zones across nodes.
+pub(super) async fn pick(config: &ZoneConfig, attempt: usize) -> Option<GlobalAddress> {
+    let mut nodes = config.globals.clone();
+    let port = nodes.first()?.port;
+    if config.discover_global_nodes {
+        // The file is missing until the first connection.
+        let saved = tokio::fs::read_to_string(config.data_dir.join(FILE)).await;
+        for line in saved.unwrap_or_default().lines() {
+            if line.parse::<IpAddr>().is_ok() && nodes.iter().all(|node| node.host != line) {
+                let (host, tls) = (line.to_owned(), true);
+                nodes.push(GlobalAddress { host, port, tls });
+            }
+        }
+    }
+    let name = config.name.bytes();
+    let first = name.fold(0, |sum, byte| (sum * 31 + usize::from(byte)) % 65_521);
+    let index = (first + attempt) % nodes.len();
+    Some(nodes.swap_remove(index))
+}
