@@ -56,6 +56,36 @@ pub struct ZoneTokenRequest {
     pub no_renewal: bool,
 }
 
+/// The token that a host receives for its join token.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub enum JoinGrant {
+    /// A zone token, from the global control plane.
+    Zone(ZoneTokenRequest),
+    /// A dataplane token, from the proxy's zone.
+    Dataplane(DataplaneTokenRequest),
+}
+
+/// Body of `POST /torii/tokens/join`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct HostJoinRequest {
+    /// The token that the host receives.
+    pub grant: JoinGrant,
+    /// Lifetime of the join token, such as `1h`. The maximum is `24h`.
+    #[schema(example = "1h")]
+    pub valid_for: String,
+}
+
+/// Body of `POST /torii/tokens/redeem`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct RedeemRequest {
+    /// A random UUID. A request that is repeated after a lost response must have the same one.
+    #[schema(format = "uuid")]
+    pub nonce: String,
+}
+
 /// Body of `POST /tokens/user`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase", default)]
@@ -76,7 +106,7 @@ pub struct UserTokenRequest {
 pub struct TokenRecord {
     /// Token id (`jti`), used for revocation.
     pub id: String,
-    /// Token kind: `user`, `zone` or `dataplane`.
+    /// Token kind: `user`, `zone`, `dataplane` or `join`.
     pub kind: String,
     /// Name of the user, zone or Dataplane. Empty if the token is valid for any Dataplane.
     pub name: String,

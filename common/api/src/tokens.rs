@@ -2,6 +2,7 @@
 //!
 //! This module validates requests. Signing and keys are in `torii_auth`. Tokens are never logged.
 
+pub mod join;
 pub(crate) mod key_usage;
 pub(crate) mod keys;
 pub(crate) mod sign;
@@ -45,29 +46,38 @@ pub(crate) async fn issue_dataplane_token(request: AuthenticatedRequest) -> Resp
         let Some(body) = parse_body::<DataplaneTokenRequest>(&request)? else {
             return Ok(None);
         };
-        let mut violations = Violations::new();
-        if body.mesh.is_empty() {
-            violations.add("mesh", REASON_EMPTY);
-        }
-        let kuma_types = ["", "dataplane", "ingress", "egress"];
-        if DataplaneRole::parse(&body.r#type).is_none() && !kuma_types.contains(&&*body.r#type) {
-            violations.add(
-                "type",
-                r#"must be one of ["sidecar", "delegated-gateway", "builtin-gateway", "dataplane", "ingress", "egress"]"#,
-            );
-        }
-        let tags = body.tags.iter().flatten();
-        let tags = tags.flat_map(|(tag, values)| values.iter().chain([tag]));
-        let names = [&body.name, &body.mesh, &body.workload];
-        check_printable("name", names.into_iter().chain(tags), &mut violations);
-        let lifetime = parse_lifetime(&body.valid_for, Some(TEN_YEARS), &mut violations);
-        reject_violations(violations)?;
-        authz::tokens::check_dataplane(&request.permissions(), &request.api.mode, &body)?;
+        let lifetime = check_dataplane_request(&request, &body)?;
         sign::dataplane_token(&request, body, lifetime)
             .await
             .map(Some)
     })
     .await
+}
+
+/// Validates and authorizes a request, and returns the token's lifetime.
+fn check_dataplane_request(
+    request: &AuthenticatedRequest,
+    body: &DataplaneTokenRequest,
+) -> Result<Duration, Problem> {
+    let mut violations = Violations::new();
+    if body.mesh.is_empty() {
+        violations.add("mesh", REASON_EMPTY);
+    }
+    let kuma_types = ["", "dataplane", "ingress", "egress"];
+    if DataplaneRole::parse(&body.r#type).is_none() && !kuma_types.contains(&&*body.r#type) {
+        violations.add(
+                "type",
+                r#"must be one of ["sidecar", "delegated-gateway", "builtin-gateway", "dataplane", "ingress", "egress"]"#,
+            );
+    }
+    let tags = body.tags.iter().flatten();
+    let tags = tags.flat_map(|(tag, values)| values.iter().chain([tag]));
+    let names = [&body.name, &body.mesh, &body.workload];
+    check_printable("name", names.into_iter().chain(tags), &mut violations);
+    let lifetime = parse_lifetime(&body.valid_for, Some(TEN_YEARS), &mut violations);
+    reject_violations(violations)?;
+    authz::tokens::check_dataplane(&request.permissions(), &request.api.mode, body)?;
+    Ok(lifetime)
 }
 
 /// Issues a token for a zone.
@@ -86,21 +96,30 @@ pub(crate) async fn issue_zone_token(request: AuthenticatedRequest) -> Response 
         let Some(body) = parse_body::<ZoneTokenRequest>(&request)? else {
             return Ok(None);
         };
-        let mut violations = Violations::new();
-        if body.zone.is_empty() {
-            violations.add("zone", REASON_EMPTY);
-        }
-        if body.scope.as_ref().is_none_or(Vec::is_empty) {
-            violations.add("scope", REASON_EMPTY);
-        }
-        let scopes = body.scope.iter().flatten();
-        check_printable("zone", scopes.chain([&body.zone]), &mut violations);
-        let lifetime = parse_lifetime(&body.valid_for, Some(TEN_YEARS), &mut violations);
-        reject_violations(violations)?;
-        authz::tokens::check_zone(&request.permissions(), &body)?;
+        let lifetime = check_zone_request(&request, &body)?;
         sign::zone_token(&request, body, lifetime).await.map(Some)
     })
     .await
+}
+
+/// Validates and authorizes a request, and returns the token's lifetime.
+fn check_zone_request(
+    request: &AuthenticatedRequest,
+    body: &ZoneTokenRequest,
+) -> Result<Duration, Problem> {
+    let mut violations = Violations::new();
+    if body.zone.is_empty() {
+        violations.add("zone", REASON_EMPTY);
+    }
+    if body.scope.as_ref().is_none_or(Vec::is_empty) {
+        violations.add("scope", REASON_EMPTY);
+    }
+    let scopes = body.scope.iter().flatten();
+    check_printable("zone", scopes.chain([&body.zone]), &mut violations);
+    let lifetime = parse_lifetime(&body.valid_for, Some(TEN_YEARS), &mut violations);
+    reject_violations(violations)?;
+    authz::tokens::check_zone(&request.permissions(), body)?;
+    Ok(lifetime)
 }
 
 /// Issues a token for a user.

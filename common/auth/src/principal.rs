@@ -19,8 +19,8 @@ use crate::keyring::{KeyRing, NoSigningKey};
 use crate::keys::{FIRST_ZONE_SERIAL, PublicKey, TokenFamily};
 use crate::rbac::Identity;
 use crate::token::{
-    self, DataplaneClaims, IssueError, NodeClaims, TokenError, TokenKind, UserClaims, ZoneClaims,
-    ZoneScope,
+    self, DataplaneClaims, IssueError, JoinClaims, NodeClaims, TokenError, TokenKind, UserClaims,
+    ZoneClaims, ZoneScope,
 };
 use crate::validity::Validity;
 
@@ -82,7 +82,7 @@ impl Credential {
 }
 
 impl Principal {
-    /// Authenticates a user token or the join token of a new node.
+    /// Authenticates a user token or a join token.
     ///
     /// # Errors
     /// Fails if the token is invalid.
@@ -103,6 +103,12 @@ impl Principal {
                     now,
                 )?;
                 Ok(Self::with_credential(claims.identity(), credential))
+            }
+            _ if token::unverified_kind(token) == Some(TokenKind::Join) => {
+                let (JoinClaims { join: name, .. }, credential) =
+                    token::verify_with_credential(token, ring, &TokenFamily::User, now)?;
+                let identity = Identity::JoiningHost { name };
+                Ok(Self::with_credential(identity, credential))
             }
             Ok(_) => Err(TokenError::Malformed {
                 kind: TokenKind::User,

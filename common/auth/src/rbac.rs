@@ -72,6 +72,11 @@ pub enum Identity {
         /// Address of the new node.
         address: IpAddr,
     },
+    /// A host with a valid join token for a zone or a proxy.
+    JoiningHost {
+        /// Name of the zone or proxy.
+        name: String,
+    },
     /// An unauthenticated caller.
     Anonymous,
 }
@@ -101,6 +106,7 @@ impl fmt::Display for Identity {
             Self::ZoneProxy { scope, name } => write!(f, "{} {name}", scope.as_str()),
             Self::Node => f.write_str("cluster node"),
             Self::JoiningNode { name, .. } => write!(f, "joining node {name}"),
+            Self::JoiningHost { name } => write!(f, "joining host {name}"),
             Self::Anonymous => f.write_str("anonymous caller"),
         }
     }
@@ -132,7 +138,7 @@ pub enum Action {
     GenerateZoneToken,
     /// `POST /tokens/dataplane`.
     GenerateDataplaneToken,
-    /// Revoking tokens and rotating their signing keys.
+    /// Issuing join tokens, revoking tokens and rotating their signing keys.
     ManageTokens,
     /// `torii zone accept-global`: resets the cluster ID and revision that a zone has recorded for
     /// its global control plane.
@@ -142,7 +148,7 @@ pub enum Action {
     AcceptZone,
     /// Adding and removing cluster nodes, and transferring leadership.
     ManageMembers,
-    /// `POST /torii/members/join`: a joining node fetches the contents of its data directory.
+    /// A host exchanges its join token for its credentials.
     Join,
     /// Reading the audit log.
     ReadAudit,
@@ -262,7 +268,10 @@ impl Permissions {
             (Callers::Zones, Identity::Zone { .. }) => true,
             (Callers::Proxies, Identity::Dataplane { .. } | Identity::ZoneProxy { .. }) => true,
             (Callers::Nodes, Identity::Node) => true,
-            (Callers::JoiningNodes, Identity::JoiningNode { .. }) => true,
+            (
+                Callers::JoiningNodes,
+                Identity::JoiningNode { .. } | Identity::JoiningHost { .. },
+            ) => true,
             _ => false,
         };
         if allowed {
@@ -281,7 +290,7 @@ impl Action {
             Self::ReadStatus => "read reports about all resources",
             Self::ReadScopedStatus => "read status",
             Self::ReportDeployments => "report the deployments of Gateways",
-            Self::ManageTokens => "revoke tokens or rotate their keys",
+            Self::ManageTokens => "issue join tokens, revoke tokens or rotate their keys",
             Self::ReadProxyConfig => "read proxy configuration",
             Self::ReadControlPlaneConfig => "read the control plane configuration",
             Self::GenerateUserToken => "generate user tokens",
@@ -332,7 +341,7 @@ impl Callers {
                 "requires a dataplane token that matches the proxy (`torii generate dataplane-token`)"
             }
             Self::Nodes => "requires a certificate issued by the cluster CA",
-            Self::JoiningNodes => "requires a join token (`torii global members add`)",
+            Self::JoiningNodes => "requires a join token (`torii generate join-token`)",
             Self::DenyAll => INTERNAL_HINT,
         };
         text.to_owned()

@@ -27,7 +27,7 @@ use crate::keys::{SigningKey, TokenFamily};
 use crate::principal::Credential;
 
 pub use self::cipher::TokenCipher;
-pub use self::claims::{Claims, DataplaneClaims, NodeClaims, UserClaims, ZoneClaims};
+pub use self::claims::{Claims, DataplaneClaims, JoinClaims, NodeClaims, UserClaims, ZoneClaims};
 pub use self::error::{TokenError, TokenKind};
 pub use self::file::{TokenFileError, from_file, from_text};
 pub use self::login_id::LoginId;

@@ -3,8 +3,8 @@
 use serde::Serialize;
 use torii_api_types::access::{AccessCheckQuery, AccessDecision, AccessSubjectQuery, UserAccess};
 use torii_api_types::tokens::{
-    DataplaneTokenRequest, RevokeRequest, RotateRequest, RotateResponse, TokenList,
-    UserTokenRequest, WhoAmI, ZoneConnection, ZoneTokenRequest,
+    DataplaneTokenRequest, HostJoinRequest, RedeemRequest, RevokeRequest, RotateRequest,
+    RotateResponse, TokenList, UserTokenRequest, WhoAmI, ZoneConnection, ZoneTokenRequest,
 };
 use torii_resource::http_path::encode_segment;
 
@@ -32,6 +32,27 @@ impl RestClient {
         request: &ZoneTokenRequest,
     ) -> Result<String, ClientError> {
         self.issue_token("/tokens/zone", request).await
+    }
+
+    /// Issues a join token for a zone or a proxy.
+    ///
+    /// # Errors
+    /// Fails if the request is rejected.
+    pub async fn issue_host_join_token(
+        &self,
+        request: &HostJoinRequest,
+    ) -> Result<String, ClientError> {
+        self.issue_token("/torii/tokens/join", request).await
+    }
+
+    /// Exchanges this client's join token for a zone or dataplane token.
+    ///
+    /// # Errors
+    /// Fails if the join token has expired or was used.
+    pub async fn redeem_join_token(&self) -> Result<String, ClientError> {
+        let nonce = uuid::Uuid::new_v4().to_string();
+        let request = RedeemRequest { nonce };
+        self.issue_token("/torii/tokens/redeem", &request).await
     }
 
     /// Issues a user token (control-plane-api §10.1).

@@ -1,21 +1,14 @@
-//! Node keys and redeemed join tokens, stored as metadata in the replicated state. Restoring a
-//! backup does not change them.
+//! Node keys, stored as metadata in the replicated state. Restoring a backup does not change them.
 
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use jiff::Timestamp;
 
 use torii_store::View;
 
 /// Metadata key prefix, followed by a node name. The value lists the node's key fingerprints,
 /// newest first.
 const KEYS_PREFIX: &str = "node-keys/";
-/// Metadata key prefix, followed by a join token ID. The value is the key that redeemed the token,
-/// and the token's expiry in Unix seconds.
-const JOIN_TOKEN_PREFIX: &str = "invitation/";
-/// Replaces the key in a join token's entry once the node is a member.
-const CONSUMED: &str = "served";
 
 /// Metadata updates. `None` deletes the entry.
 pub(super) type MetadataWrites = BTreeMap<String, Option<Bytes>>;
@@ -46,56 +39,6 @@ pub(super) fn keys_older_than<'a>(keys: &'a [&'a str], key: &str) -> &'a [&'a st
 pub(super) fn set_node_keys(node: &str, keys: &[&str]) -> MetadataWrites {
     let value = (!keys.is_empty()).then(|| Bytes::from(keys.join(" ")));
     MetadataWrites::from([(format!("{KEYS_PREFIX}{node}"), value)])
-}
-
-/// State of a join token with respect to one key.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum JoinTokenState {
-    /// No certificate has been issued for the token.
-    Unused,
-    /// This key has received a certificate for the token.
-    Redeemed,
-    /// Another key redeemed the token, or the node has become a member. The token cannot be used
-    /// again.
-    Consumed,
-}
-
-/// Returns the state of a join token for the node that holds `key`.
-pub(super) fn join_token_state(view: &View, token: &str, key: &str) -> JoinTokenState {
-    match split_fields(view.metadata_value(&format!("{JOIN_TOKEN_PREFIX}{token}"))).next() {
-        None => JoinTokenState::Unused,
-        Some(redeemed_by) if redeemed_by == key => JoinTokenState::Redeemed,
-        Some(_) => JoinTokenState::Consumed,
-    }
-}
-
-/// Returns updates that record that `key` redeemed the token, and that delete the entries of
-/// expired tokens.
-pub(super) fn redeem(
-    view: &View,
-    token: &str,
-    key: &str,
-    expires: i64,
-    now: Timestamp,
-) -> MetadataWrites {
-    let expired = view.metadata().filter(|(name, value)| {
-        let expiry = split_fields(Some(value))
-            .nth(1)
-            .and_then(|expiry| expiry.parse().ok());
-        name.starts_with(JOIN_TOKEN_PREFIX)
-            && expiry.is_none_or(|expiry: i64| expiry < now.as_second())
-    });
-    let mut updates: MetadataWrites = expired.map(|(name, _)| (name.to_owned(), None)).collect();
-    let value = Bytes::from(format!("{key} {expires}"));
-    updates.insert(format!("{JOIN_TOKEN_PREFIX}{token}"), Some(value));
-    updates
-}
-
-/// Returns the update that consumes a token once its node is a member, so that a removed node
-/// cannot rejoin with it.
-pub(super) fn consume(token: &str, expires: i64) -> MetadataWrites {
-    let value = Bytes::from(format!("{CONSUMED} {expires}"));
-    MetadataWrites::from([(format!("{JOIN_TOKEN_PREFIX}{token}"), Some(value))])
 }
 
 fn split_fields(value: Option<&Bytes>) -> impl Iterator<Item = &str> + use<'_> {

@@ -6,18 +6,18 @@ use std::net::IpAddr;
 use futures::future::join_all;
 
 use torii_api::Problem;
+use torii_api::tokens::join::{self, JoinTokenState};
 use torii_auth::tls::Ca;
-use torii_auth::{NodeClaims, duration, token};
+use torii_auth::{NodeClaims, duration};
 use torii_proto::kuma::system::v1alpha1::Secret;
 use torii_resource::kinds::GlobalSecret;
 use torii_resource::{Kind as _, ResourceKey};
 use torii_runtime::clock;
-use torii_store::{AdminOperation, Error, IdempotencyKey, Member as Peer, Outcome, Proposal, View};
+use torii_store::{AdminOperation, Member as Peer, Outcome, View};
 
 use super::api_types::{
     self, JoinRequest, JoinResponse, JoinTokenRequest, JoinTokenResponse, MemberInfo, MemberList,
 };
-use super::credentials::{self, JoinTokenState};
 use super::{Members, key_fingerprint, plan, to_member};
 use crate::ca_state;
 use crate::cluster::CA_KEY;
@@ -133,47 +133,20 @@ impl Members {
         })
     }
 
-    /// Redeems a join token, which is valid for one key. The same key may retry, because the
-    /// response may have been lost.
+    /// Redeems a join token, which is valid for one key.
     async fn redeem_join_token(&self, token: &str, node: &str, key: &str) -> Result<(), Problem> {
-        let already_used = || {
-            Problem::conflict(format!(
-                "the join token was already used by another host. If you did not expect this, remove member {node}. Issue a new token with `torii global members add`"
-            ))
-        };
-        let (Some(id), Some(expires)) = (
-            token::id(token),
-            token::expiry(token).map(|expiry| expiry.as_second()),
-        ) else {
-            return Err(Problem::bad_request(
-                "invalid join token: missing ID or expiry",
-            ));
-        };
-        let view = self.store.linearizable().await?;
-        match credentials::join_token_state(&view, &id, key) {
-            JoinTokenState::Redeemed => return Ok(()),
-            JoinTokenState::Consumed => return Err(already_used()),
-            JoinTokenState::Unused => {}
-        }
         let by = format!("joining node {node}");
-        let proposal = Proposal {
-            metadata: credentials::redeem(&view, &id, key, expires, clock::now()),
-            by: by.clone(),
-            ..Proposal::default()
-        };
-        // The idempotency key rejects one of two nodes that redeem the token concurrently.
-        let idempotency_key = IdempotencyKey::new(&format!("invitation {id}"), &[key.as_bytes()])?;
-        match self
-            .store
-            .propose_idempotent(&idempotency_key, proposal)
-            .await
-        {
-            Err(Error::Rejected(_)) => return Err(already_used()),
-            written => written?,
-        };
-        let operation =
-            AdminOperation::new(by, api_types::CERTIFICATE_KIND, node, Outcome::Created);
-        Ok(self.store.record_audit(operation).await?)
+        match join::redeem(&self.store, token, key, &by).await? {
+            JoinTokenState::Redeemed => Ok(()),
+            JoinTokenState::Consumed => Err(Problem::conflict(format!(
+                "the join token was already used by another host. If you did not expect this, remove member {node}. Issue a new token with `torii global members add`"
+            ))),
+            JoinTokenState::Unused => {
+                let operation =
+                    AdminOperation::new(by, api_types::CERTIFICATE_KIND, node, Outcome::Created);
+                Ok(self.store.record_audit(operation).await?)
+            }
+        }
     }
 
     /// Signs a certificate request with the cluster CA and returns the certificate (PEM).

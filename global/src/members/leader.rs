@@ -9,12 +9,13 @@ use std::time::Duration;
 use futures::future::join_all;
 use tokio::time::timeout;
 
+use torii_api::tokens::join::{self, JoinTokenState};
 use torii_auth::token;
 use torii_runtime::clock;
 use torii_store::{AdminOperation, DiskState, Member, Membership, Node, Outcome, Proposal};
 
 use super::api_types::{LEADER_KIND, NODE_KIND};
-use super::credentials::{self, JoinTokenState};
+use super::credentials;
 use super::plan::{self, AddStep};
 use super::rpc::{CHANGE_TIMEOUT, MemberRequest, MemberResponse, MembershipError, not_a_member};
 use super::{Members, to_member};
@@ -180,7 +181,7 @@ impl Members {
             if let Some((id, expires)) = join_token
                 .and_then(|token| Some((token::id(token)?, token::expiry(token)?.as_second())))
             {
-                proposal.metadata.extend(credentials::consume(&id, expires));
+                proposal.metadata.extend(join::consume(&id, expires));
             }
             self.store.propose(proposal).await?;
         }
@@ -242,8 +243,7 @@ impl Members {
         let is_for_node = caller.name == member.name
             && claims.node == member.name
             && peer_address(claims.address) == member.address;
-        let state =
-            credentials::join_token_state(&self.store.view(), &token::id(token)?, &caller.key);
+        let state = join::state(&self.store.view(), &token::id(token)?, &caller.key);
         // An unused token is accepted because older versions issue the certificate without
         // recording it.
         (is_for_node && state != JoinTokenState::Consumed).then_some(token)

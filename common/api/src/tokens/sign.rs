@@ -89,7 +89,7 @@ pub(crate) async fn user_token(
 
 /// Signs a token and returns it only after its record is committed, so that every issued token is
 /// in the audit log. `subject` is the name, mesh and permissions.
-async fn issue<C: Claims>(
+pub(super) async fn issue<C: Claims>(
     request: &AuthenticatedRequest,
     claims: &C,
     lifetime: Duration,

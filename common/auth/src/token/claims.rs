@@ -109,6 +109,26 @@ pub struct NodeClaims {
     pub ca: String,
 }
 
+/// The claims of a single-use join token, which a host exchanges for a zone or dataplane token.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all(serialize = "PascalCase"))]
+pub struct JoinClaims {
+    /// Name of the zone or proxy.
+    pub join: String,
+    /// The request for the token that the host receives.
+    pub grant: Value,
+}
+
+impl sealed::Sealed for JoinClaims {}
+impl Claims for JoinClaims {
+    const KIND: TokenKind = TokenKind::Join;
+
+    /// The same keys as for [`NodeClaims`], for the same reason.
+    fn family(&self) -> TokenFamily {
+        TokenFamily::User
+    }
+}
+
 impl sealed::Sealed for NodeClaims {}
 impl Claims for NodeClaims {
     const KIND: TokenKind = TokenKind::Node;

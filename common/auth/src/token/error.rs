@@ -23,6 +23,8 @@ pub enum TokenKind {
     Dataplane,
     /// A host that joins the global control plane cluster.
     Node,
+    /// A host that becomes a zone or a proxy.
+    Join,
 }
 
 impl fmt::Display for TokenKind {
@@ -32,6 +34,7 @@ impl fmt::Display for TokenKind {
             Self::Zone => "zone",
             Self::Dataplane => "dataplane",
             Self::Node => "node",
+            Self::Join => "join",
         })
     }
 }
@@ -42,6 +45,7 @@ impl TokenKind {
         let has = |name| claims.contains_key(name);
         match () {
             () if has("node") => Some(Self::Node),
+            () if has("join") => Some(Self::Join),
             () if has("zone") && has("scope") => Some(Self::Zone),
             () if has("groups") => Some(Self::User),
             () if has("mesh") => Some(Self::Dataplane),
@@ -55,7 +59,7 @@ impl TokenKind {
             Self::Dataplane => {
                 ". In a zone, the mesh may be scoped to other zones: check the Mesh's torii.io/zones label on the global control plane"
             }
-            Self::User | Self::Zone | Self::Node => "",
+            Self::User | Self::Zone | Self::Node | Self::Join => "",
         }
     }
 
@@ -63,7 +67,7 @@ impl TokenKind {
     const fn login_hint(self) -> &'static str {
         match self {
             Self::User => ", or log in with `torii login`",
-            Self::Zone | Self::Dataplane | Self::Node => "",
+            Self::Zone | Self::Dataplane | Self::Node | Self::Join => "",
         }
     }
 
@@ -74,6 +78,7 @@ impl TokenKind {
             Self::Zone => "torii generate zone-token",
             Self::Dataplane => "torii generate dataplane-token",
             Self::Node => "torii global members add",
+            Self::Join => "torii generate join-token",
         }
     }
 }

@@ -353,6 +353,18 @@ pub(crate) const ROUTES: &[(ServedBy, Method, &str, Action)] = &[
     (
         ServedBy::Both,
         Method::POST,
+        "/torii/tokens/join",
+        Action::ManageTokens,
+    ),
+    (
+        ServedBy::Both,
+        Method::POST,
+        "/torii/tokens/redeem",
+        Action::Join,
+    ),
+    (
+        ServedBy::Both,
+        Method::POST,
         "/tokens/user",
         Action::GenerateUserToken,
     ),
