@@ -97,6 +97,7 @@ make bench-NAME  run one benchmark:
   access         writes and lists under 1,000 role bindings, and pruning among 5,000 routes (BIN_DIR=directory)
   status         apply --wait of one route among 5,000 against one among 10 (BIN_DIR=directory)
   edge           a request with no policy, an address rule and a token, and a route change under a policy (BIN_DIR=directory)
+  first-run      the start and idle memory of torii run, against Caddy and Traefik (needs root and micromamba; BIN_DIR=directory)
   services       the CPU cost of a new Kubernetes Service, with 100 and with 1,000 Services
   targetref      a changed MeshHTTPRoute among 500, and a policy for one service among 1,000 sidecars
   fleet          the cost of each zone against commit $(BEFORE), and a change to 1,000 zones (TORII_BENCH_ZONES=n)
@@ -274,6 +275,8 @@ bench-console = $(BUILD_RELEASE) && $(BENCH) -p torii-bench --bench counters && 
 # 02e41c70 is the last commit without edge policies.
 bench-edge = $(call against,02e41c70) && $(if $(BIN_DIR),,$(BUILD_RELEASE) &&) \
 	chaos/edge/run $(or $(BIN_DIR),$(OUT)/release)/torii bench target/bench/edge.json
+bench-first-run = $(if $(BIN_DIR),,$(BUILD_RELEASE) &&) \
+	chaos/bench/first-run $(or $(BIN_DIR),$(OUT)/release)/torii target/bench/first-run.json
 bench-xds = $(BUILD_RELEASE) && $(BENCH) -p torii-bench --bench xds
 bench-store = $(MAKE) '$(ETCD)' && TORII_ETCD='$(ETCD)' $(BENCH) -p torii-store --bench against_etcd
 bench-wan = export TORII_BENCH_ONLY=$${TORII_BENCH_ONLY:-wan,elections} && $(bench-store)

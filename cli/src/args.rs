@@ -8,11 +8,13 @@ use torii_client::context::without_empty_variables;
 use crate::commands::{
     api_resources, apply, audit, auth, completions, console, context, create, delete, demo,
     demo_app, describe, diff, dp, edit, exec_child, explain, generate, get, global, inspect,
-    install, login, migrate, status, tokens, top, translate, undo, uninstall, version, zone,
+    install, login, migrate, run, status, tokens, top, translate, undo, uninstall, version, zone,
 };
 
 const EXAMPLES: &str = "\
 Try it on this host:
+  torii run --from localhost:8443 --to localhost:3000
+                                             serve an application over HTTPS
   torii demo                                 run three global nodes, two zones and two gateways
 
 Work with a control plane:
@@ -72,6 +74,7 @@ pub(crate) struct Torii {
 /// Top-level commands.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
+    Run(Box<run::Run>),
     Apply(apply::Apply),
     Create(create::Create),
     Get(get::Get),

@@ -68,7 +68,7 @@ pub enum Failure {
     /// Installing or uninstalling the transparent proxy failed.
     #[error(transparent)]
     Redirect(#[from] RedirectError),
-    /// `torii demo` failed.
+    /// A process of `torii demo` or `torii run` failed.
     #[error(transparent)]
     Demo(#[from] LocalError),
     /// Offline rendering failed.

@@ -9,7 +9,7 @@ use crate::argv::normalize;
 use crate::error::{Exit, Failure};
 use crate::output::{Terminal, error};
 
-/// Worker threads of the agent. Each has its own stack and heap, and the default of one per core would
+/// Worker threads of the agent and of `torii run`. Each has its own stack and heap, and the default of one per core would
 /// make the agent's memory grow with the size of the node.
 const AGENT_THREADS: usize = 2;
 
@@ -48,7 +48,7 @@ fn run(command: Command, terminal: Terminal) -> Result<Exit, Failure> {
     // An error means that a provider is already installed.
     let _ = rustls::crypto::ring::default_provider().install_default();
     let mut runtime = tokio::runtime::Builder::new_multi_thread();
-    if matches!(command, Command::Dp(_)) {
+    if matches!(command, Command::Dp(_) | Command::Run(_)) {
         runtime.worker_threads(AGENT_THREADS);
     }
     let runtime = runtime
@@ -63,6 +63,7 @@ fn run(command: Command, terminal: Terminal) -> Result<Exit, Failure> {
 
 async fn dispatch(command: Command, terminal: Terminal) -> Result<Exit, Failure> {
     match command {
+        Command::Run(command) => Box::pin(command.run(terminal)).await,
         Command::Apply(command) => command.run(terminal).await,
         Command::Create(command) => command.run(terminal).await,
         Command::Get(command) => command.run(terminal).await,

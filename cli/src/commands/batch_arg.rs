@@ -44,6 +44,16 @@ pub(super) struct BatchArgs {
 }
 
 impl BatchArgs {
+    /// Describes a batch that replaces everything that `owner` has applied.
+    pub(super) fn whole_state(files: Vec<PathBuf>, owner: Option<OwnerName>) -> Self {
+        Self {
+            files,
+            owner,
+            prune: true,
+            ..Self::default()
+        }
+    }
+
     /// Reads the files.
     ///
     /// # Errors

@@ -74,7 +74,7 @@ impl Create {
     pub(crate) async fn run(self, terminal: Terminal) -> Result<Exit, Failure> {
         let Kind::Secret(SecretType::Tls(args)) = self.kind;
         let secret = tls_secret(&args.namespace, &args.name, &args.cert, &args.key)?;
-        let manifests = Manifests::from_document(&secret)?;
+        let manifests = Manifests::from_text(secret.to_string())?;
         let submit = args.submit;
         if submit.dry_run && submit.output != OutputFormat::Table {
             print_document(&secret, submit.output)?;

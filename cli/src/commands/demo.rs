@@ -19,7 +19,7 @@ const DEADLINE: Duration = Duration::from_secs(60);
 mod activity;
 mod check;
 mod cross_zone;
-mod hints;
+pub(super) mod hints;
 
 const EXAMPLES: &str = "\
 Starts a three-node global control plane and the zones east and west, each with an application and an Envoy gateway.
@@ -163,7 +163,7 @@ impl Demo {
 }
 
 /// Returns the path of this binary, for starting child processes.
-fn current_binary() -> Result<PathBuf, Failure> {
+pub(super) fn current_binary() -> Result<PathBuf, Failure> {
     env::current_exe()
         .map_err(|error| Failure::Other(format!("failed to locate the torii binary: {error}")))
 }

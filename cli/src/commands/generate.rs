@@ -9,7 +9,7 @@ use crate::output::Terminal;
 
 mod dataplane_token;
 mod user_token;
-mod zone_token;
+pub(super) mod zone_token;
 
 /// Issue tokens
 #[derive(Args, Debug)]
@@ -30,6 +30,8 @@ enum GenerateSubcommand {
     Dataplane(dataplane_token::DataplaneToken),
     #[command(name = "user-token")]
     User(user_token::UserToken),
+    #[command(name = "join-token")]
+    Join(super::join_token::GenerateJoinToken),
 }
 
 impl Generate {
@@ -38,6 +40,7 @@ impl Generate {
             GenerateSubcommand::Zone(token) => token.run(terminal).await,
             GenerateSubcommand::Dataplane(token) => token.run(terminal).await,
             GenerateSubcommand::User(token) => token.run(terminal).await,
+            GenerateSubcommand::Join(token) => token.run(terminal).await,
         }
     }
 }

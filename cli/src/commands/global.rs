@@ -11,7 +11,7 @@ mod adopt_zone;
 mod ca;
 mod compact;
 mod finalize_upgrade;
-mod init;
+pub(super) mod init;
 mod join;
 mod keys;
 mod members;

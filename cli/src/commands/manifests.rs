@@ -53,11 +53,11 @@ impl Manifests {
         })
     }
 
-    /// Parses a document that a command has made from its arguments.
-    pub(super) fn from_document(document: &serde_json::Value) -> Result<Self, Failure> {
+    /// Parses the documents that a command has made from its arguments.
+    pub(super) fn from_text(text: String) -> Result<Self, Failure> {
         let file = InputFile {
             name: "command line".to_owned(),
-            text: document.to_string(),
+            text,
             argument: 0,
         };
         Self::parse(&[file], ParseMode::Write, &mut drop)

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::process::{Command, ExitStatus, Stdio};
 use std::sync::PoisonError;
 use std::time::Duration;
 
@@ -32,7 +32,8 @@ pub struct Server {
     launcher: Launcher,
     /// Binary, arguments and additional environment variables for the next start.
     invocation: std::sync::Mutex<Invocation>,
-    log: PathBuf,
+    /// `None` if the process shares this one's output and environment.
+    log: Option<PathBuf>,
     context: PathBuf,
     child: Mutex<Option<Child>>,
 }
@@ -48,6 +49,21 @@ impl Server {
         context: PathBuf,
     ) -> Self {
         Self {
+            log: Some(log),
+            ..Self::attached(name, launcher, program, arguments, context)
+        }
+    }
+
+    /// Creates a stopped process that uses the given context file, and shares the output and the
+    /// `TORII_*` variables of this one.
+    pub fn attached(
+        name: &str,
+        launcher: Launcher,
+        program: &Path,
+        arguments: Vec<String>,
+        context: PathBuf,
+    ) -> Self {
+        Self {
             name: name.to_owned(),
             launcher,
             invocation: std::sync::Mutex::new(Invocation {
@@ -55,7 +71,7 @@ impl Server {
                 args: arguments,
                 environment: BTreeMap::new(),
             }),
-            log,
+            log: None,
             context,
             child: Mutex::new(None),
         }
@@ -68,7 +84,7 @@ impl Server {
             name: name.to_owned(),
             launcher: self.launcher.clone(),
             invocation: std::sync::Mutex::new(self.lock_invocation().clone()),
-            log: self.log.with_file_name(format!("{name}.log")),
+            log: Some(self.log().with_file_name(format!("{name}.log"))),
             context: self.context.clone(),
             child: Mutex::new(None),
         }
@@ -80,9 +96,9 @@ impl Server {
     }
 
     /// Returns the path of the log, which collects standard output and standard error across
-    /// restarts.
+    /// restarts. It is empty for an [attached](Self::attached) process.
     pub fn log(&self) -> &Path {
-        &self.log
+        self.log.as_deref().unwrap_or(Path::new(""))
     }
 
     /// Returns the process ID while running. For a gateway, this is the ID of `torii dp run`.
@@ -136,22 +152,17 @@ impl Server {
             process: self.name.clone(),
             reason,
         };
-        let log = fs::OpenOptions::new()
-            .create(true)
-            .append(true)
-            .open(&self.log);
-        let log = log.map_err(|error| start_error(format!("{}: {error}", self.log.display())))?;
-        let stdout = log
-            .try_clone()
-            .map_err(|error| start_error(error.to_string()))?;
         let invocation = self.lock_invocation().clone();
         let mut command = self.launcher.command(&invocation.program);
-        command
-            .args(invocation.args)
-            .stdin(Stdio::null())
-            .stdout(stdout)
-            .stderr(log);
-        clear_torii_env(&mut command);
+        command.args(invocation.args).stdin(Stdio::null());
+        if let Some(path) = &self.log {
+            let open = || {
+                let log = fs::OpenOptions::new().create(true).append(true).open(path);
+                log.map_err(|error| start_error(format!("{}: {error}", path.display())))
+            };
+            command.stdout(open()?).stderr(open()?);
+            clear_torii_env(&mut command);
+        }
         // Control planes add themselves to the context file, so use the deployment's instead of the
         // user's.
         command.env("TORII_CONFIG", &self.context);
@@ -170,6 +181,12 @@ impl Server {
             // An error only means that the exit status is unavailable.
             let _ = child.stop(STOP_TIMEOUT).await;
         }
+    }
+
+    /// Waits for the process to exit, and returns its status. Returns `None` if it was not started.
+    /// The other asynchronous methods wait until this one has ended or is canceled.
+    pub async fn wait(&self) -> Option<ExitStatus> {
+        self.child.lock().await.as_mut()?.wait().await.ok()
     }
 
     /// Sends SIGKILL to the process and its children and waits for it to exit.
@@ -220,8 +237,8 @@ impl Server {
             Some(status) => Err(LocalError::Exited {
                 process: self.name.clone(),
                 status: status.to_string(),
-                log: self.log.clone(),
-                tail: read_log_tail(&self.log),
+                log: self.log().to_owned(),
+                tail: read_log_tail(self.log()),
             }),
         }
     }

@@ -1,6 +1,10 @@
 //! Hints that are printed once the demo is running.
 
+use std::net::{Ipv4Addr, SocketAddr};
+
+use torii_client::RestClient;
 use torii_local::LocalDeployment;
+use torii_runtime::settings::loopback;
 
 use super::activity::RESTART_DELAY;
 use crate::error::Failure;
@@ -40,13 +44,20 @@ pub(super) async fn render(deployment: &LocalDeployment) -> Result<String, Failu
         context.display(),
         layout.log_dir().display()
     ));
-    let (node, link) = deployment.client()?.login_link().await?;
-    let node = node.trim_start_matches("https://");
-    let host = node.rsplit_once(':').map_or(node, |(host, _)| host);
-    text.push_str(&format!(
-        "\nOpen the console. The link works once, within {} minutes:\n  http://{host}:{HTTP_PORT}{}\n",
-        link.valid_for_seconds / 60,
-        link.path
-    ));
+    text.push_str(&console_link(&deployment.client()?).await?);
     Ok(text)
+}
+
+/// Returns a sentence with a login link for the console on this host. The control plane must run with
+/// `--http`, because browsers do not trust its CA.
+pub(in crate::commands) async fn console_link(client: &RestClient) -> Result<String, Failure> {
+    let (node, link) = client.login_link().await?;
+    let address = node.trim_start_matches("https://").trim_end_matches('/');
+    let address = address.parse().map(|node: SocketAddr| loopback(node.ip()));
+    Ok(format!(
+        "\nOpen the console. The link works once, within {} minutes:\n  http://{}{}\n",
+        link.valid_for_seconds / 60,
+        SocketAddr::new(address.unwrap_or(Ipv4Addr::LOCALHOST.into()), HTTP_PORT),
+        link.path
+    ))
 }

@@ -46,7 +46,7 @@ pub(super) struct ZoneToken {
 }
 
 /// Validates a zone name.
-fn parse_zone_name(text: &str) -> Result<String, ZoneConfigError> {
+pub(in crate::commands) fn parse_zone_name(text: &str) -> Result<String, ZoneConfigError> {
     if is_zone_name(text) {
         Ok(text.to_owned())
     } else {

@@ -126,7 +126,7 @@ fn new_context_name(requested: Option<&str>, out: &Path, file: &ContextFile) -> 
     free.next().map(str::to_owned)
 }
 
-pub(super) fn parse_member(text: &str) -> Result<ClusterMember, String> {
+pub(in crate::commands) fn parse_member(text: &str) -> Result<ClusterMember, String> {
     let (name, address) = text
         .split_once('=')
         .filter(|(name, _)| !name.is_empty())

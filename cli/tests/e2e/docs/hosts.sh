@@ -123,12 +123,15 @@ systemctl() {
     user=$(setting User)
     install -d -o "$user" -g "$user" -m "$(setting StateDirectoryMode)" "/var/lib/$(setting StateDirectory)"
     [ -z "$(setting RuntimeDirectory)" ] || install -d -o "$user" -g "$user" -m 0700 "/run/$(setting RuntimeDirectory)"
-    variables=$(setting Environment; setting EnvironmentFile | xargs -r cat)
+    variables=$(setting Environment | tr -d '"'; setting EnvironmentFile | sed 's/^-//' | xargs -r sed '/^#/d')
+    flags=$(echo "$variables" | sed -n 's/^FLAGS=//p' | tail -n 1)
+    variables=$(echo "$variables" | sed '/^FLAGS=/d')
+    capability=$(setting AmbientCapabilities | sed 's/^CAP_/+/' | tr '[:upper:]' '[:lower:]')
     umask "$(setting UMask)"
     cd /
     # shellcheck disable=SC2046,SC2086 # the settings must be split into arguments
-    setpriv --reuid "$user" --regid "$user" --clear-groups \
-        env -i PATH="$root/bin" $variables $(setting ExecStart) < /dev/null >> "$log" 2>&1 &
+    setpriv --reuid "$user" --regid "$user" --clear-groups ${capability:+--inh-caps=$capability --ambient-caps=$capability} \
+        env -i PATH="$root/bin" $variables $(setting ExecStart | sed "s|[$]FLAGS|$flags|") < /dev/null >> "$log" 2>&1 &
     echo $! > "$pid_file"
 }
 

@@ -3,6 +3,7 @@
 //! Each `sh` block in a guide follows a comment such as `<!-- run on: east-cp west-cp -->`. A table
 //! row of a host and `name=value` pairs sets shell variables for that host's later blocks.
 
+mod one_command;
 mod unattended;
 
 use std::collections::BTreeMap;

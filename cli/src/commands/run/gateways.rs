@@ -1,0 +1,343 @@
+//! Runs one proxy for each gateway of the host's zone.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::convert::Infallible;
+use std::fs;
+use std::net::IpAddr;
+
+use futures::future::{join_all, select_all};
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use torii_api_types::tokens::DataplaneTokenRequest;
+use torii_auth::DataplaneRole;
+use torii_client::RestClient;
+use torii_local::Server;
+use torii_resource::Kind as _;
+use torii_resource::format;
+use torii_resource::gateway_api::{GATEWAY_TAG, Gateway, NamespacedName, service_name};
+use torii_resource::json_kind::JsonKind as _;
+use torii_resource::kinds::MeshGateway;
+use torii_resource::tags::{ANY, MESH, SERVICE};
+use torii_runtime::Backoff;
+
+use super::TOKEN_LIFETIME;
+use super::host::TOKEN_FILE;
+use super::processes::{Processes, RESTART_DELAY};
+use crate::error::Failure;
+use crate::output::{Terminal, error};
+
+const PROXIES_DIR: &str = "proxies";
+/// Holds the [`GatewayProxy`], so that it can start before its zone.
+const PROXY_FILE: &str = "proxy.json";
+
+/// The identity of a gateway's proxy.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(in crate::commands) struct GatewayProxy {
+    pub(super) name: String,
+    mesh: String,
+    tags: BTreeMap<String, String>,
+}
+
+impl GatewayProxy {
+    /// Returns the request for a token that only this proxy can use.
+    pub(in crate::commands) fn token_request(&self) -> DataplaneTokenRequest {
+        let tags = self.tags.iter();
+        let tags = tags.map(|(key, value)| (key.clone(), vec![value.clone()]));
+        DataplaneTokenRequest {
+            name: self.name.clone(),
+            mesh: self.mesh.clone(),
+            tags: Some(tags.collect()),
+            r#type: DataplaneRole::BuiltinGateway.to_string(),
+            valid_for: TOKEN_LIFETIME.to_owned(),
+            ..DataplaneTokenRequest::default()
+        }
+    }
+
+    pub(super) fn dataplane(&self, address: IpAddr) -> Value {
+        let gateway = json!({"type": "BUILTIN", "tags": self.tags});
+        let networking = json!({"address": address, "gateway": gateway});
+        json!({"type": "Dataplane", "mesh": self.mesh, "name": self.name, "networking": networking})
+    }
+
+    /// Returns the path of one of the proxy's files, relative to the data directory.
+    pub(super) fn file(&self, name: &str) -> String {
+        let own = format!("{}_{}", self.mesh, self.name);
+        let own = torii_resource::http_path::encode_segment(&own);
+        format!("{PROXIES_DIR}/{own}/{name}")
+    }
+}
+
+/// A Gateway or MeshGateway that needs a proxy.
+#[derive(Debug)]
+pub(super) struct WantedProxy {
+    /// Kind and name, for messages.
+    pub(super) gateway: String,
+    /// The ports of its TCP listeners.
+    pub(super) ports: BTreeSet<u16>,
+    created: String,
+    proxy: GatewayProxy,
+}
+
+fn text(value: &Value) -> &str {
+    value.as_str().unwrap_or_default()
+}
+
+fn tcp_ports(listeners: &Value) -> BTreeSet<u16> {
+    let listeners = listeners.as_array().into_iter().flatten();
+    let tcp = listeners.filter(|listener| listener["protocol"] != "UDP");
+    tcp.filter_map(|listener| listener["port"].as_u64()?.try_into().ok())
+        .collect()
+}
+
+impl WantedProxy {
+    /// Takes a gateway from a file or the REST API. Returns `None` for other kinds, and for a MeshGateway
+    /// whose selectors name no service.
+    pub(super) fn of(document: &Value) -> Option<Self> {
+        let manifest = format::gateway_api::to_manifest(document);
+        let document = manifest.as_ref().unwrap_or(document);
+        if document["kind"] == Gateway::DESCRIPTOR.name {
+            let metadata = &document["metadata"];
+            let namespace = metadata["namespace"].as_str().unwrap_or("default");
+            let name = NamespacedName::new(namespace, text(&metadata["name"]));
+            let tags = [
+                (GATEWAY_TAG, name.to_string()),
+                (SERVICE, service_name(&name)),
+            ];
+            return Some(Self {
+                gateway: format!("Gateway {name}"),
+                ports: tcp_ports(&document["spec"]["listeners"]),
+                created: text(&metadata["creationTimestamp"]).to_owned(),
+                proxy: GatewayProxy {
+                    name: format!("{}.{namespace}", name.name),
+                    mesh: metadata["labels"][MESH]
+                        .as_str()
+                        .unwrap_or("default")
+                        .to_owned(),
+                    tags: tags.map(|(key, value)| (key.to_owned(), value)).into(),
+                },
+            });
+        }
+        let selectors = document["selectors"].as_array();
+        let selectors = selectors.filter(|_| document["type"] == MeshGateway::DESCRIPTOR.name)?;
+        let mut selectors = selectors.iter().filter_map(|own| own["match"].as_object());
+        let tags = selectors.find(|tags| tags.get(SERVICE).is_some_and(|own| own != ANY))?;
+        let tags = tags.iter().map(|(key, value)| match text(value) {
+            ANY => (key.clone(), "any".to_owned()),
+            value => (key.clone(), value.to_owned()),
+        });
+        let (mesh, name) = (text(&document["mesh"]), text(&document["name"]));
+        Some(Self {
+            gateway: format!("MeshGateway {mesh}/{name}"),
+            ports: tcp_ports(&document["conf"]["listeners"]),
+            created: text(&document["creationTime"]).to_owned(),
+            proxy: GatewayProxy {
+                // The name of a Gateway's proxy always has a dot.
+                name: format!("{}-proxy", name.replace('.', "-")),
+                mesh: mesh.to_owned(),
+                tags: tags.collect(),
+            },
+        })
+    }
+}
+
+/// Returns the proxies to run, and a warning for each gateway that gets none. Two Envoys can listen on one
+/// port, and would then receive each other's connections, so the older gateway keeps it.
+fn choose(documents: &[Value]) -> (BTreeSet<GatewayProxy>, BTreeSet<String>) {
+    let mut wanted = Vec::from_iter(documents.iter().filter_map(WantedProxy::of));
+    wanted.sort_by(|a, b| (&a.created, &a.gateway).cmp(&(&b.created, &b.gateway)));
+    let (mut proxies, mut warnings, mut owners) =
+        (BTreeSet::new(), BTreeSet::new(), BTreeMap::new());
+    for own in &wanted {
+        match own.ports.iter().find_map(|port| owners.get_key_value(port)) {
+            Some((port, owner)) => {
+                warnings.insert(format!(
+                    "{} gets no proxy on this host, because {owner} has its port {port}: add the listener to that gateway, or choose another port",
+                    own.gateway
+                ));
+            }
+            None => {
+                owners.extend(own.ports.iter().map(|port| (*port, &own.gateway)));
+                proxies.insert(own.proxy.clone());
+            }
+        }
+    }
+    (proxies, warnings)
+}
+
+/// Returns a further proxy, called `name`, of a Gateway that the control plane has.
+pub(in crate::commands) async fn replica(
+    client: &RestClient,
+    gateway: &NamespacedName,
+    name: &str,
+) -> Result<GatewayProxy, Failure> {
+    let gateways = client.list(&Gateway::DESCRIPTOR, None).await?;
+    let title = format!("Gateway {gateway}");
+    let mut wanted = gateways.iter().filter_map(WantedProxy::of);
+    let wanted = wanted.find(|own| own.gateway == title).ok_or_else(|| {
+        Failure::Other(format!(
+            "{title} not found: `torii get gateways` lists them"
+        ))
+    })?;
+    Ok(GatewayProxy {
+        name: name.to_owned(),
+        ..wanted.proxy
+    })
+}
+
+/// The proxies that run on this host.
+#[derive(Debug)]
+pub(super) struct Proxies<'a> {
+    processes: &'a Processes,
+    running: BTreeMap<GatewayProxy, Server>,
+    warnings: BTreeSet<String>,
+    terminal: Terminal,
+}
+
+impl<'a> Proxies<'a> {
+    pub(super) fn new(processes: &'a Processes, terminal: Terminal) -> Self {
+        Self {
+            processes,
+            running: BTreeMap::new(),
+            warnings: BTreeSet::new(),
+            terminal,
+        }
+    }
+
+    /// Starts the proxies of the previous start. They serve their saved configuration until the zone is up.
+    pub(super) async fn start_saved(&mut self) -> Result<(), Failure> {
+        let entries = fs::read_dir(self.processes.dir.file(PROXIES_DIR));
+        let files = entries.into_iter().flatten().flatten();
+        let saved = files.filter_map(|entry| fs::read(entry.path().join(PROXY_FILE)).ok());
+        for proxy in Vec::from_iter(saved.filter_map(|json| serde_json::from_slice(&json).ok())) {
+            self.start(proxy).await?;
+        }
+        Ok(())
+    }
+
+    async fn start(&mut self, proxy: GatewayProxy) -> Result<(), Failure> {
+        let server = self.processes.proxy(&proxy)?;
+        server.start().await?;
+        self.running.insert(proxy, server);
+        Ok(())
+    }
+
+    /// Starts and stops proxies as the zone's gateways change.
+    pub(super) async fn follow(&mut self, zone: &RestClient) -> Infallible {
+        let mut backoff = Backoff::new(RESTART_DELAY.0, RESTART_DELAY.1);
+        loop {
+            let started = std::time::Instant::now();
+            let result = self.update(zone).await;
+            if started.elapsed() > RESTART_DELAY.1 {
+                backoff.reset();
+            }
+            if let Err(failure) = result {
+                error::warn(&format!("{failure}; trying again"), self.terminal);
+                backoff.wait().await;
+            }
+        }
+    }
+
+    /// Brings the proxies up to date, and waits until a gateway changes or a proxy exits.
+    async fn update(&mut self, zone: &RestClient) -> Result<(), Failure> {
+        let kinds = [&Gateway::DESCRIPTOR, &MeshGateway::DESCRIPTOR];
+        let (mut gateways, revision) = zone.list_with_revision(kinds[0]).await?;
+        gateways.extend(zone.list(kinds[1], None).await?);
+        let (wanted, mut warnings) = choose(&gateways);
+        let dir = &self.processes.dir;
+        for (proxy, server) in
+            Vec::from_iter(self.running.extract_if(.., |own, _| !wanted.contains(own)))
+        {
+            server.stop().await;
+            // What remains is only started and stopped once more.
+            let _ = fs::remove_dir_all(dir.file(&proxy.file("")));
+        }
+        let mut failure = None;
+        for proxy in wanted {
+            if !self.running.contains_key(&proxy)
+                && let Err(error) = self.create(zone, &proxy).await
+            {
+                let name = &proxy.name;
+                failure = Some(Failure::Other(format!(
+                    "failed to start the proxy {name}: {error}"
+                )));
+            }
+        }
+        std::mem::swap(&mut self.warnings, &mut warnings);
+        for warning in self.warnings.difference(&warnings) {
+            error::warn(warning, self.terminal);
+        }
+        failure.map_or(Ok(()), Err)?;
+        let names = kinds.map(|kind| kind.name);
+        let exited = tokio::select! {
+            event = zone.next_event(&names, revision, |event| !event.changes.is_empty()) => {
+                return Ok(event.map(drop)?);
+            }
+            exited = first_exit(&self.running) => exited,
+        };
+        // It starts again with a new token, in case the old one has expired while the host was off.
+        self.running.remove(&exited);
+        let name = exited.name;
+        Err(Failure::Other(format!("the proxy {name} has exited")))
+    }
+
+    async fn create(&mut self, zone: &RestClient, proxy: &GatewayProxy) -> Result<(), Failure> {
+        let token = zone.issue_dataplane_token(&proxy.token_request()).await?;
+        let dir = &self.processes.dir;
+        dir.write(&proxy.file(TOKEN_FILE), &token)?;
+        dir.write(&proxy.file(PROXY_FILE), &json!(proxy).to_string())?;
+        self.start(proxy.clone()).await
+    }
+
+    /// Drains and stops all proxies.
+    pub(super) async fn stop(&self) {
+        join_all(self.running.values().map(Server::stop)).await;
+    }
+}
+
+async fn first_exit(running: &BTreeMap<GatewayProxy, Server>) -> GatewayProxy {
+    if running.is_empty() {
+        return std::future::pending().await;
+    }
+    let exits = running.iter().map(|(proxy, server)| {
+        Box::pin(async move {
+            server.wait().await;
+            proxy.clone()
+        })
+    });
+    select_all(exits).await.0
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn older_gateway_keeps_shared_port() {
+        let gateway = |name, created, listeners| {
+            let metadata = json!({"name": name, "namespace": "shop", "creationTimestamp": created});
+            json!({"kind": "Gateway", "metadata": metadata, "spec": {"listeners": listeners}})
+        };
+        let mesh_gateway = |name, service, port| {
+            let (selectors, conf) = (
+                json!([{"match": {SERVICE: service}}]),
+                json!({"listeners": [{"port": port}]}),
+            );
+            json!({"type": "MeshGateway", "mesh": "default", "name": name, "creationTime": "2026-03", "selectors": selectors, "conf": conf})
+        };
+        let (proxies, warnings) = choose(&[
+            gateway("a", "2026-02", json!([{"port": 81}, {"port": 80}])),
+            gateway("b", "2026-01", json!([{"port": 80}])),
+            gateway("c", "2026-02", json!([{"port": 80, "protocol": "UDP"}])),
+            mesh_gateway("d", "edge", 81),
+            mesh_gateway("e", ANY, 82),
+        ]);
+        let names = Vec::from_iter(proxies.iter().map(|proxy| &*proxy.name));
+        assert_eq!(names, ["b.shop", "c.shop", "d-proxy"]);
+        let [warning] = &Vec::from_iter(warnings)[..] else {
+            panic!("expected one warning");
+        };
+        assert!(
+            warning.starts_with("Gateway shop/a") && warning.contains("shop/b has its port 80")
+        );
+    }
+}

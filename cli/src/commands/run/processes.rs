@@ -1,0 +1,263 @@
+//! The command lines of a host's processes, and the clients of its control planes.
+
+use std::convert::Infallible;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener};
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+
+use tokio::sync::watch;
+use torii_client::context::{Context, ContextError, ContextFile, ControlPlaneTarget};
+use torii_client::{ConnectVia, RestClient};
+use torii_global::config::{API_PORT, DIAGNOSTICS_PORT, KDS_PORT};
+use torii_local::{HttpProbe, Server, wait_until};
+use torii_runtime::Backoff;
+use torii_runtime::process::Launcher;
+use torii_runtime::settings::loopback;
+use torii_zone::config::DATAPLANE_PORT;
+
+use super::gateways::GatewayProxy;
+use super::host::{CA_FILE, DataDir, Host, Role, TOKEN_FILE};
+use super::ports::{ZONE_API_PORT, ZONE_DIAGNOSTICS_PORT};
+use crate::commands::demo::current_binary;
+use crate::commands::join_token::JoinRole;
+use crate::error::Failure;
+use crate::output::{Terminal, error};
+
+/// First and longest delay before a process is started again.
+pub(super) const RESTART_DELAY: (Duration, Duration) =
+    (Duration::from_millis(500), Duration::from_secs(30));
+
+/// Builds the processes of a host.
+#[derive(Debug)]
+pub(super) struct Processes {
+    pub(super) dir: DataDir,
+    /// The context file of the user's commands.
+    pub(super) context: PathBuf,
+    binary: PathBuf,
+    envoy: PathBuf,
+    address: IpAddr,
+    gateway_address: Option<IpAddr>,
+    /// The hosts of the control plane that this one has joined, as in a URL.
+    joined: Vec<String>,
+    /// Whether the proxies belong to a zone on another host.
+    has_remote_zone: bool,
+    has_zone_token: watch::Sender<bool>,
+}
+
+impl Processes {
+    pub(super) fn new(
+        dir: DataDir,
+        context: PathBuf,
+        envoy: PathBuf,
+        gateway_address: Option<IpAddr>,
+        host: &Host,
+    ) -> Result<Self, Failure> {
+        let urls = match &host.role {
+            Role::First(_) => &[][..],
+            Role::Joined(_, urls) => urls,
+        };
+        let urls = urls.iter().filter_map(|url| url.parse::<http::Uri>().ok());
+        Ok(Self {
+            has_zone_token: watch::Sender::new(dir.file(TOKEN_FILE).exists()),
+            dir,
+            context,
+            binary: current_binary()?,
+            envoy,
+            address: host.address,
+            gateway_address,
+            joined: urls
+                .filter_map(|url| url.host().map(str::to_owned))
+                .collect(),
+            has_remote_zone: host.role.zone().is_none(),
+        })
+    }
+
+    /// Returns the global node, if the host has one.
+    pub(super) fn global(&self, host: &Host) -> Option<Server> {
+        let own = match &host.role {
+            Role::First(_) => vec![format!("--address={}", self.address), "--http".to_owned()],
+            Role::Joined(JoinRole::Node(_), urls) => {
+                let peer = urls.first()?.parse::<http::Uri>().ok()?;
+                let peer = format!("--join={}", peer.authority()?);
+                vec![peer, self.path_flag("token-file", TOKEN_FILE)]
+            }
+            Role::Joined(JoinRole::Zone(_) | JoinRole::Proxy(_), _) => return None,
+        };
+        let flags = [own, vec![self.path_flag("data-dir", "global")]].concat();
+        Some(self.server("the global node", "global", flags))
+    }
+
+    /// Returns the zone's control plane, if the host has one.
+    pub(super) fn zone(&self, host: &Host) -> Option<Server> {
+        let (globals, ca) = match host.role {
+            Role::First(_) => (self.own_url("grpcs", KDS_PORT), "global/node/ca.crt"),
+            Role::Joined(..) => (self.joined_urls("grpcs", KDS_PORT), CA_FILE),
+        };
+        let flags = vec![
+            format!("--name={}", host.role.zone()?),
+            format!("--address={}", self.address),
+            format!("--api-port={ZONE_API_PORT}"),
+            format!("--diagnostics-port={ZONE_DIAGNOSTICS_PORT}"),
+            format!("--global-address={globals}"),
+            "--discover-global-nodes".to_owned(),
+            self.path_flag("global-ca-file", ca),
+            self.path_flag("token-file", TOKEN_FILE),
+            self.path_flag("data-dir", "zone"),
+        ];
+        Some(self.server("the zone", "zone", flags))
+    }
+
+    /// Returns the agent of a proxy, whose token must have been saved.
+    pub(super) fn proxy(&self, proxy: &GatewayProxy) -> Result<Server, Failure> {
+        let (zone, ca) = if self.has_remote_zone {
+            (self.joined_urls("https", DATAPLANE_PORT), CA_FILE)
+        } else {
+            (self.own_url("https", DATAPLANE_PORT), "zone/ca.crt")
+        };
+        let listens = match self.gateway_address {
+            Some(address) => address.to_string(),
+            None if TcpListener::bind((Ipv6Addr::UNSPECIFIED, 0)).is_ok() => {
+                "0.0.0.0,::".to_owned()
+            }
+            None => "0.0.0.0".to_owned(),
+        };
+        // Only a proxy with a loopback address may have backends on its own host.
+        let address = self
+            .gateway_address
+            .map_or(Ipv4Addr::LOCALHOST.into(), loopback);
+        let dataplane = proxy.file("dataplane.json");
+        self.dir
+            .write(&dataplane, &proxy.dataplane(address).to_string())?;
+        let flags = vec![
+            format!("--cp-address={zone}"),
+            format!("--extra-listen-address={listens}"),
+            format!("--envoy={}", self.envoy.display()),
+            // A process of an earlier start may not have deregistered.
+            "--replace".to_owned(),
+            self.path_flag("ca-cert-file", ca),
+            self.path_flag("dataplane-file", &dataplane),
+            self.path_flag("dataplane-token-file", &proxy.file(TOKEN_FILE)),
+            self.path_flag("state-dir", &proxy.file("state")),
+        ];
+        Ok(self.server(&format!("the proxy {}", proxy.name), "dp", flags))
+    }
+
+    fn server(&self, name: &str, command: &str, flags: Vec<String>) -> Server {
+        let arguments = [vec![command.to_owned(), "run".to_owned()], flags].concat();
+        let (launcher, context) = (Launcher::from_binary(&self.binary), self.context.clone());
+        let server = Server::attached(name, launcher, &self.binary, arguments, context);
+        if std::env::var_os("TORII_LOG").is_none() {
+            server.set_variable("TORII_LOG", Some("warn"));
+        }
+        server
+    }
+
+    fn path_flag(&self, flag: &str, file: &str) -> String {
+        format!("--{flag}={}", self.dir.file(file).display())
+    }
+
+    fn own_url(&self, scheme: &str, port: u16) -> String {
+        format!("{scheme}://{}", SocketAddr::new(self.address, port))
+    }
+
+    fn joined_urls(&self, scheme: &str, port: u16) -> String {
+        let hosts = self.joined.iter();
+        Vec::from_iter(hosts.map(|host| format!("{scheme}://{host}:{port}"))).join(",")
+    }
+
+    /// Saves the token of the host's zone, which reads it whenever it connects.
+    pub(super) fn set_zone_token(&self, token: &str) -> Result<(), Failure> {
+        self.dir.write(TOKEN_FILE, token)?;
+        self.has_zone_token.send_replace(true);
+        Ok(())
+    }
+
+    /// Waits until the zone has a token.
+    pub(super) async fn has_zone_token(&self) {
+        // Cannot fail, because `self` holds the sender.
+        let _ = self.has_zone_token.subscribe().wait_for(|has| *has).await;
+    }
+
+    /// Waits until the global node is ready, and returns an administrator's client.
+    pub(super) async fn global_client(&self) -> Result<RestClient, Failure> {
+        self.client("global", DIAGNOSTICS_PORT).await
+    }
+
+    /// Like [`Self::global_client`], for the zone.
+    pub(super) async fn zone_client(&self) -> Result<RestClient, Failure> {
+        self.client("zone", ZONE_DIAGNOSTICS_PORT).await
+    }
+
+    async fn client(&self, part: &str, ready_port: u16) -> Result<RestClient, Failure> {
+        let file = self.dir.file(part).join("context.yaml");
+        let ready = SocketAddr::new(loopback(self.address), ready_port);
+        let (probe, ready) = (HttpProbe::new(), format!("http://{ready}/ready"));
+        // A global node waits for a majority, however long that takes.
+        let timeout = Duration::from_secs(u32::MAX.into());
+        wait_until(part, timeout, || async {
+            let is_ready = probe.get(&ready, None).await?.status.is_success();
+            (is_ready && file.exists())
+                .then_some(())
+                .ok_or_else(String::new)
+        })
+        .await?;
+        let target = ControlPlaneTarget::from_context(&load_context(&file)?, &file)?;
+        Ok(RestClient::via(&target, &ConnectVia::Direct)?)
+    }
+
+    /// Corrects the contexts that the control planes wrote at their first start, if the address has
+    /// changed since.
+    pub(super) fn update_contexts(&self) -> Result<(), ContextError> {
+        for (part, port) in [("global", API_PORT), ("zone", ZONE_API_PORT)] {
+            let own_file = self.dir.file(part).join("context.yaml");
+            if !own_file.exists() {
+                continue;
+            }
+            let (own, url) = (load_context(&own_file)?, Some(self.own_url("https", port)));
+            for path in [&self.context, &own_file]
+                .into_iter()
+                .filter(|_| own.address != url)
+            {
+                ContextFile::update(path, |file| {
+                    for other in file.contexts.values_mut() {
+                        if (&other.ca, &other.address) == (&own.ca, &own.address) {
+                            other.address.clone_from(&url);
+                        }
+                    }
+                    Ok::<_, ContextError>(())
+                })?;
+            }
+        }
+        Ok(())
+    }
+}
+
+fn load_context(file: &Path) -> Result<Context, ContextError> {
+    Ok(ContextFile::load(file)?.select(None, file)?.1.clone())
+}
+
+/// Starts a process, and again whenever it exits, so that the other parts keep running.
+///
+/// # Errors
+/// Fails if the process cannot be started, or if `is_new` and it exits soon after its first start.
+pub(super) async fn keep_running(
+    server: &Server,
+    mut is_new: bool,
+    terminal: Terminal,
+) -> Result<Infallible, Failure> {
+    let mut backoff = Backoff::new(RESTART_DELAY.0, RESTART_DELAY.1);
+    loop {
+        let started = Instant::now();
+        server.start().await?;
+        let status = server.wait().await.unwrap_or_default();
+        let exited = format!("{} has exited ({status})", server.name());
+        if started.elapsed() > RESTART_DELAY.1 {
+            backoff.reset();
+        } else if is_new && status.code().is_some_and(|code| code != 0) {
+            return Err(Failure::Other(format!("{exited}; the cause is above")));
+        }
+        is_new = false;
+        error::warn(&format!("{exited}; starting it again"), terminal);
+        backoff.wait().await;
+    }
+}

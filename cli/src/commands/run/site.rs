@@ -1,0 +1,386 @@
+//! The resources for `torii run --from HOST --to BACKEND`.
+
+use std::net::IpAddr;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use clap::Args;
+use http::Uri;
+use serde_json::{Value, json};
+use torii_auth::local_ca::{self, CA_CERTIFICATE};
+use torii_resource::gateway_api::GLOBAL_CLASS;
+use torii_resource::hostname;
+use torii_runtime::clock;
+
+use super::host::DataDir;
+use crate::commands::create::tls_secret;
+use crate::error::Failure;
+use crate::output::to_yaml;
+
+const API_VERSION: &str = "gateway.networking.k8s.io/v1";
+const NAMESPACE: &str = "default";
+const SECRET: &str = "edge-tls";
+const LOCAL_CA_DIR: &str = "local-ca";
+/// Validity of a certificate from the local CA, which is the most that Apple's systems accept. Each start
+/// issues a new one.
+const LOCAL_VALIDITY: Duration = Duration::from_secs(824 * 24 * 3600);
+/// Domains for which no public CA issues certificates (RFC 2606, RFC 6762, RFC 8375 and ICANN's `.internal`).
+const LOCAL_DOMAINS: [&str; 6] = [
+    "localhost",
+    "local",
+    "internal",
+    "test",
+    "example",
+    "home.arpa",
+];
+
+/// The flags that describe one site.
+#[derive(Args, Debug)]
+pub(super) struct SiteArgs {
+    /// Hostname to serve over HTTPS, with a port if it is not 443. With http://, there is no TLS
+    #[arg(long, value_name = "HOST[:PORT]", requires = "to", value_parser = parse_from)]
+    from: Option<Endpoint>,
+
+    /// The application. With https://, its certificate is verified with the host's CAs
+    #[arg(long, value_name = "HOST:PORT", requires = "from", value_parser = parse_to)]
+    to: Option<Endpoint>,
+
+    /// PEM file with the certificate for --from. It is applied again when it changes [default: a local CA
+    /// for names such as localhost or shop.test, and otherwise ACME]
+    #[arg(long, value_name = "FILE", requires_all = ["from", "key"])]
+    cert: Option<PathBuf>,
+
+    /// PEM file with the private key of --cert
+    #[arg(long, value_name = "FILE", requires = "cert")]
+    key: Option<PathBuf>,
+
+    /// ACME CA, whose terms you accept: letsencrypt, letsencrypt-staging or the URL of a directory
+    /// [default: letsencrypt]
+    #[arg(long, value_name = "CA", requires = "from", conflicts_with = "cert")]
+    acme: Option<String>,
+
+    /// Port that redirects to HTTPS [default: 80 with port 443 or ACME, and otherwise none]
+    #[arg(long, value_name = "PORT", requires = "from")]
+    http_port: Option<u16>,
+
+    /// Print the resources for --from and --to as a start for -f, and exit
+    #[arg(long, requires = "from")]
+    pub(super) print: bool,
+}
+
+/// A host and port, and whether they have TLS.
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct Endpoint {
+    host: String,
+    port: u16,
+    has_tls: bool,
+}
+
+impl Endpoint {
+    /// Parses `[SCHEME://]HOST[:PORT]`.
+    fn parse(text: &str, default_scheme: &str) -> Option<Self> {
+        let (scheme, rest) = text.split_once("://").unwrap_or((default_scheme, text));
+        let uri: Uri = format!("{scheme}://{rest}").parse().ok()?;
+        let (has_tls, default_port) = match scheme {
+            "https" => (true, 443),
+            "http" => (false, 80),
+            _ => return None,
+        };
+        let host = uri.host()?;
+        // This leaves out a user, a path and a port that is not a number.
+        let port = match rest.trim_end_matches('/').strip_prefix(host)? {
+            "" => default_port,
+            port => port
+                .strip_prefix(':')?
+                .parse()
+                .ok()
+                .filter(|port| *port > 0)?,
+        };
+        let host = host.trim_matches(['[', ']']).to_ascii_lowercase();
+        (!host.is_empty()).then_some(Self {
+            host,
+            port,
+            has_tls,
+        })
+    }
+
+    fn url(&self) -> String {
+        let (scheme, default) = if self.has_tls {
+            ("https", 443)
+        } else {
+            ("http", 80)
+        };
+        let port = (self.port != default).then(|| format!(":{}", self.port));
+        format!("{scheme}://{}{}", self.host, port.unwrap_or_default())
+    }
+}
+
+fn parse_from(text: &str) -> Result<Endpoint, &'static str> {
+    let is_name =
+        |host: &str| hostname::normalize(host).is_some() && host.parse::<IpAddr>().is_err();
+    let from = Endpoint::parse(text, "https").filter(|from| is_name(&from.host));
+    from.ok_or("expected a DNS name without a path, such as shop.example.com or localhost:8443")
+}
+
+fn parse_to(text: &str) -> Result<Endpoint, &'static str> {
+    Endpoint::parse(text, "http").ok_or(
+        "expected a host and port without a path, such as app.internal:3000 or localhost:3000",
+    )
+}
+
+/// Where the certificate comes from.
+#[derive(Debug, PartialEq, Eq)]
+enum Certificate {
+    Files { cert: PathBuf, key: PathBuf },
+    Acme(String),
+    LocalCa,
+}
+
+/// One hostname in front of one application.
+#[derive(Debug)]
+pub(super) struct Site {
+    from: Endpoint,
+    to: Endpoint,
+    /// `None` for plain HTTP.
+    certificate: Option<Certificate>,
+    redirect_port: Option<u16>,
+}
+
+impl SiteArgs {
+    /// Returns the site, or `None` without `--from`.
+    pub(super) fn resolve(&self) -> Result<Option<Site>, Failure> {
+        let Some((from, to)) = self.from.clone().zip(self.to.clone()) else {
+            return Ok(None);
+        };
+        let is_local = !from.host.contains('.')
+            || LOCAL_DOMAINS
+                .iter()
+                .any(|domain| from.host.ends_with(&format!(".{domain}")));
+        let certificate = match (self.cert.clone().zip(self.key.clone()), self.acme.clone()) {
+            (None, None) if !from.has_tls && self.http_port.is_none() => None,
+            _ if !from.has_tls => {
+                return Err(Failure::Usage(
+                    "--cert, --acme and --http-port need HTTPS: remove http:// from --from"
+                        .to_owned(),
+                ));
+            }
+            (Some((cert, key)), _) => Some(Certificate::Files { cert, key }),
+            (None, None) if is_local => Some(Certificate::LocalCa),
+            (None, acme) => Some(Certificate::Acme(
+                acme.unwrap_or_else(|| "letsencrypt".to_owned()),
+            )),
+        };
+        let needs_port_80 =
+            from.has_tls && from.port == 443 || matches!(certificate, Some(Certificate::Acme(_)));
+        let redirect_port = self.http_port.or(needs_port_80.then_some(80));
+        if redirect_port == Some(from.port) {
+            return Err(Failure::Usage(format!(
+                "--from and the redirect both use port {}: choose another --http-port",
+                from.port
+            )));
+        }
+        Ok(Some(Site {
+            from,
+            to,
+            certificate,
+            redirect_port,
+        }))
+    }
+}
+
+impl Site {
+    /// Returns the files that the resources depend on.
+    pub(super) fn files(&self) -> Vec<PathBuf> {
+        match &self.certificate {
+            Some(Certificate::Files { cert, key }) => vec![cert.clone(), key.clone()],
+            _ => Vec::new(),
+        }
+    }
+
+    /// Returns the resources without the private key, as YAML.
+    pub(super) fn printed(&self) -> Result<String, Failure> {
+        let comment = match self.certificate {
+            None | Some(Certificate::Acme(_)) => String::new(),
+            Some(_) => format!(
+                "# Add the certificate: torii create secret tls {SECRET} --cert FILE --key FILE --dry-run -o yaml\n"
+            ),
+        };
+        Ok(comment + &self.yaml(None)?)
+    }
+
+    /// Returns the resources that need no write to the data directory, after checking the certificate.
+    pub(super) fn checked(&self) -> Result<String, Failure> {
+        self.yaml(match &self.certificate {
+            Some(Certificate::Files { cert, key }) => {
+                Some(tls_secret(NAMESPACE, SECRET, cert, key)?)
+            }
+            _ => None,
+        })
+    }
+
+    /// Returns all resources, and creates the local CA if they need it.
+    pub(super) fn resources(&self, dir: &DataDir) -> Result<String, Failure> {
+        if self.certificate != Some(Certificate::LocalCa) {
+            return self.checked();
+        }
+        let failure = |error: &dyn std::fmt::Display| Failure::Other(format!("local CA: {error}"));
+        let ca = local_ca::load_or_create(&dir.file(LOCAL_CA_DIR), "Torii local CA", clock::now());
+        let host = self.from.host.as_str();
+        let issued = ca.map_err(|error| failure(&error))?;
+        let issued = issued.issue(host, [host], LOCAL_VALIDITY, clock::now());
+        let issued = issued.map_err(|error| failure(&error))?;
+        let name = format!("{LOCAL_CA_DIR}/site.pem");
+        dir.write(&name, &(issued.certificate_pem + &issued.key_pem))?;
+        let file = dir.file(&name);
+        self.yaml(Some(tls_secret(NAMESPACE, SECRET, &file, &file)?))
+    }
+
+    /// Returns what to tell the user once the site is served.
+    pub(super) fn summary(&self, dir: &DataDir) -> String {
+        let mut text = format!("Serving {} from {}", self.from.url(), self.to.url());
+        if self.certificate == Some(Certificate::LocalCa) {
+            let ca = dir.file(LOCAL_CA_DIR).join(CA_CERTIFICATE);
+            text.push_str(&format!(
+                "\nClients must trust the local CA in {}",
+                ca.display()
+            ));
+        }
+        text
+    }
+
+    fn yaml(&self, secret: Option<Value>) -> Result<String, Failure> {
+        let documents = self.documents().into_iter().chain(secret);
+        let documents: Result<Vec<_>, _> = documents.map(|document| to_yaml(&document)).collect();
+        Ok(documents?.join("---\n"))
+    }
+
+    fn documents(&self) -> Vec<Value> {
+        let Self { from, to, .. } = self;
+        let object = |kind, name, spec| {
+            let metadata = json!({"name": name, "namespace": NAMESPACE});
+            json!({"apiVersion": API_VERSION, "kind": kind, "metadata": metadata, "spec": spec})
+        };
+        let route = |name, listener, rule: Value| {
+            let parent = json!({"name": "edge", "sectionName": listener});
+            object(
+                "HTTPRoute",
+                name,
+                json!({"parentRefs": [parent], "rules": [rule]}),
+            )
+        };
+        let listener = |name: &str, port| json!({"name": name, "protocol": name.to_uppercase(), "port": port, "hostname": from.host});
+        let main = if from.has_tls { "https" } else { "http" };
+        let mut listeners = vec![listener(main, from.port)];
+        if let Some(certificate) = &self.certificate {
+            let mut tls = json!({"certificateRefs": [{"name": SECRET}]});
+            if let Certificate::Acme(ca) = certificate {
+                tls["options"] = json!({"torii.io/acme": ca});
+            }
+            listeners[0]["tls"] = tls;
+        }
+        listeners.extend(self.redirect_port.map(|port| listener("http", port)));
+        let mut service = json!({
+            "match": {"port": 80, "protocol": "http"},
+            "endpoints": [{"address": to.host, "port": to.port}],
+        });
+        let mut rule = json!({"backendRefs": [{"group": "kuma.io", "kind": "MeshExternalService", "name": "app"}]});
+        if to.has_tls {
+            service["tls"] = json!({"enabled": true});
+        }
+        // A server with its own certificate expects its own name.
+        if to.has_tls && to.host.parse::<IpAddr>().is_err() {
+            rule["filters"] = json!([{"type": "URLRewrite", "urlRewrite": {"hostname": to.host}}]);
+        }
+        let mut documents = vec![
+            object(
+                "Gateway",
+                "edge",
+                json!({"gatewayClassName": GLOBAL_CLASS, "listeners": listeners}),
+            ),
+            route("app", main, rule),
+            json!({"type": "MeshExternalService", "mesh": "default", "name": "app", "spec": service}),
+        ];
+        if self.redirect_port.is_some() {
+            let redirect = json!({"scheme": "https", "port": from.port, "statusCode": 308});
+            let rule =
+                json!({"filters": [{"type": "RequestRedirect", "requestRedirect": redirect}]});
+            documents.push(route("https-redirect", "http", rule));
+        }
+        documents
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::{Command, FromArgMatches as _};
+
+    use super::*;
+    use crate::commands::manifests::Manifests;
+
+    fn site(line: &str) -> Result<Site, String> {
+        let command = SiteArgs::augment_args(Command::new("run").no_binary_name(true));
+        let matches = command.try_get_matches_from(line.split(' '));
+        let args = matches.and_then(|matches| SiteArgs::from_arg_matches(&matches));
+        let site = args.map_err(|error| error.to_string())?.resolve();
+        Ok(site.map_err(|error| error.to_string())?.unwrap())
+    }
+
+    #[test]
+    fn name_and_port_choose_certificate_and_redirect() {
+        let acme = |ca: &str| Some(Certificate::Acme(ca.to_owned()));
+        for (from, certificate, redirect_port) in [
+            ("Shop.Example.com", acme("letsencrypt"), Some(80)),
+            (
+                "https://shop.example.com:8443/",
+                acme("letsencrypt"),
+                Some(80),
+            ),
+            (
+                "shop.test --acme=https://ca.test",
+                acme("https://ca.test"),
+                Some(80),
+            ),
+            ("shop.internal", Some(Certificate::LocalCa), Some(80)),
+            ("localhost:8443", Some(Certificate::LocalCa), None),
+            (
+                "localhost:8443 --http-port=8080",
+                Some(Certificate::LocalCa),
+                Some(8080),
+            ),
+            ("http://shop.example.com", None, None),
+        ] {
+            for to in ["localhost:3000", "https://app.internal", "[fd00::1]:80"] {
+                let site = site(&format!("--to={to} --from {from}")).unwrap();
+                assert_eq!(
+                    (&site.certificate, site.redirect_port),
+                    (&certificate, redirect_port),
+                    "{from}"
+                );
+                Manifests::from_text(site.printed().unwrap()).unwrap();
+            }
+        }
+    }
+
+    #[test]
+    fn invalid_flags_name_their_fix() {
+        for (line, expected) in [
+            ("--from=10.0.0.1 --to=a:1", "expected a DNS name"),
+            ("--from=a.test/shop --to=a:1", "without a path"),
+            ("--from=a.test --to=:3000", "localhost:3000"),
+            ("--from=a.test --to=a:65536", "host and port"),
+            ("--from=a.test --to=jo@a:1", "host and port"),
+            ("--from=a.test --to=grpc://a:1", "host and port"),
+            (
+                "--from=http://a.test --to=a:1 --acme=letsencrypt",
+                "remove http://",
+            ),
+            (
+                "--from=a.test:8443 --to=a:1 --http-port=8443",
+                "another --http-port",
+            ),
+        ] {
+            let error = site(line).unwrap_err();
+            assert!(error.contains(expected), "{line}: {error}");
+        }
+    }
+}

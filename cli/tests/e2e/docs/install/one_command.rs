@@ -1,0 +1,180 @@
+//! `torii run`: its guide, and what it does with bad input.
+
+use std::fs;
+
+use super::SimulatedHosts;
+
+const GUIDE: &str = "docs/install/one-command.md";
+const FIRST_STEP: &str = "## 1. Serve an application";
+/// Prints the status and body of a request to the gateway on `$1`, for the path `$2`.
+const GET: &str = "get() { curl -sk -m 20 -w ' %{http_code}\\n' --resolve shop.example.com:443:$1 https://shop.example.com$2 | tr -d '\\n'; }";
+
+/// Starts the application, and gives the first host the certificates `shop` and `other`.
+async fn prepare(test: &str) -> Option<SimulatedHosts> {
+    let hosts = SimulatedHosts::create(&format!("one_command::{test}")).await?;
+    for name in ["shop", "other"] {
+        let pair = rcgen::generate_simple_self_signed(["shop.example.com".to_owned()]).unwrap();
+        let path = format!("/run/hosts/global-a/home/{name}");
+        fs::write(format!("{path}.crt"), pair.cert.pem()).unwrap();
+        fs::write(format!("{path}.key"), pair.signing_key.serialize_pem()).unwrap();
+    }
+    let app = "torii demo-app --address 10.9.0.1:3000 --message hello > /dev/null 2>&1 &";
+    hosts.run("workstation", app).await;
+    Some(hosts)
+}
+
+async fn wait_for_response(hosts: &SimulatedHosts, address: &str, path: &str, expected: &str) {
+    let wait = format!("{GET}; until get {address} {path} | grep '{expected}'; do sleep 0.2; done");
+    hosts.run("workstation", &wait).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Envoy, root, nftables, curl"]
+async fn installation_grows_under_traffic_and_outlives_its_first_host() {
+    let Some(hosts) = prepare("installation_grows_under_traffic_and_outlives_its_first_host").await
+    else {
+        return;
+    };
+    let output = hosts.run_guide(GUIDE, |own| own == FIRST_STEP).await;
+    assert!(output.contains("hello"), "{output}");
+    assert!(
+        output.contains("308 https://shop.example.com/cart"),
+        "{output}"
+    );
+    let restarts = ["## 2. Describe it in files", "## 3. Let other hosts join"];
+    hosts.run_guide(GUIDE, |own| restarts.contains(&own)).await;
+
+    let traffic = |address| {
+        format!("{GET}; while sleep 0.1; do get {address} /; echo; done > {address}.txt 2>&1 &")
+    };
+    wait_for_response(&hosts, "10.0.0.11", "/", "hello 200").await;
+    hosts.run("workstation", &traffic("10.0.0.11")).await;
+    hosts.run_guide(GUIDE, |own| own == "### A zone").await;
+    wait_for_response(&hosts, "10.2.0.10", "/", "hello 200").await;
+    hosts.run("workstation", &traffic("10.2.0.10")).await;
+    let others = ["### A proxy", "### Global nodes"];
+    hosts.run_guide(GUIDE, |own| others.contains(&own)).await;
+    wait_for_response(&hosts, "10.1.0.20", "/", "hello 200").await;
+    let assert_no_failure = async |address: &str| {
+        let counts = format!("grep ' [0-9]*$' {address}.txt | sort -u");
+        assert_eq!(hosts.run("workstation", &counts).await, "hello 200\n");
+    };
+    assert_no_failure("10.0.0.11").await;
+
+    // The zone was told only of the first node, and learns of the others within a second.
+    let knows_all =
+        "until [ $(grep -c . /var/lib/torii/run/zone/global-nodes) = 3 ]; do sleep 0.1; done";
+    hosts.run("west-cp", knows_all).await;
+    let copy = "scp /var/lib/torii/.config/torii/context.yaml workstation:context.yaml";
+    hosts.run("global-a", copy).await;
+    hosts
+        .0
+        .run("/run/hosts/bin/hosts.sh power_off global-a")
+        .await;
+    let apply = "\
+echo '{apiVersion: gateway.networking.k8s.io/v1, kind: HTTPRoute, metadata: {name: new}, spec: {
+  parentRefs: [{name: edge}], rules: [{matches: [{path: {value: /new}}],
+  filters: [{type: RequestRedirect, requestRedirect: {hostname: new.example.com}}]}]}}' > new.yaml
+until torii apply -f new.yaml --config-file context.yaml --address https://10.0.0.12:5682; do sleep 1; done";
+    hosts.run("workstation", apply).await;
+    wait_for_response(&hosts, "10.2.0.10", "/new", " 302").await;
+    assert_no_failure("10.2.0.10").await;
+
+    // It also starts without any global node, and without its join token.
+    let power_off =
+        "for host in global-b global-c west-cp; do /run/hosts/bin/hosts.sh power_off $host; done";
+    hosts.0.run(power_off).await;
+    hosts.run("west-cp", "rm /etc/torii/join.token").await;
+    hosts
+        .0
+        .run("/run/hosts/bin/hosts.sh power_on west-cp")
+        .await;
+    wait_for_response(&hosts, "10.2.0.10", "/new", " 302").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Envoy, root, nftables, curl"]
+async fn bad_input_gives_one_message_and_changes_nothing() {
+    let Some(hosts) = prepare("bad_input_gives_one_message_and_changes_nothing").await else {
+        return;
+    };
+    let refuses = async |host: &str, command: &str, expected: &str| {
+        let script =
+            format!("if {command} --data-dir /tmp/data 2>&1; then exit 1; fi; test ! -e /tmp/data");
+        let output = hosts.run(host, &script).await;
+        let errors = output.lines().filter(|line| line.starts_with("error:"));
+        assert!(
+            errors.count() == 1 && output.contains(expected),
+            "{command}: {output}"
+        );
+    };
+    let site = "torii run --from shop.example.com --to 10.9.0.1:3000";
+    for (command, expected) in [
+        (
+            format!("{site} --cert shop.crt --key other.key"),
+            "--key must be",
+        ),
+        (format!("{site} --envoy /absent"), "Envoy not found"),
+        (format!("{site} --address 10.0.0.99"), "Correct --address"),
+        (format!("sudo -H -u torii {site}"), "needs privileges"),
+        (
+            "torii run --join-token torii-join-abc".to_owned(),
+            "incomplete",
+        ),
+    ] {
+        refuses("global-a", &command, expected).await;
+    }
+    let in_use = format!("{site} --http-port 3000");
+    refuses("workstation", &in_use, "0.0.0.0:3000: the port is in use").await;
+
+    let start = format!(
+        "mkdir files; {site} --cert shop.crt --key shop.key --print > files/edge.yaml
+        torii create secret tls edge-tls --cert shop.crt --key shop.key --dry-run -o yaml > files/tls.yaml
+        torii run -f files --address 10.0.0.11 > ../logs/run.log 2>&1 &"
+    );
+    hosts.run("global-a", &start).await;
+    wait_for_response(&hosts, "10.0.0.11", "/", "hello 200").await;
+    // The valid half of a change must not be applied either.
+    let edit = "mkdir files/new; printf 'type: Mesh\\nname: a\\nmtsl: {}\\n' > files/new/bad.yaml
+        until grep 'bad.yaml, line 3' ../logs/run.log; do sleep 0.1; done
+        sed -i 's/port: 3000/port: 3001/' files/edge.yaml
+        until [ $(grep -c 'bad.yaml, line 3' ../logs/run.log) -gt 1 ]; do sleep 0.1; done";
+    hosts.run("global-a", edit).await;
+    wait_for_response(&hosts, "10.0.0.11", "/", "hello 200").await;
+    hosts.run("global-a", "rm -r files/new").await;
+    wait_for_response(&hosts, "10.0.0.11", "/", " 503").await;
+
+    // A killed proxy comes back, and a MeshGateway gets one too.
+    let mesh_gateway = "echo '{type: MeshGateway, mesh: default, name: old, selectors: [{match: {kuma.io/service: old}}],
+        conf: {listeners: [{port: 8080, protocol: HTTP}]}}' > files/old.yaml
+        until curl -s 127.0.0.1:8080; do sleep 0.1; done
+        kill -KILL $(grep -ls 'old-[p]roxy/dataplane' /proc/[0-9]*/cmdline | cut -d/ -f3)
+        until grep 'old-proxy has exited' ../logs/run.log; do sleep 0.1; done
+        until curl -s 127.0.0.1:8080; do sleep 0.1; done
+        rm files/old.yaml
+        while curl -s 127.0.0.1:8080; do sleep 0.1; done";
+    hosts.run("global-a", mesh_gateway).await;
+
+    let issue =
+        "torii generate join-token zone west > used; torii generate join-token zone west > unused
+        torii generate join-token zone west --valid-for 1s > expired
+        scp used unused expired shop.crt west-cp:; scp used unused west-orders:
+        while [ $(torii tokens list | grep -c ' join ') = 3 ]; do sleep 0.2; done";
+    hosts.run("global-a", issue).await;
+    let join = "torii run --join-token-file";
+    refuses("west-cp", &format!("{join} expired"), "expired").await;
+    let other_ca = r#"sed s/^torii-join-// unused | basenc -d --base64url 2> /dev/null |
+        sed "s|\"ca\":\"[^\"]*\"|\"ca\":\"$(tr -d '\r' < shop.crt | sed 's/$/\\\\n/' | tr -d '\n')\"|" |
+        basenc -w0 --base64url | sed 's/^/torii-join-/; s/=*$//' > other"#;
+    hosts.run("west-cp", other_ca).await;
+    refuses("west-cp", &format!("{join} other"), "certificate").await;
+    let joins = |token| {
+        format!(
+            "{join} {token} > ../logs/run.log 2>&1 & until [ -e ~/.local/share/torii/run/host.json ]; do sleep 0.1; done"
+        )
+    };
+    hosts.run("west-cp", &joins("used")).await;
+    refuses("west-orders", &format!("{join} used"), "already used").await;
+    // The server has not seen the token that named another CA.
+    hosts.run("west-orders", &joins("unused")).await;
+}
