@@ -108,6 +108,17 @@ mod tests {
     }
 
     #[test]
+    fn every_name_and_short_name_resolves_to_its_kind() {
+        for kind in readable() {
+            let singular = kind.name.to_lowercase();
+            let names = kind.short_names.iter().chain(kind.aliases).copied();
+            for name in names.chain([singular.as_str()]) {
+                assert_eq!(find(name).unwrap().name, kind.name, "{name}");
+            }
+        }
+    }
+
+    #[test]
     fn unknown_kind_is_usage_error_listing_kinds() {
         let failure = find("gateway-of-dreams").unwrap_err();
         assert_eq!(failure.exit().code(), 2);

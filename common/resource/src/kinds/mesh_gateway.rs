@@ -22,7 +22,7 @@ impl Kind for MeshGateway {
         name: "MeshGateway",
         plural: "meshgateways",
         aliases: &[],
-        short_names: &["mgw", "gateway"],
+        short_names: &["mgw"],
         scope: Scope::Mesh,
         sync: SyncFlags::BOTH,
         access: Access::Open,
