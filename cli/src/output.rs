@@ -13,6 +13,7 @@ pub(crate) mod status;
 pub(crate) mod table;
 pub(crate) mod terminal;
 pub(crate) mod traffic;
+pub(crate) mod wrap;
 
 pub(crate) use data::{
     OutputFormat, print, print_document, print_streaming, serialize_document, to_yaml,

@@ -898,13 +898,13 @@ components:
           type:
           - string
           - "null"
-          description: Defaults to `gateway.networking.k8s.io`.
+          description: The API group of the parent. Defaults to `gateway.networking.k8s.io`.
           default: null
         kind:
           type:
           - string
           - "null"
-          description: Defaults to `Gateway`.
+          description: "`Gateway` (the default) or `ListenerSet`."
           default: null
         namespace:
           type:
@@ -914,7 +914,7 @@ components:
           default: null
         name:
           type: string
-          description: Name of the parent.
+          description: Name of the parent. Required.
           default: ""
         sectionName:
           type:
@@ -4583,30 +4583,35 @@ components:
           type: string
           enum:
           - ACMECertificate
+          description: The kind of the resource.
         mesh:
           readOnly: true
           description: Ignored.
         name:
           type: string
           minLength: 1
+          description: The name of the resource.
         labels:
           type:
           - object
           - "null"
           additionalProperties:
             type: string
+          description: Labels by which commands and other resources select this one.
         creationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource was created.
         modificationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource last changed.
         kri:
           type: string
           readOnly: true
@@ -4623,14 +4628,14 @@ components:
               - "null"
               items:
                 type: string
-              description: The hostnames, without wildcards.
+              description: The hostnames, without wildcards. Required.
             secretName:
               type:
               - string
               - "null"
               description: >-
                 The TLS Secret to write, in the same namespace. A Secret that Torii did not
-                create is never changed.
+                create is never changed. Required.
             mesh:
               type:
               - string
@@ -4647,7 +4652,7 @@ components:
               type:
               - boolean
               - "null"
-              description: Must be true, to accept the CA's terms of service.
+              description: Must be true, to accept the CA's terms of service. Required.
             profile:
               type:
               - string
@@ -4662,7 +4667,7 @@ components:
                   type:
                   - string
                   - "null"
-                  description: The key identifier from the CA.
+                  description: The key identifier from the CA. Required.
                 secretRef:
                   type:
                   - object
@@ -4672,13 +4677,13 @@ components:
                       type:
                       - string
                       - "null"
-                      description: Name of the Secret or ConfigMap.
+                      description: Name of the Secret or ConfigMap. Required.
                     key:
                       type:
                       - string
                       - "null"
                       description: Key of the entry. May be omitted if there is only one.
-                  description: The Secret with the MAC key, in base64url as the CA shows it.
+                  description: The Secret with the MAC key, in base64url as the CA shows it. Required.
               description: The account at the CA, if it requires one.
             caRef:
               type:
@@ -4689,7 +4694,7 @@ components:
                   type:
                   - string
                   - "null"
-                  description: Its name.
+                  description: Its name. Required.
               description: >-
                 A ConfigMap with the key `ca.crt` that verifies the CA's server. Defaults to
                 the system's CAs.
@@ -4730,30 +4735,35 @@ components:
           type: string
           enum:
           - ACMEStatus
+          description: The kind of the resource.
         mesh:
           readOnly: true
           description: Ignored.
         name:
           type: string
           minLength: 1
+          description: The name of the resource.
         labels:
           type:
           - object
           - "null"
           additionalProperties:
             type: string
+          description: Labels by which commands and other resources select this one.
         creationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource was created.
         modificationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource last changed.
         kri:
           type: string
           readOnly: true
@@ -4822,30 +4832,35 @@ components:
           type: string
           enum:
           - AccessRole
+          description: The kind of the resource.
         mesh:
           readOnly: true
           description: Ignored.
         name:
           type: string
           minLength: 1
+          description: The name of the resource.
         labels:
           type:
           - object
           - "null"
           additionalProperties:
             type: string
+          description: Labels by which commands and other resources select this one.
         creationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource was created.
         modificationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource last changed.
         kri:
           type: string
           readOnly: true
@@ -5204,30 +5219,35 @@ components:
           type: string
           enum:
           - AccessRoleBinding
+          description: The kind of the resource.
         mesh:
           readOnly: true
           description: Ignored.
         name:
           type: string
           minLength: 1
+          description: The name of the resource.
         labels:
           type:
           - object
           - "null"
           additionalProperties:
             type: string
+          description: Labels by which commands and other resources select this one.
         creationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource was created.
         modificationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource last changed.
         kri:
           type: string
           readOnly: true
@@ -5336,30 +5356,35 @@ components:
           type: string
           enum:
           - AuthenticationPolicy
+          description: The kind of the resource.
         mesh:
           readOnly: true
           description: Ignored.
         name:
           type: string
           minLength: 1
+          description: The name of the resource.
         labels:
           type:
           - object
           - "null"
           additionalProperties:
             type: string
+          description: Labels by which commands and other resources select this one.
         creationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource was created.
         modificationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource last changed.
         kri:
           type: string
           readOnly: true
@@ -5386,12 +5411,12 @@ components:
                     type:
                     - string
                     - "null"
-                    description: "`Gateway`, `ListenerSet`, `HTTPRoute`, `GRPCRoute`, `TLSRoute` or `TCPRoute` in the policy's namespace, or `MeshGateway`, `MeshGatewayRoute` or `MeshHTTPRoute`."
+                    description: "`Gateway`, `ListenerSet`, `HTTPRoute`, `GRPCRoute`, `TLSRoute` or `TCPRoute` in the policy's namespace, or `MeshGateway`, `MeshGatewayRoute` or `MeshHTTPRoute`. Required."
                   name:
                     type:
                     - string
                     - "null"
-                    description: Name of the target.
+                    description: Name of the target. Required.
                   sectionName:
                     type:
                     - string
@@ -5431,7 +5456,7 @@ components:
                         type:
                         - string
                         - "null"
-                        description: The claim `iss`, which must match exactly, including a trailing slash.
+                        description: The claim `iss`, which must match exactly, including a trailing slash. Required.
                       audiences:
                         type:
                         - array
@@ -5460,7 +5485,7 @@ components:
                                 type:
                                 - string
                                 - "null"
-                                description: Name of the Secret or ConfigMap.
+                                description: Name of the Secret or ConfigMap. Required.
                               key:
                                 type:
                                 - string
@@ -5479,12 +5504,12 @@ components:
                             type:
                             - string
                             - "null"
-                            description: Its name.
+                            description: Its name. Required.
                         description: >-
                           A ConfigMap with the key `ca.crt` that verifies the issuer's server. Defaults
                           to the system's CAs.
                     description: An issuer of tokens.
-                  description: A token must be valid for one of these, and have an expiry.
+                  description: A token must be valid for one of these, and have an expiry. Required.
                 claimToHeaders:
                   type:
                   - array
@@ -5498,12 +5523,12 @@ components:
                         - "null"
                         items:
                           type: string
-                        description: The path of the claim, such as `[sub]` or `[realm_access, roles]`.
+                        description: The path of the claim, such as `[sub]` or `[realm_access, roles]`. Required.
                       header:
                         type:
                         - string
                         - "null"
-                        description: Name of the header. A client cannot set it.
+                        description: Name of the header. A client cannot set it. Required.
                     description: A claim that backends receive as a header.
                   description: Claims that backends receive as headers.
                 removeToken:
@@ -5521,12 +5546,14 @@ components:
                   type:
                   - string
                   - "null"
-                  description: The URL of the provider, from which its endpoints and keys are discovered.
+                  description: >-
+                    The URL of the provider, from which its endpoints and keys are discovered.
+                    Required.
                 clientId:
                   type:
                   - string
                   - "null"
-                  description: The client ID that the provider has for the gateway.
+                  description: The client ID that the provider has for the gateway. Required.
                 clientSecretRef:
                   type:
                   - object
@@ -5536,13 +5563,13 @@ components:
                       type:
                       - string
                       - "null"
-                      description: Name of the Secret or ConfigMap.
+                      description: Name of the Secret or ConfigMap. Required.
                     key:
                       type:
                       - string
                       - "null"
                       description: Key of the entry. May be omitted if there is only one.
-                  description: The Secret with the client secret.
+                  description: The Secret with the client secret. Required.
                 scopes:
                   type:
                   - array
@@ -5587,12 +5614,12 @@ components:
                         - "null"
                         items:
                           type: string
-                        description: The path of the claim, such as `[sub]` or `[realm_access, roles]`.
+                        description: The path of the claim, such as `[sub]` or `[realm_access, roles]`. Required.
                       header:
                         type:
                         - string
                         - "null"
-                        description: Name of the header. A client cannot set it.
+                        description: Name of the header. A client cannot set it. Required.
                     description: A claim that backends receive as a header.
                   description: Claims of the ID token that backends receive as headers.
                 caRef:
@@ -5604,7 +5631,7 @@ components:
                       type:
                       - string
                       - "null"
-                      description: Its name.
+                      description: Its name. Required.
                   description: >-
                     A ConfigMap with the key `ca.crt` that verifies the provider. Defaults to the
                     system's CAs.
@@ -5623,8 +5650,8 @@ components:
                       type:
                       - string
                       - "null"
-                      description: Its name.
-                  description: "A Secret with one entry per client: its name and its key."
+                      description: Its name. Required.
+                  description: "A Secret with one entry per client: its name and its key. Required."
                 from:
                   type:
                   - array
@@ -5671,13 +5698,13 @@ components:
                       type:
                       - string
                       - "null"
-                      description: Name of the Secret or ConfigMap.
+                      description: Name of the Secret or ConfigMap. Required.
                     key:
                       type:
                       - string
                       - "null"
                       description: Key of the entry. May be omitted if there is only one.
-                  description: The Secret with a file that `htpasswd -B` wrote.
+                  description: The Secret with a file that `htpasswd -B` wrote. Required.
                 realm:
                   type:
                   - string
@@ -5739,30 +5766,35 @@ components:
           type: string
           enum:
           - AuthorizationPolicy
+          description: The kind of the resource.
         mesh:
           readOnly: true
           description: Ignored.
         name:
           type: string
           minLength: 1
+          description: The name of the resource.
         labels:
           type:
           - object
           - "null"
           additionalProperties:
             type: string
+          description: Labels by which commands and other resources select this one.
         creationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource was created.
         modificationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource last changed.
         kri:
           type: string
           readOnly: true
@@ -5789,12 +5821,12 @@ components:
                     type:
                     - string
                     - "null"
-                    description: "`Gateway`, `ListenerSet`, `HTTPRoute`, `GRPCRoute`, `TLSRoute` or `TCPRoute` in the policy's namespace, or `MeshGateway`, `MeshGatewayRoute` or `MeshHTTPRoute`."
+                    description: "`Gateway`, `ListenerSet`, `HTTPRoute`, `GRPCRoute`, `TLSRoute` or `TCPRoute` in the policy's namespace, or `MeshGateway`, `MeshGatewayRoute` or `MeshHTTPRoute`. Required."
                   name:
                     type:
                     - string
                     - "null"
-                    description: Name of the target.
+                    description: Name of the target. Required.
                   sectionName:
                     type:
                     - string
@@ -5860,7 +5892,7 @@ components:
                           - "null"
                           items:
                             type: string
-                          description: The path of the claim, such as `[groups]` or `[realm_access, roles]`.
+                          description: The path of the claim, such as `[groups]` or `[realm_access, roles]`. Required.
                         anyOf:
                           type:
                           - array
@@ -5869,7 +5901,7 @@ components:
                             type: string
                           description: >-
                             The claim must be one of these strings, or a list that has one. `scope` counts
-                            as a list. `"true"` and `"false"` also match booleans.
+                            as a list. `"true"` and `"false"` also match booleans. Required.
                       description: A condition on one claim.
                     description: Claims of the verified token. They need `jwt` or `oidc` authentication.
                   clientCertificate:
@@ -5927,7 +5959,7 @@ components:
                       type:
                       - string
                       - "null"
-                      description: Name of the Service, or the `kuma.io/service` tag of a mesh service.
+                      description: Name of the Service, or the `kuma.io/service` tag of a mesh service. Required.
                     namespace:
                       type:
                       - string
@@ -5945,7 +5977,9 @@ components:
                       - "null"
                       minimum: 0
                       description: Relative to the other backends of the rule. Defaults to 1. A mirror has none.
-                  description: A Service, or a service of the mesh, as in the `backendRefs` of an HTTPRoute.
+                  description: >-
+                    A Service, or a service of the mesh, as in the `backendRefs` of an HTTPRoute.
+                    Required.
                 http:
                   type:
                   - object
@@ -6063,30 +6097,35 @@ components:
           type: string
           enum:
           - BackendService
+          description: The kind of the resource.
         mesh:
           readOnly: true
           description: Ignored.
         name:
           type: string
           minLength: 1
+          description: The name of the resource.
         labels:
           type:
           - object
           - "null"
           additionalProperties:
             type: string
+          description: Labels by which commands and other resources select this one.
         creationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource was created.
         modificationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource last changed.
         kri:
           type: string
           readOnly: true
@@ -6197,30 +6236,35 @@ components:
           type: string
           enum:
           - BackendTLSPolicy
+          description: The kind of the resource.
         mesh:
           readOnly: true
           description: Ignored.
         name:
           type: string
           minLength: 1
+          description: The name of the resource.
         labels:
           type:
           - object
           - "null"
           additionalProperties:
             type: string
+          description: Labels by which commands and other resources select this one.
         creationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource was created.
         modificationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource last changed.
         kri:
           type: string
           readOnly: true
@@ -6242,24 +6286,24 @@ components:
                     type:
                     - string
                     - "null"
-                    description: Empty.
+                    description: The empty string, for the core group. Required.
                   kind:
                     type:
                     - string
                     - "null"
-                    description: "`Service`."
+                    description: "`Service`. Required."
                   name:
                     type:
                     - string
                     - "null"
-                    description: Name of the Service.
+                    description: Name of the Service. Required.
                   sectionName:
                     type:
                     - string
                     - "null"
                     description: Name of the port. By default all ports.
                 description: A Service, or one of its ports.
-              description: Services in the same namespace.
+              description: Services in the same namespace. Required.
             validation:
               type:
               - object
@@ -6281,12 +6325,12 @@ components:
                         type:
                         - string
                         - "null"
-                        description: A reference to a certificate defaults to `Secret`.
+                        description: The kind of the object. For a certificate, defaults to `Secret`.
                       name:
                         type:
                         - string
                         - "null"
-                        description: Name of the object.
+                        description: Name of the object. Required.
                       namespace:
                         type:
                         - string
@@ -6305,7 +6349,9 @@ components:
                   type:
                   - string
                   - "null"
-                  description: The SNI. The certificate must have this name unless `subjectAltNames` is set.
+                  description: >-
+                    The SNI. The certificate must have this name unless `subjectAltNames` is set.
+                    Required.
                 subjectAltNames:
                   type:
                   - array
@@ -6317,7 +6363,7 @@ components:
                         type:
                         - string
                         - "null"
-                        description: "`Hostname` or `URI`."
+                        description: "`Hostname` or `URI`. Required."
                       hostname:
                         type:
                         - string
@@ -6330,7 +6376,7 @@ components:
                         description: For example a SPIFFE ID.
                     description: A name in a certificate.
                   description: The certificate must have one of these.
-              description: The requirements for the backend's certificate.
+              description: The requirements for the backend's certificate. Required.
             options:
               type:
               - object
@@ -6372,30 +6418,35 @@ components:
           type: string
           enum:
           - BodyLimitPolicy
+          description: The kind of the resource.
         mesh:
           readOnly: true
           description: Ignored.
         name:
           type: string
           minLength: 1
+          description: The name of the resource.
         labels:
           type:
           - object
           - "null"
           additionalProperties:
             type: string
+          description: Labels by which commands and other resources select this one.
         creationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource was created.
         modificationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource last changed.
         kri:
           type: string
           readOnly: true
@@ -6422,12 +6473,12 @@ components:
                     type:
                     - string
                     - "null"
-                    description: "`Gateway`, `ListenerSet`, `HTTPRoute`, `GRPCRoute`, `TLSRoute` or `TCPRoute` in the policy's namespace, or `MeshGateway`, `MeshGatewayRoute` or `MeshHTTPRoute`."
+                    description: "`Gateway`, `ListenerSet`, `HTTPRoute`, `GRPCRoute`, `TLSRoute` or `TCPRoute` in the policy's namespace, or `MeshGateway`, `MeshGatewayRoute` or `MeshHTTPRoute`. Required."
                   name:
                     type:
                     - string
                     - "null"
-                    description: Name of the target.
+                    description: Name of the target. Required.
                   sectionName:
                     type:
                     - string
@@ -6456,7 +6507,7 @@ components:
               - integer
               - string
               - "null"
-              description: A size such as `10Mi`. A larger request gets 413.
+              description: A size such as `10Mi`. A larger request gets 413. Required.
           description: >-
             Limits the size of request bodies, without buffering them. WebSockets and
             GRPCRoutes are exempt.
@@ -6493,30 +6544,35 @@ components:
           type: string
           enum:
           - CABundle
+          description: The kind of the resource.
         mesh:
           readOnly: true
           description: Ignored.
         name:
           type: string
           minLength: 1
+          description: The name of the resource.
         labels:
           type:
           - object
           - "null"
           additionalProperties:
             type: string
+          description: Labels by which commands and other resources select this one.
         creationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource was created.
         modificationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource last changed.
         kri:
           type: string
           readOnly: true
@@ -6566,30 +6622,35 @@ components:
           type: string
           enum:
           - CORSPolicy
+          description: The kind of the resource.
         mesh:
           readOnly: true
           description: Ignored.
         name:
           type: string
           minLength: 1
+          description: The name of the resource.
         labels:
           type:
           - object
           - "null"
           additionalProperties:
             type: string
+          description: Labels by which commands and other resources select this one.
         creationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource was created.
         modificationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource last changed.
         kri:
           type: string
           readOnly: true
@@ -6616,12 +6677,12 @@ components:
                     type:
                     - string
                     - "null"
-                    description: "`Gateway`, `ListenerSet`, `HTTPRoute`, `GRPCRoute`, `TLSRoute` or `TCPRoute` in the policy's namespace, or `MeshGateway`, `MeshGatewayRoute` or `MeshHTTPRoute`."
+                    description: "`Gateway`, `ListenerSet`, `HTTPRoute`, `GRPCRoute`, `TLSRoute` or `TCPRoute` in the policy's namespace, or `MeshGateway`, `MeshGatewayRoute` or `MeshHTTPRoute`. Required."
                   name:
                     type:
                     - string
                     - "null"
-                    description: Name of the target.
+                    description: Name of the target. Required.
                   sectionName:
                     type:
                     - string
@@ -6651,7 +6712,9 @@ components:
               - "null"
               items:
                 type: string
-              description: Origins such as `https://app.example.com`, `https://*.example.com` or `*`.
+              description: >-
+                Origins such as `https://app.example.com`, `https://*.example.com` or `*`.
+                Required.
             allowCredentials:
               type:
               - boolean
@@ -6720,31 +6783,37 @@ components:
           type: string
           enum:
           - CircuitBreaker
+          description: The kind of the resource.
         mesh:
           type:
           - string
           - "null"
+          description: Name of the mesh that this resource belongs to. Defaults to `default`.
         name:
           type: string
           minLength: 1
+          description: The name of the resource.
         labels:
           type:
           - object
           - "null"
           additionalProperties:
             type: string
+          description: Labels by which commands and other resources select this one.
         creationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource was created.
         modificationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource last changed.
         kri:
           type: string
           readOnly: true
@@ -6765,7 +6834,13 @@ components:
                 - "null"
                 additionalProperties:
                   type: string
+                description: >-
+                  Tags that must all be present, usually with `kuma.io/service`. The value `*`
+                  matches any value. Required.
             additionalProperties: false
+          description: >-
+            The clients that the policy applies to, by their tags. A gateway has the tags
+            of its Dataplane, MeshGateway and listener. Required.
         destinations:
           type:
           - array
@@ -6779,7 +6854,11 @@ components:
                 - "null"
                 additionalProperties:
                   type: string
+                description: >-
+                  Tags that must all be present, usually with `kuma.io/service`. The value `*`
+                  matches any value. Required.
             additionalProperties: false
+          description: The services that the policy applies to, by their tags. Required.
         conf:
           type:
           - object
@@ -6790,11 +6869,17 @@ components:
               - string
               - "null"
               pattern: ^[-+]?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))+)$
+              description: >-
+                Time between checks for outliers and for expired ejections. Defaults to 10s
+                with `detectors`, and to 5s without.
             baseEjectionTime:
               type:
               - string
               - "null"
               pattern: ^[-+]?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))+)$
+              description: >-
+                Duration of the first ejection. The second lasts twice as long, and so on.
+                Defaults to 30s with `detectors`, and to 5s without.
             maxEjectionPercent:
               type:
               - integer
@@ -6803,10 +6888,16 @@ components:
               minimum: 0
               maximum: 4294967295
               pattern: ^-?(0|[1-9][0-9]*)$
+              description: >-
+                The share of endpoints that may be ejected, from 0 to 100. One endpoint always
+                may. Defaults to 10 with `detectors`, and to 100 without.
             splitExternalAndLocalErrors:
               type:
               - boolean
               - "null"
+              description: >-
+                Whether the detectors count connection failures apart from error responses.
+                Defaults to false.
             detectors:
               type:
               - object
@@ -6825,7 +6916,9 @@ components:
                       minimum: 0
                       maximum: 4294967295
                       pattern: ^-?(0|[1-9][0-9]*)$
+                      description: The number of errors in a row that ejects an endpoint. Defaults to 5.
                   additionalProperties: false
+                  description: Ejects after 5xx responses in a row.
                 gatewayErrors:
                   type:
                   - object
@@ -6839,7 +6932,9 @@ components:
                       minimum: 0
                       maximum: 4294967295
                       pattern: ^-?(0|[1-9][0-9]*)$
+                      description: The number of errors in a row that ejects an endpoint. Defaults to 5.
                   additionalProperties: false
+                  description: Ejects after 502, 503 and 504 responses in a row.
                 localErrors:
                   type:
                   - object
@@ -6853,7 +6948,11 @@ components:
                       minimum: 0
                       maximum: 4294967295
                       pattern: ^-?(0|[1-9][0-9]*)$
+                      description: The number of errors in a row that ejects an endpoint. Defaults to 5.
                   additionalProperties: false
+                  description: >-
+                    Ejects after connection failures and timeouts in a row. Needs
+                    `splitExternalAndLocalErrors`.
                 standardDeviation:
                   type:
                   - object
@@ -6867,6 +6966,7 @@ components:
                       minimum: 0
                       maximum: 4294967295
                       pattern: ^-?(0|[1-9][0-9]*)$
+                      description: Requests per interval that an endpoint needs to be considered. Defaults to 100.
                     minimumHosts:
                       type:
                       - integer
@@ -6875,14 +6975,19 @@ components:
                       minimum: 0
                       maximum: 4294967295
                       pattern: ^-?(0|[1-9][0-9]*)$
+                      description: Endpoints with enough requests that the service needs. Defaults to 5.
                     factor:
                       type:
                       - number
                       - string
                       - "null"
+                      description: >-
+                        The distance below the mean success rate, in standard deviations. Defaults to
+                        1.9.
                   additionalProperties: false
                   patternProperties:
                     ^(request_volume|minimum_hosts)$: {}
+                  description: Ejects an endpoint whose success rate is far below that of the others.
                 failure:
                   type:
                   - object
@@ -6896,6 +7001,7 @@ components:
                       minimum: 0
                       maximum: 4294967295
                       pattern: ^-?(0|[1-9][0-9]*)$
+                      description: Requests per interval that an endpoint needs to be considered. Defaults to 50.
                     minimumHosts:
                       type:
                       - integer
@@ -6904,6 +7010,7 @@ components:
                       minimum: 0
                       maximum: 4294967295
                       pattern: ^-?(0|[1-9][0-9]*)$
+                      description: Endpoints with enough requests that the service needs. Defaults to 5.
                     threshold:
                       type:
                       - integer
@@ -6912,12 +7019,17 @@ components:
                       minimum: 0
                       maximum: 4294967295
                       pattern: ^-?(0|[1-9][0-9]*)$
+                      description: The failure rate, in percent. Defaults to 85.
                   additionalProperties: false
                   patternProperties:
                     ^(request_volume|minimum_hosts)$: {}
+                  description: Ejects an endpoint whose failure rate reaches a threshold.
               additionalProperties: false
               patternProperties:
                 ^(total_errors|gateway_errors|local_errors|standard_deviation)$: {}
+              description: >-
+                What ejects an endpoint. Write `{}` to turn on a detector with its defaults.
+                Without detectors, three connection failures in a row do.
             thresholds:
               type:
               - object
@@ -6931,6 +7043,7 @@ components:
                   minimum: 0
                   maximum: 4294967295
                   pattern: ^-?(0|[1-9][0-9]*)$
+                  description: Open connections. Defaults to 50,000.
                 maxPendingRequests:
                   type:
                   - integer
@@ -6939,6 +7052,7 @@ components:
                   minimum: 0
                   maximum: 4294967295
                   pattern: ^-?(0|[1-9][0-9]*)$
+                  description: Requests that wait for a connection. Defaults to 50,000.
                 maxRetries:
                   type:
                   - integer
@@ -6947,6 +7061,7 @@ components:
                   minimum: 0
                   maximum: 4294967295
                   pattern: ^-?(0|[1-9][0-9]*)$
+                  description: Active retries. Defaults to 1,024.
                 maxRequests:
                   type:
                   - integer
@@ -6955,13 +7070,19 @@ components:
                   minimum: 0
                   maximum: 4294967295
                   pattern: ^-?(0|[1-9][0-9]*)$
+                  description: Active requests. Defaults to 50,000.
               additionalProperties: false
               patternProperties:
                 ^(max_connections|max_pending_requests|max_retries|max_requests)$: {}
+              description: The limits of each proxy for each service.
           additionalProperties: false
           patternProperties:
             ^(base_ejection_time|max_ejection_percent|split_external_and_local_errors)$: {}
+          description: The settings, with at least one detector or threshold. Required.
       additionalProperties: false
+      description: >-
+        Limits the load on a service and ejects its failing endpoints. An omitted field
+        comes from a more general CircuitBreaker, or else has its default.
       required:
       - type
       - name
@@ -6993,30 +7114,35 @@ components:
           type: string
           enum:
           - ClientTrafficPolicy
+          description: The kind of the resource.
         mesh:
           readOnly: true
           description: Ignored.
         name:
           type: string
           minLength: 1
+          description: The name of the resource.
         labels:
           type:
           - object
           - "null"
           additionalProperties:
             type: string
+          description: Labels by which commands and other resources select this one.
         creationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource was created.
         modificationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource last changed.
         kri:
           type: string
           readOnly: true
@@ -7043,12 +7169,12 @@ components:
                     type:
                     - string
                     - "null"
-                    description: "`Gateway`, `ListenerSet`, `HTTPRoute`, `GRPCRoute`, `TLSRoute` or `TCPRoute` in the policy's namespace, or `MeshGateway`, `MeshGatewayRoute` or `MeshHTTPRoute`."
+                    description: "`Gateway`, `ListenerSet`, `HTTPRoute`, `GRPCRoute`, `TLSRoute` or `TCPRoute` in the policy's namespace, or `MeshGateway`, `MeshGatewayRoute` or `MeshHTTPRoute`. Required."
                   name:
                     type:
                     - string
                     - "null"
-                    description: Name of the target.
+                    description: Name of the target. Required.
                   sectionName:
                     type:
                     - string
@@ -7069,7 +7195,7 @@ components:
                       type: string
                     description: Selects the listeners of a MeshGateway that have these tags.
                 description: A gateway or route that a policy applies to.
-              description: The Gateways or MeshGateways, or single listeners of them.
+              description: The Gateways or MeshGateways, or single listeners of them. Required.
             clientAddress:
               type:
               - object
@@ -7083,7 +7209,7 @@ components:
                     type: string
                   description: >-
                     The addresses or ranges from which they connect. No other client can state an
-                    address.
+                    address. Required.
                 forwardedForHops:
                   type:
                   - integer
@@ -7114,7 +7240,7 @@ components:
                       type:
                       - string
                       - "null"
-                      description: Its name.
+                      description: Its name. Required.
                   description: >-
                     A ConfigMap with the key `ca.crt`, which verifies them. It replaces
                     `spec.tls.frontend` of a Gateway.
@@ -7199,7 +7325,7 @@ components:
                   - "1.2"
                   - "1.3"
                   - null
-                  description: Defaults to `"1.2"`.
+                  description: The lowest version. Defaults to `"1.2"`.
                 maxVersion:
                   type:
                   - string
@@ -7208,7 +7334,7 @@ components:
                   - "1.2"
                   - "1.3"
                   - null
-                  description: Defaults to `"1.3"`.
+                  description: The highest version. Defaults to `"1.3"`.
               description: The TLS versions.
           description: >-
             Sets how a gateway treats the connections of clients. A change drains the
@@ -7246,30 +7372,35 @@ components:
           type: string
           enum:
           - CompressionPolicy
+          description: The kind of the resource.
         mesh:
           readOnly: true
           description: Ignored.
         name:
           type: string
           minLength: 1
+          description: The name of the resource.
         labels:
           type:
           - object
           - "null"
           additionalProperties:
             type: string
+          description: Labels by which commands and other resources select this one.
         creationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource was created.
         modificationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource last changed.
         kri:
           type: string
           readOnly: true
@@ -7296,12 +7427,12 @@ components:
                     type:
                     - string
                     - "null"
-                    description: "`Gateway`, `ListenerSet`, `HTTPRoute`, `GRPCRoute`, `TLSRoute` or `TCPRoute` in the policy's namespace, or `MeshGateway`, `MeshGatewayRoute` or `MeshHTTPRoute`."
+                    description: "`Gateway`, `ListenerSet`, `HTTPRoute`, `GRPCRoute`, `TLSRoute` or `TCPRoute` in the policy's namespace, or `MeshGateway`, `MeshGatewayRoute` or `MeshHTTPRoute`. Required."
                   name:
                     type:
                     - string
                     - "null"
-                    description: Name of the target.
+                    description: Name of the target. Required.
                   sectionName:
                     type:
                     - string
@@ -7390,30 +7521,35 @@ components:
           type: string
           enum:
           - ConfigMapData
+          description: The kind of the resource.
         mesh:
           readOnly: true
           description: Ignored.
         name:
           type: string
           minLength: 1
+          description: The name of the resource.
         labels:
           type:
           - object
           - "null"
           additionalProperties:
             type: string
+          description: Labels by which commands and other resources select this one.
         creationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource was created.
         modificationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource last changed.
         kri:
           type: string
           readOnly: true
@@ -7465,31 +7601,37 @@ components:
           type: string
           enum:
           - Dataplane
+          description: The kind of the resource.
         mesh:
           type:
           - string
           - "null"
+          description: Name of the mesh that this resource belongs to. Defaults to `default`.
         name:
           type: string
           minLength: 1
+          description: The name of the resource.
         labels:
           type:
           - object
           - "null"
           additionalProperties:
             type: string
+          description: Labels by which commands and other resources select this one.
         creationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource was created.
         modificationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource last changed.
         kri:
           type: string
           readOnly: true
@@ -7506,10 +7648,14 @@ components:
               type:
               - string
               - "null"
+              description: The IP address or DNS name of the proxy. Required.
             advertisedAddress:
               type:
               - string
               - "null"
+              description: >-
+                The address that other proxies connect to, for example outside a container.
+                Defaults to `address`.
             inbound:
               type:
               - array
@@ -7523,6 +7669,9 @@ components:
                     - "null"
                     additionalProperties:
                       type: string
+                    description: >-
+                      Tags by which routes and policies select the inbound. Must include
+                      `kuma.io/service`. The zone sets `kuma.io/zone`. Required.
                   port:
                     type:
                     - integer
@@ -7531,6 +7680,7 @@ components:
                     minimum: 0
                     maximum: 4294967295
                     pattern: ^-?(0|[1-9][0-9]*)$
+                    description: The port on which the sidecar accepts clients. Required.
                   servicePort:
                     type:
                     - integer
@@ -7539,14 +7689,19 @@ components:
                     minimum: 0
                     maximum: 4294967295
                     pattern: ^-?(0|[1-9][0-9]*)$
+                    description: The port of the application. Defaults to `port`.
                   address:
                     type:
                     - string
                     - "null"
+                    description: >-
+                      The IP address on which the sidecar accepts clients. Defaults to
+                      `networking.address`.
                   serviceAddress:
                     type:
                     - string
                     - "null"
+                    description: The IP address of the application. Defaults to the inbound's `address`.
                   health:
                     type:
                     - object
@@ -7556,7 +7711,9 @@ components:
                         type:
                         - boolean
                         - "null"
+                        description: Whether the inbound may get traffic. Defaults to false.
                     additionalProperties: false
+                    description: The readiness of the application. Without it, only `state` decides.
                   serviceProbe:
                     type:
                     - object
@@ -7567,11 +7724,13 @@ components:
                         - string
                         - "null"
                         pattern: ^[-+]?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))+)$
+                        description: Time between checks. Defaults to 1s.
                       timeout:
                         type:
                         - string
                         - "null"
                         pattern: ^[-+]?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))+)$
+                        description: Timeout of a check. Defaults to 2s.
                       unhealthyThreshold:
                         type:
                         - integer
@@ -7580,6 +7739,7 @@ components:
                         minimum: 0
                         maximum: 4294967295
                         pattern: ^-?(0|[1-9][0-9]*)$
+                        description: Failed checks that make the inbound unready. Defaults to 1.
                       healthyThreshold:
                         type:
                         - integer
@@ -7588,14 +7748,19 @@ components:
                         minimum: 0
                         maximum: 4294967295
                         pattern: ^-?(0|[1-9][0-9]*)$
+                        description: Passed checks that make it ready again. Defaults to 1.
                       tcp:
                         type:
                         - object
                         - "null"
                         additionalProperties: false
+                        description: "Checks by opening a connection, which is the only kind of check. Write `tcp: {}`."
                     additionalProperties: false
                     patternProperties:
                       ^(unhealthy_threshold|healthy_threshold)$: {}
+                    description: >-
+                      Makes the sidecar check the application, so that the inbound gets traffic only
+                      while the check passes. Restart the proxy after you add the first one.
                   state:
                     anyOf:
                     - type: string
@@ -7606,15 +7771,21 @@ components:
                     - type: integer
                       format: int32
                     - type: "null"
+                    description: Only a `Ready` inbound gets traffic. Defaults to `Ready`.
                   name:
                     type:
                     - string
                     - "null"
+                    description: >-
+                      The name by which a `sectionName` or the `targetPort` of a MeshService refers
+                      to the inbound.
                   protocol:
                     type:
                     - string
                     - "null"
+                    description: "The application's protocol if there is no tag `kuma.io/protocol`: `tcp`, `http`, `http2`, `grpc` or `kafka`. Defaults to `tcp`."
                 additionalProperties: false
+              description: The ports on which the application serves the mesh. Not allowed with `gateway`.
             outbound:
               type:
               - array
@@ -7626,6 +7797,7 @@ components:
                     type:
                     - string
                     - "null"
+                    description: The IP address that the application connects to. Defaults to 127.0.0.1.
                   port:
                     type:
                     - integer
@@ -7634,12 +7806,16 @@ components:
                     minimum: 0
                     maximum: 4294967295
                     pattern: ^-?(0|[1-9][0-9]*)$
+                    description: The port that the application connects to. Required.
                   tags:
                     type:
                     - object
                     - "null"
                     additionalProperties:
                       type: string
+                    description: >-
+                      The tags of the destination, including `kuma.io/service`. Set either this or
+                      `backendRef`.
                   backendRef:
                     type:
                     - object
@@ -7649,10 +7825,12 @@ components:
                         type:
                         - string
                         - "null"
+                        description: "`MeshService`, `MeshExternalService` or `MeshMultiZoneService`. Required."
                       name:
                         type:
                         - string
                         - "null"
+                        description: The name of the service. Set this or `labels`.
                       port:
                         type:
                         - integer
@@ -7661,14 +7839,20 @@ components:
                         minimum: 0
                         maximum: 4294967295
                         pattern: ^-?(0|[1-9][0-9]*)$
+                        description: The port of the service. Only a MeshExternalService needs none.
                       labels:
                         type:
                         - object
                         - "null"
                         additionalProperties:
                           type: string
+                        description: Labels that the service must have.
                     additionalProperties: false
+                    description: The destination as a service resource, instead of `tags`.
                 additionalProperties: false
+              description: >-
+                Local ports that lead to other services, for use without transparent proxying.
+                Not allowed on a builtin gateway.
             gateway:
               type:
               - object
@@ -7680,6 +7864,9 @@ components:
                   - "null"
                   additionalProperties:
                     type: string
+                  description: >-
+                    Tags by which MeshGateways and policies select the proxy. Must include
+                    `kuma.io/service`. The zone sets `kuma.io/zone`. Required.
                 type:
                   anyOf:
                   - type: string
@@ -7689,7 +7876,9 @@ components:
                   - type: integer
                     format: int32
                   - type: "null"
+                  description: "`BUILTIN` serves the listeners of a MeshGateway or Gateway. `DELEGATED`, the default, is the sidecar of another gateway, and handles only its outbound traffic."
               additionalProperties: false
+              description: Makes the proxy a gateway.
             transparentProxying:
               type:
               - object
@@ -7703,6 +7892,9 @@ components:
                   minimum: 0
                   maximum: 4294967295
                   pattern: ^-?(0|[1-9][0-9]*)$
+                  description: >-
+                    The port to which the host redirects inbound connections, usually 15006. By
+                    default, none is opened.
                 redirectPortOutbound:
                   type:
                   - integer
@@ -7711,12 +7903,16 @@ components:
                   minimum: 0
                   maximum: 4294967295
                   pattern: ^-?(0|[1-9][0-9]*)$
+                  description: >-
+                    The port to which the host redirects outbound connections, usually 15001. By
+                    default, none is opened.
                 directAccessServices:
                   type:
                   - array
                   - "null"
                   items:
                     type: string
+                  description: "Services whose single instances the application may address in a Kuma zone. This field has no effect in Torii zones: use the service's hostname, or a headless Service to reach single pods."
                 redirectPortInboundV6:
                   type:
                   - integer
@@ -7725,12 +7921,14 @@ components:
                   minimum: 0
                   maximum: 4294967295
                   pattern: ^-?(0|[1-9][0-9]*)$
+                  description: A separate port for inbound IPv6 connections. Defaults to `redirectPortInbound`.
                 reachableServices:
                   type:
                   - array
                   - "null"
                   items:
                     type: string
+                  description: "The `kuma.io/service` tags that the application may reach. By default all, unless the Mesh has `meshServices.mode: Exclusive`."
                 ipFamilyMode:
                   anyOf:
                   - type: string
@@ -7742,6 +7940,7 @@ components:
                   - type: integer
                     format: int32
                   - type: "null"
+                  description: "`IPv4` leaves IPv6 out, and `DualStack` and `IPv6` include it. By default, IPv6 is included if the host has it."
                 reachableBackends:
                   type:
                   - object
@@ -7758,14 +7957,17 @@ components:
                             type:
                             - string
                             - "null"
+                            description: "`MeshService`, `MeshExternalService` or `MeshMultiZoneService`. Required."
                           name:
                             type:
                             - string
                             - "null"
+                            description: The name of the service. Set either this or `labels`.
                           namespace:
                             type:
                             - string
                             - "null"
+                            description: The Kubernetes namespace of the service. Needs `name`.
                           port:
                             type:
                             - integer
@@ -7774,17 +7976,22 @@ components:
                             minimum: 0
                             maximum: 4294967295
                             pattern: ^-?(0|[1-9][0-9]*)$
+                            description: One port of the service. Defaults to all.
                           labels:
                             type:
                             - object
                             - "null"
                             additionalProperties:
                               type: string
+                            description: Labels that the services must have.
                         additionalProperties: false
+                      description: The services.
                   additionalProperties: false
+                  description: "The service resources that the application may reach. By default all, or none with `reachableServices` or the Mesh's `meshServices.mode: ReachableBackends`."
               additionalProperties: false
               patternProperties:
                 ^(redirect_port_inbound|redirect_port_outbound|direct_access_services|redirect_port_inbound_v6|reachable_services|ip_family_mode|reachable_backends)$: {}
+              description: Set if the host redirects the application's connections to the sidecar.
             admin:
               type:
               - object
@@ -7798,7 +8005,11 @@ components:
                   minimum: 0
                   maximum: 4294967295
                   pattern: ^-?(0|[1-9][0-9]*)$
+                  description: >-
+                    The port on 127.0.0.1, for `kuma-dp`. Defaults to 9901. `torii dp run` uses a
+                    Unix socket.
               additionalProperties: false
+              description: Envoy's admin interface.
             listeners:
               type:
               - array
@@ -7816,10 +8027,12 @@ components:
                     - type: integer
                       format: int32
                     - type: "null"
+                    description: The role that the listener has.
                   address:
                     type:
                     - string
                     - "null"
+                    description: The IP address to listen on.
                   port:
                     type:
                     - integer
@@ -7828,10 +8041,12 @@ components:
                     minimum: 0
                     maximum: 4294967295
                     pattern: ^-?(0|[1-9][0-9]*)$
+                    description: The port to listen on.
                   name:
                     type:
                     - string
                     - "null"
+                    description: The name by which policies refer to the listener.
                   state:
                     anyOf:
                     - type: string
@@ -7841,10 +8056,13 @@ components:
                     - type: integer
                       format: int32
                     - type: "null"
+                    description: Whether the listener may get traffic. Defaults to `Ready`.
                 additionalProperties: false
+              description: "Zone ingress and egress listeners of a proxy in a Kuma zone. This field has no effect in Torii zones: run a ZoneIngress or a ZoneEgress instead."
           additionalProperties: false
           patternProperties:
             ^(transparent_proxying)$: {}
+          description: The addresses, ports and role of the proxy. Required.
         metrics:
           type:
           - object
@@ -7854,15 +8072,19 @@ components:
               type:
               - string
               - "null"
+              description: The name that `enabledBackend` refers to.
             type:
               type:
               - string
               - "null"
+              description: Must be `prometheus`.
             conf:
               type:
               - object
               - "null"
+              description: The settings, such as `port` (5670 by default) and `path` (`/metrics`).
           additionalProperties: false
+          description: "Overrides the Mesh's metrics backend in a Kuma zone. This field has no effect in Torii zones: use a MeshMetric to open a metrics port."
         probes:
           type:
           - object
@@ -7876,6 +8098,7 @@ components:
               minimum: 0
               maximum: 4294967295
               pattern: ^-?(0|[1-9][0-9]*)$
+              description: The port that serves the probes. Required.
             endpoints:
               type:
               - array
@@ -7891,19 +8114,25 @@ components:
                     minimum: 0
                     maximum: 4294967295
                     pattern: ^-?(0|[1-9][0-9]*)$
+                    description: The application's port for the probe. Required.
                   inboundPath:
                     type:
                     - string
                     - "null"
+                    description: The application's path for the probe. Required.
                   path:
                     type:
                     - string
                     - "null"
+                    description: The path that the prober requests. Required.
                 additionalProperties: false
                 patternProperties:
                   ^(inbound_port|inbound_path)$: {}
+              description: The probes to forward.
           additionalProperties: false
+          description: "HTTP probes that a sidecar in a Kuma zone forwards without mTLS. This field has no effect in Torii zones, whose sidecars serve no virtual probes: probe a port that is not redirected, or use the serviceProbe of an inbound."
       additionalProperties: false
+      description: "One proxy: a gateway, or the sidecar of an application."
       required:
       - type
       - name
@@ -7940,10 +8169,14 @@ components:
               type:
               - string
               - "null"
+              description: The IP address or DNS name of the proxy. Required.
             advertisedAddress:
               type:
               - string
               - "null"
+              description: >-
+                The address that other proxies connect to, for example outside a container.
+                Defaults to `address`.
             inbound:
               type:
               - array
@@ -7957,6 +8190,9 @@ components:
                     - "null"
                     additionalProperties:
                       type: string
+                    description: >-
+                      Tags by which routes and policies select the inbound. Must include
+                      `kuma.io/service`. The zone sets `kuma.io/zone`. Required.
                   port:
                     type:
                     - integer
@@ -7965,6 +8201,7 @@ components:
                     minimum: 0
                     maximum: 4294967295
                     pattern: ^-?(0|[1-9][0-9]*)$
+                    description: The port on which the sidecar accepts clients. Required.
                   servicePort:
                     type:
                     - integer
@@ -7973,14 +8210,19 @@ components:
                     minimum: 0
                     maximum: 4294967295
                     pattern: ^-?(0|[1-9][0-9]*)$
+                    description: The port of the application. Defaults to `port`.
                   address:
                     type:
                     - string
                     - "null"
+                    description: >-
+                      The IP address on which the sidecar accepts clients. Defaults to
+                      `networking.address`.
                   serviceAddress:
                     type:
                     - string
                     - "null"
+                    description: The IP address of the application. Defaults to the inbound's `address`.
                   health:
                     type:
                     - object
@@ -7990,7 +8232,9 @@ components:
                         type:
                         - boolean
                         - "null"
+                        description: Whether the inbound may get traffic. Defaults to false.
                     additionalProperties: false
+                    description: The readiness of the application. Without it, only `state` decides.
                   serviceProbe:
                     type:
                     - object
@@ -8001,11 +8245,13 @@ components:
                         - string
                         - "null"
                         pattern: ^[-+]?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))+)$
+                        description: Time between checks. Defaults to 1s.
                       timeout:
                         type:
                         - string
                         - "null"
                         pattern: ^[-+]?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))+)$
+                        description: Timeout of a check. Defaults to 2s.
                       unhealthyThreshold:
                         type:
                         - integer
@@ -8014,6 +8260,7 @@ components:
                         minimum: 0
                         maximum: 4294967295
                         pattern: ^-?(0|[1-9][0-9]*)$
+                        description: Failed checks that make the inbound unready. Defaults to 1.
                       healthyThreshold:
                         type:
                         - integer
@@ -8022,14 +8269,19 @@ components:
                         minimum: 0
                         maximum: 4294967295
                         pattern: ^-?(0|[1-9][0-9]*)$
+                        description: Passed checks that make it ready again. Defaults to 1.
                       tcp:
                         type:
                         - object
                         - "null"
                         additionalProperties: false
+                        description: "Checks by opening a connection, which is the only kind of check. Write `tcp: {}`."
                     additionalProperties: false
                     patternProperties:
                       ^(unhealthy_threshold|healthy_threshold)$: {}
+                    description: >-
+                      Makes the sidecar check the application, so that the inbound gets traffic only
+                      while the check passes. Restart the proxy after you add the first one.
                   state:
                     anyOf:
                     - type: string
@@ -8040,15 +8292,21 @@ components:
                     - type: integer
                       format: int32
                     - type: "null"
+                    description: Only a `Ready` inbound gets traffic. Defaults to `Ready`.
                   name:
                     type:
                     - string
                     - "null"
+                    description: >-
+                      The name by which a `sectionName` or the `targetPort` of a MeshService refers
+                      to the inbound.
                   protocol:
                     type:
                     - string
                     - "null"
+                    description: "The application's protocol if there is no tag `kuma.io/protocol`: `tcp`, `http`, `http2`, `grpc` or `kafka`. Defaults to `tcp`."
                 additionalProperties: false
+              description: The ports on which the application serves the mesh. Not allowed with `gateway`.
             outbound:
               type:
               - array
@@ -8060,6 +8318,7 @@ components:
                     type:
                     - string
                     - "null"
+                    description: The IP address that the application connects to. Defaults to 127.0.0.1.
                   port:
                     type:
                     - integer
@@ -8068,12 +8327,16 @@ components:
                     minimum: 0
                     maximum: 4294967295
                     pattern: ^-?(0|[1-9][0-9]*)$
+                    description: The port that the application connects to. Required.
                   tags:
                     type:
                     - object
                     - "null"
                     additionalProperties:
                       type: string
+                    description: >-
+                      The tags of the destination, including `kuma.io/service`. Set either this or
+                      `backendRef`.
                   backendRef:
                     type:
                     - object
@@ -8083,10 +8346,12 @@ components:
                         type:
                         - string
                         - "null"
+                        description: "`MeshService`, `MeshExternalService` or `MeshMultiZoneService`. Required."
                       name:
                         type:
                         - string
                         - "null"
+                        description: The name of the service. Set this or `labels`.
                       port:
                         type:
                         - integer
@@ -8095,14 +8360,20 @@ components:
                         minimum: 0
                         maximum: 4294967295
                         pattern: ^-?(0|[1-9][0-9]*)$
+                        description: The port of the service. Only a MeshExternalService needs none.
                       labels:
                         type:
                         - object
                         - "null"
                         additionalProperties:
                           type: string
+                        description: Labels that the service must have.
                     additionalProperties: false
+                    description: The destination as a service resource, instead of `tags`.
                 additionalProperties: false
+              description: >-
+                Local ports that lead to other services, for use without transparent proxying.
+                Not allowed on a builtin gateway.
             gateway:
               type:
               - object
@@ -8114,6 +8385,9 @@ components:
                   - "null"
                   additionalProperties:
                     type: string
+                  description: >-
+                    Tags by which MeshGateways and policies select the proxy. Must include
+                    `kuma.io/service`. The zone sets `kuma.io/zone`. Required.
                 type:
                   anyOf:
                   - type: string
@@ -8123,7 +8397,9 @@ components:
                   - type: integer
                     format: int32
                   - type: "null"
+                  description: "`BUILTIN` serves the listeners of a MeshGateway or Gateway. `DELEGATED`, the default, is the sidecar of another gateway, and handles only its outbound traffic."
               additionalProperties: false
+              description: Makes the proxy a gateway.
             transparentProxying:
               type:
               - object
@@ -8137,6 +8413,9 @@ components:
                   minimum: 0
                   maximum: 4294967295
                   pattern: ^-?(0|[1-9][0-9]*)$
+                  description: >-
+                    The port to which the host redirects inbound connections, usually 15006. By
+                    default, none is opened.
                 redirectPortOutbound:
                   type:
                   - integer
@@ -8145,12 +8424,16 @@ components:
                   minimum: 0
                   maximum: 4294967295
                   pattern: ^-?(0|[1-9][0-9]*)$
+                  description: >-
+                    The port to which the host redirects outbound connections, usually 15001. By
+                    default, none is opened.
                 directAccessServices:
                   type:
                   - array
                   - "null"
                   items:
                     type: string
+                  description: "Services whose single instances the application may address in a Kuma zone. This field has no effect in Torii zones: use the service's hostname, or a headless Service to reach single pods."
                 redirectPortInboundV6:
                   type:
                   - integer
@@ -8159,12 +8442,14 @@ components:
                   minimum: 0
                   maximum: 4294967295
                   pattern: ^-?(0|[1-9][0-9]*)$
+                  description: A separate port for inbound IPv6 connections. Defaults to `redirectPortInbound`.
                 reachableServices:
                   type:
                   - array
                   - "null"
                   items:
                     type: string
+                  description: "The `kuma.io/service` tags that the application may reach. By default all, unless the Mesh has `meshServices.mode: Exclusive`."
                 ipFamilyMode:
                   anyOf:
                   - type: string
@@ -8176,6 +8461,7 @@ components:
                   - type: integer
                     format: int32
                   - type: "null"
+                  description: "`IPv4` leaves IPv6 out, and `DualStack` and `IPv6` include it. By default, IPv6 is included if the host has it."
                 reachableBackends:
                   type:
                   - object
@@ -8192,14 +8478,17 @@ components:
                             type:
                             - string
                             - "null"
+                            description: "`MeshService`, `MeshExternalService` or `MeshMultiZoneService`. Required."
                           name:
                             type:
                             - string
                             - "null"
+                            description: The name of the service. Set either this or `labels`.
                           namespace:
                             type:
                             - string
                             - "null"
+                            description: The Kubernetes namespace of the service. Needs `name`.
                           port:
                             type:
                             - integer
@@ -8208,17 +8497,22 @@ components:
                             minimum: 0
                             maximum: 4294967295
                             pattern: ^-?(0|[1-9][0-9]*)$
+                            description: One port of the service. Defaults to all.
                           labels:
                             type:
                             - object
                             - "null"
                             additionalProperties:
                               type: string
+                            description: Labels that the services must have.
                         additionalProperties: false
+                      description: The services.
                   additionalProperties: false
+                  description: "The service resources that the application may reach. By default all, or none with `reachableServices` or the Mesh's `meshServices.mode: ReachableBackends`."
               additionalProperties: false
               patternProperties:
                 ^(redirect_port_inbound|redirect_port_outbound|direct_access_services|redirect_port_inbound_v6|reachable_services|ip_family_mode|reachable_backends)$: {}
+              description: Set if the host redirects the application's connections to the sidecar.
             admin:
               type:
               - object
@@ -8232,7 +8526,11 @@ components:
                   minimum: 0
                   maximum: 4294967295
                   pattern: ^-?(0|[1-9][0-9]*)$
+                  description: >-
+                    The port on 127.0.0.1, for `kuma-dp`. Defaults to 9901. `torii dp run` uses a
+                    Unix socket.
               additionalProperties: false
+              description: Envoy's admin interface.
             listeners:
               type:
               - array
@@ -8250,10 +8548,12 @@ components:
                     - type: integer
                       format: int32
                     - type: "null"
+                    description: The role that the listener has.
                   address:
                     type:
                     - string
                     - "null"
+                    description: The IP address to listen on.
                   port:
                     type:
                     - integer
@@ -8262,10 +8562,12 @@ components:
                     minimum: 0
                     maximum: 4294967295
                     pattern: ^-?(0|[1-9][0-9]*)$
+                    description: The port to listen on.
                   name:
                     type:
                     - string
                     - "null"
+                    description: The name by which policies refer to the listener.
                   state:
                     anyOf:
                     - type: string
@@ -8275,10 +8577,13 @@ components:
                     - type: integer
                       format: int32
                     - type: "null"
+                    description: Whether the listener may get traffic. Defaults to `Ready`.
                 additionalProperties: false
+              description: "Zone ingress and egress listeners of a proxy in a Kuma zone. This field has no effect in Torii zones: run a ZoneIngress or a ZoneEgress instead."
           additionalProperties: false
           patternProperties:
             ^(transparent_proxying)$: {}
+          description: The addresses, ports and role of the proxy. Required.
         metrics:
           type:
           - object
@@ -8288,15 +8593,19 @@ components:
               type:
               - string
               - "null"
+              description: The name that `enabledBackend` refers to.
             type:
               type:
               - string
               - "null"
+              description: Must be `prometheus`.
             conf:
               type:
               - object
               - "null"
+              description: The settings, such as `port` (5670 by default) and `path` (`/metrics`).
           additionalProperties: false
+          description: "Overrides the Mesh's metrics backend in a Kuma zone. This field has no effect in Torii zones: use a MeshMetric to open a metrics port."
         probes:
           type:
           - object
@@ -8310,6 +8619,7 @@ components:
               minimum: 0
               maximum: 4294967295
               pattern: ^-?(0|[1-9][0-9]*)$
+              description: The port that serves the probes. Required.
             endpoints:
               type:
               - array
@@ -8325,19 +8635,25 @@ components:
                     minimum: 0
                     maximum: 4294967295
                     pattern: ^-?(0|[1-9][0-9]*)$
+                    description: The application's port for the probe. Required.
                   inboundPath:
                     type:
                     - string
                     - "null"
+                    description: The application's path for the probe. Required.
                   path:
                     type:
                     - string
                     - "null"
+                    description: The path that the prober requests. Required.
                 additionalProperties: false
                 patternProperties:
                   ^(inbound_port|inbound_path)$: {}
+              description: The probes to forward.
           additionalProperties: false
+          description: "HTTP probes that a sidecar in a Kuma zone forwards without mTLS. This field has no effect in Torii zones, whose sidecars serve no virtual probes: probe a port that is not redirected, or use the serviceProbe of an inbound."
       additionalProperties: false
+      description: "One proxy: a gateway, or the sidecar of an application."
     ErrorPagePolicy:
       type: object
       properties:
@@ -8345,30 +8661,35 @@ components:
           type: string
           enum:
           - ErrorPagePolicy
+          description: The kind of the resource.
         mesh:
           readOnly: true
           description: Ignored.
         name:
           type: string
           minLength: 1
+          description: The name of the resource.
         labels:
           type:
           - object
           - "null"
           additionalProperties:
             type: string
+          description: Labels by which commands and other resources select this one.
         creationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource was created.
         modificationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource last changed.
         kri:
           type: string
           readOnly: true
@@ -8395,12 +8716,12 @@ components:
                     type:
                     - string
                     - "null"
-                    description: "`Gateway`, `ListenerSet`, `HTTPRoute`, `GRPCRoute`, `TLSRoute` or `TCPRoute` in the policy's namespace, or `MeshGateway`, `MeshGatewayRoute` or `MeshHTTPRoute`."
+                    description: "`Gateway`, `ListenerSet`, `HTTPRoute`, `GRPCRoute`, `TLSRoute` or `TCPRoute` in the policy's namespace, or `MeshGateway`, `MeshGatewayRoute` or `MeshHTTPRoute`. Required."
                   name:
                     type:
                     - string
                     - "null"
-                    description: Name of the target.
+                    description: Name of the target. Required.
                   sectionName:
                     type:
                     - string
@@ -8439,7 +8760,7 @@ components:
                       type: integer
                       minimum: 0
                       maximum: 65535
-                    description: From 400 to 599.
+                    description: The statuses to replace, from 400 to 599. Required.
                   from:
                     type:
                     - string
@@ -8453,7 +8774,7 @@ components:
                     type:
                     - string
                     - "null"
-                    description: Defaults to `text/html`.
+                    description: The media type of the page. Defaults to `text/html`.
                   body:
                     type:
                     - object
@@ -8473,14 +8794,14 @@ components:
                             type:
                             - string
                             - "null"
-                            description: Name of the Secret or ConfigMap.
+                            description: Name of the Secret or ConfigMap. Required.
                           key:
                             type:
                             - string
                             - "null"
                             description: Key of the entry. May be omitted if there is only one.
                         description: An entry of a ConfigMap.
-                    description: At most 64 KiB.
+                    description: The page, at most 64 KiB. Required.
                 description: >-
                   The page of some statuses. Only clients whose `Accept` header names its content
                   type get it.
@@ -8538,31 +8859,37 @@ components:
           type: string
           enum:
           - ExternalService
+          description: The kind of the resource.
         mesh:
           type:
           - string
           - "null"
+          description: Name of the mesh that this resource belongs to. Defaults to `default`.
         name:
           type: string
           minLength: 1
+          description: The name of the resource.
         labels:
           type:
           - object
           - "null"
           additionalProperties:
             type: string
+          description: Labels by which commands and other resources select this one.
         creationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource was created.
         modificationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource last changed.
         kri:
           type: string
           readOnly: true
@@ -8579,6 +8906,7 @@ components:
               type:
               - string
               - "null"
+              description: "`HOST:PORT`, where the host is an IP address or a DNS name. A name is looked up every 5s. Required."
             tls:
               type:
               - object
@@ -8588,6 +8916,7 @@ components:
                   type:
                   - boolean
                   - "null"
+                  description: Whether the proxy connects with TLS. Defaults to false.
                 caCert:
                   type:
                   - object
@@ -8597,20 +8926,31 @@ components:
                       type:
                       - string
                       - "null"
+                      description: >-
+                        The name of a Secret in the same mesh. Alternative to `file`, `inline`,
+                        `inlineString`.
                     file:
                       type:
                       - string
                       - "null"
+                      description: >-
+                        A path on the host of a Kuma control plane. Torii rejects it. Alternative to
+                        `secret`, `inline`, `inlineString`.
                     inline:
                       type:
                       - string
                       - "null"
                       format: byte
+                      description: The data in Base64. Alternative to `secret`, `file`, `inlineString`.
                     inlineString:
                       type:
                       - string
                       - "null"
+                      description: The data as text. Alternative to `secret`, `file`, `inline`.
                   additionalProperties: false
+                  description: >-
+                    The CA certificates that verify the server, in PEM format. Defaults to the
+                    trust store of the proxy's host.
                 clientCert:
                   type:
                   - object
@@ -8620,20 +8960,29 @@ components:
                       type:
                       - string
                       - "null"
+                      description: >-
+                        The name of a Secret in the same mesh. Alternative to `file`, `inline`,
+                        `inlineString`.
                     file:
                       type:
                       - string
                       - "null"
+                      description: >-
+                        A path on the host of a Kuma control plane. Torii rejects it. Alternative to
+                        `secret`, `inline`, `inlineString`.
                     inline:
                       type:
                       - string
                       - "null"
                       format: byte
+                      description: The data in Base64. Alternative to `secret`, `file`, `inlineString`.
                     inlineString:
                       type:
                       - string
                       - "null"
+                      description: The data as text. Alternative to `secret`, `file`, `inline`.
                   additionalProperties: false
+                  description: The certificate that the proxy presents, in PEM format. Needs `clientKey`.
                 clientKey:
                   type:
                   - object
@@ -8643,49 +8992,74 @@ components:
                       type:
                       - string
                       - "null"
+                      description: >-
+                        The name of a Secret in the same mesh. Alternative to `file`, `inline`,
+                        `inlineString`.
                     file:
                       type:
                       - string
                       - "null"
+                      description: >-
+                        A path on the host of a Kuma control plane. Torii rejects it. Alternative to
+                        `secret`, `inline`, `inlineString`.
                     inline:
                       type:
                       - string
                       - "null"
                       format: byte
+                      description: The data in Base64. Alternative to `secret`, `file`, `inlineString`.
                     inlineString:
                       type:
                       - string
                       - "null"
+                      description: The data as text. Alternative to `secret`, `file`, `inline`.
                   additionalProperties: false
+                  description: The private key of `clientCert`, in PEM format.
                 allowRenegotiation:
                   type:
                   - boolean
                   - "null"
+                  description: Whether the server may renegotiate the session. Defaults to false.
                 serverName:
                   type:
                   - string
                   - "null"
+                  description: >-
+                    The SNI, and the name that the server's certificate must have. Defaults to the
+                    host in `address`.
                 skipHostnameVerification:
                   type:
                   - boolean
                   - "null"
+                  description: >-
+                    Whether a certificate for any name is accepted. Its CA is still verified.
+                    Defaults to false.
               additionalProperties: false
               patternProperties:
                 ^(ca_cert|client_cert|client_key|allow_renegotiation|server_name|skip_hostname_verification)$: {}
+              description: TLS to the service. By default, traffic is sent as it is.
             disableHostDNSEntry:
               type:
               - boolean
               - "null"
+              description: >-
+                If true, sidecars do not route the host in `address`, so applications must use
+                `NAME.mesh`. Defaults to false.
           additionalProperties: false
           patternProperties:
             ^(disable_host_dns_entry)$: {}
+          description: How proxies reach the service. Required.
         tags:
           type:
           - object
           - "null"
           additionalProperties:
             type: string
+          description: >-
+            Must include `kuma.io/service`. `kuma.io/protocol` gives the protocol, and
+            `kuma.io/zone` the only zone that connects to it. Required.
       additionalProperties: false
+      description: A service outside the mesh. Routes and outbounds refer to it by its tags.
       required:
       - type
       - name
@@ -8717,31 +9091,37 @@ components:
           type: string
           enum:
           - FaultInjection
+          description: The kind of the resource.
         mesh:
           type:
           - string
           - "null"
+          description: Name of the mesh that this resource belongs to. Defaults to `default`.
         name:
           type: string
           minLength: 1
+          description: The name of the resource.
         labels:
           type:
           - object
           - "null"
           additionalProperties:
             type: string
+          description: Labels by which commands and other resources select this one.
         creationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource was created.
         modificationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource last changed.
         kri:
           type: string
           readOnly: true
@@ -8762,7 +9142,13 @@ components:
                 - "null"
                 additionalProperties:
                   type: string
+                description: >-
+                  Tags that must all be present, usually with `kuma.io/service`. The value `*`
+                  matches any value. Required.
             additionalProperties: false
+          description: >-
+            The clients that the policy applies to, by their tags. A gateway has the tags
+            of its Dataplane, MeshGateway and listener. Required.
         destinations:
           type:
           - array
@@ -8776,7 +9162,13 @@ components:
                 - "null"
                 additionalProperties:
                   type: string
+                description: >-
+                  Tags that must all be present, usually with `kuma.io/service`. The value `*`
+                  matches any value. Required.
             additionalProperties: false
+          description: >-
+            The services that the policy applies to, by their tags, including
+            `kuma.io/protocol`. Required.
         conf:
           type:
           - object
@@ -8792,12 +9184,15 @@ components:
                   - number
                   - string
                   - "null"
+                  description: The share of requests, from 0 to 100. Required.
                 value:
                   type:
                   - string
                   - "null"
                   pattern: ^[-+]?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))+)$
+                  description: The length of the delay. Required.
               additionalProperties: false
+              description: Delays the request.
             abort:
               type:
               - object
@@ -8808,6 +9203,7 @@ components:
                   - number
                   - string
                   - "null"
+                  description: The share of requests, from 0 to 100. Required.
                 httpStatus:
                   type:
                   - integer
@@ -8816,9 +9212,11 @@ components:
                   minimum: 0
                   maximum: 4294967295
                   pattern: ^-?(0|[1-9][0-9]*)$
+                  description: The status of the response. Required.
               additionalProperties: false
               patternProperties:
                 ^(http_status)$: {}
+              description: Responds without forwarding the request.
             responseBandwidth:
               type:
               - object
@@ -8829,15 +9227,20 @@ components:
                   - number
                   - string
                   - "null"
+                  description: The share of requests, from 0 to 100. Required.
                 limit:
                   type:
                   - string
                   - "null"
+                  description: A number followed by `kbps`, `mbps` or `gbps`, such as `50 mbps`. Required.
               additionalProperties: false
+              description: Slows down the response.
           additionalProperties: false
           patternProperties:
             ^(response_bandwidth)$: {}
+          description: The faults, at least one. Required.
       additionalProperties: false
+      description: Injects faults into HTTP requests, to test how applications handle them.
       required:
       - type
       - name
@@ -8869,30 +9272,35 @@ components:
           type: string
           enum:
           - GRPCRoute
+          description: The kind of the resource.
         mesh:
           readOnly: true
           description: Ignored.
         name:
           type: string
           minLength: 1
+          description: The name of the resource.
         labels:
           type:
           - object
           - "null"
           additionalProperties:
             type: string
+          description: Labels by which commands and other resources select this one.
         creationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource was created.
         modificationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource last changed.
         kri:
           type: string
           readOnly: true
@@ -8914,12 +9322,12 @@ components:
                     type:
                     - string
                     - "null"
-                    description: Defaults to `gateway.networking.k8s.io`.
+                    description: The API group of the parent. Defaults to `gateway.networking.k8s.io`.
                   kind:
                     type:
                     - string
                     - "null"
-                    description: Defaults to `Gateway`.
+                    description: "`Gateway` (the default) or `ListenerSet`."
                   namespace:
                     type:
                     - string
@@ -8929,7 +9337,7 @@ components:
                     type:
                     - string
                     - "null"
-                    description: Name of the parent.
+                    description: Name of the parent. Required.
                   sectionName:
                     type:
                     - string
@@ -8988,8 +9396,8 @@ components:
                               type:
                               - string
                               - "null"
-                              description: By default any.
-                          description: By default any service and method.
+                              description: The name of the method. By default any.
+                          description: A condition on the service and method. Defaults to any.
                         headers:
                           type:
                           - array
@@ -9006,14 +9414,14 @@ components:
                                 type:
                                 - string
                                 - "null"
-                                description: Name of the header or parameter.
+                                description: Name of the header or parameter. Required.
                               value:
                                 type:
                                 - string
                                 - "null"
-                                description: The value, or an RE2 expression that matches all of it.
+                                description: The value, or an RE2 expression that matches all of it. Required.
                             description: A condition on a header or query parameter.
-                          description: Only the first condition on a header counts.
+                          description: Conditions on headers. Only the first for each header counts.
                       description: Conditions on a call, all of which must hold.
                     description: If empty, every call matches.
                   filters:
@@ -9027,7 +9435,7 @@ components:
                           type:
                           - string
                           - "null"
-                          description: For example `RequestHeaderModifier`.
+                          description: For example `RequestHeaderModifier`. Required.
                         requestHeaderModifier:
                           type:
                           - object
@@ -9044,12 +9452,12 @@ components:
                                     type:
                                     - string
                                     - "null"
-                                    description: Compared without regard to case.
+                                    description: The name of the header, in any case. Required.
                                   value:
                                     type:
                                     - string
                                     - "null"
-                                    description: Literal text.
+                                    description: Literal text. Required.
                                 description: A header.
                               description: Replace existing values.
                             add:
@@ -9063,12 +9471,12 @@ components:
                                     type:
                                     - string
                                     - "null"
-                                    description: Compared without regard to case.
+                                    description: The name of the header, in any case. Required.
                                   value:
                                     type:
                                     - string
                                     - "null"
-                                    description: Literal text.
+                                    description: Literal text. Required.
                                 description: A header.
                               description: Append to existing values.
                             remove:
@@ -9095,12 +9503,12 @@ components:
                                     type:
                                     - string
                                     - "null"
-                                    description: Compared without regard to case.
+                                    description: The name of the header, in any case. Required.
                                   value:
                                     type:
                                     - string
                                     - "null"
-                                    description: Literal text.
+                                    description: Literal text. Required.
                                 description: A header.
                               description: Replace existing values.
                             add:
@@ -9114,12 +9522,12 @@ components:
                                     type:
                                     - string
                                     - "null"
-                                    description: Compared without regard to case.
+                                    description: The name of the header, in any case. Required.
                                   value:
                                     type:
                                     - string
                                     - "null"
-                                    description: Literal text.
+                                    description: Literal text. Required.
                                 description: A header.
                               description: Append to existing values.
                             remove:
@@ -9154,7 +9562,7 @@ components:
                                   type:
                                   - string
                                   - "null"
-                                  description: Name of the Service, or the `kuma.io/service` tag of a mesh service.
+                                  description: Name of the Service, or the `kuma.io/service` tag of a mesh service. Required.
                                 namespace:
                                   type:
                                   - string
@@ -9172,7 +9580,7 @@ components:
                                   - "null"
                                   minimum: 0
                                   description: Relative to the other backends of the rule. Defaults to 1. A mirror has none.
-                              description: Where the copies go.
+                              description: Where the copies go. Required.
                             percent:
                               type:
                               - integer
@@ -9189,13 +9597,13 @@ components:
                                   - integer
                                   - "null"
                                   minimum: 0
-                                  description: At most the denominator.
+                                  description: At most the denominator. Required.
                                 denominator:
                                   type:
                                   - integer
                                   - "null"
                                   minimum: 0
-                                  description: Defaults to 100.
+                                  description: The total that the numerator is a part of. Defaults to 100.
                               description: A finer alternative to `percent`.
                           description: Sends copies of requests to another backend.
                         requestRedirect:
@@ -9212,7 +9620,7 @@ components:
                               type:
                               - string
                               - "null"
-                              description: Defaults to that of the request.
+                              description: The new host. Defaults to that of the request.
                             path:
                               type:
                               - object
@@ -9222,7 +9630,7 @@ components:
                                   type:
                                   - string
                                   - "null"
-                                  description: "`ReplaceFullPath` or `ReplacePrefixMatch`."
+                                  description: "`ReplaceFullPath` or `ReplacePrefixMatch`. Required."
                                 replaceFullPath:
                                   type:
                                   - string
@@ -9268,7 +9676,7 @@ components:
                                   type:
                                   - string
                                   - "null"
-                                  description: "`ReplaceFullPath` or `ReplacePrefixMatch`."
+                                  description: "`ReplaceFullPath` or `ReplacePrefixMatch`. Required."
                                 replaceFullPath:
                                   type:
                                   - string
@@ -9335,7 +9743,7 @@ components:
                               type:
                               - string
                               - "null"
-                              description: "`HTTP` or `GRPC`."
+                              description: "`HTTP` or `GRPC`. Required."
                             backendRef:
                               type:
                               - object
@@ -9355,7 +9763,7 @@ components:
                                   type:
                                   - string
                                   - "null"
-                                  description: Name of the Service, or the `kuma.io/service` tag of a mesh service.
+                                  description: Name of the Service, or the `kuma.io/service` tag of a mesh service. Required.
                                 namespace:
                                   type:
                                   - string
@@ -9373,7 +9781,7 @@ components:
                                   - "null"
                                   minimum: 0
                                   description: Relative to the other backends of the rule. Defaults to 1. A mirror has none.
-                              description: The authorization service.
+                              description: The authorization service. Required.
                             http:
                               type:
                               - object
@@ -9441,12 +9849,12 @@ components:
                               type:
                               - string
                               - "null"
-                              description: A reference to a certificate defaults to `Secret`.
+                              description: The kind of the object. For a certificate, defaults to `Secret`.
                             name:
                               type:
                               - string
                               - "null"
-                              description: Name of the object.
+                              description: Name of the object. Required.
                             namespace:
                               type:
                               - string
@@ -9478,7 +9886,7 @@ components:
                           type:
                           - string
                           - "null"
-                          description: Name of the Service, or the `kuma.io/service` tag of a mesh service.
+                          description: Name of the Service, or the `kuma.io/service` tag of a mesh service. Required.
                         namespace:
                           type:
                           - string
@@ -9507,7 +9915,7 @@ components:
                                 type:
                                 - string
                                 - "null"
-                                description: For example `RequestHeaderModifier`.
+                                description: For example `RequestHeaderModifier`. Required.
                               requestHeaderModifier:
                                 type:
                                 - object
@@ -9524,12 +9932,12 @@ components:
                                           type:
                                           - string
                                           - "null"
-                                          description: Compared without regard to case.
+                                          description: The name of the header, in any case. Required.
                                         value:
                                           type:
                                           - string
                                           - "null"
-                                          description: Literal text.
+                                          description: Literal text. Required.
                                       description: A header.
                                     description: Replace existing values.
                                   add:
@@ -9543,12 +9951,12 @@ components:
                                           type:
                                           - string
                                           - "null"
-                                          description: Compared without regard to case.
+                                          description: The name of the header, in any case. Required.
                                         value:
                                           type:
                                           - string
                                           - "null"
-                                          description: Literal text.
+                                          description: Literal text. Required.
                                       description: A header.
                                     description: Append to existing values.
                                   remove:
@@ -9575,12 +9983,12 @@ components:
                                           type:
                                           - string
                                           - "null"
-                                          description: Compared without regard to case.
+                                          description: The name of the header, in any case. Required.
                                         value:
                                           type:
                                           - string
                                           - "null"
-                                          description: Literal text.
+                                          description: Literal text. Required.
                                       description: A header.
                                     description: Replace existing values.
                                   add:
@@ -9594,12 +10002,12 @@ components:
                                           type:
                                           - string
                                           - "null"
-                                          description: Compared without regard to case.
+                                          description: The name of the header, in any case. Required.
                                         value:
                                           type:
                                           - string
                                           - "null"
-                                          description: Literal text.
+                                          description: Literal text. Required.
                                       description: A header.
                                     description: Append to existing values.
                                   remove:
@@ -9634,7 +10042,7 @@ components:
                                         type:
                                         - string
                                         - "null"
-                                        description: Name of the Service, or the `kuma.io/service` tag of a mesh service.
+                                        description: Name of the Service, or the `kuma.io/service` tag of a mesh service. Required.
                                       namespace:
                                         type:
                                         - string
@@ -9652,7 +10060,7 @@ components:
                                         - "null"
                                         minimum: 0
                                         description: Relative to the other backends of the rule. Defaults to 1. A mirror has none.
-                                    description: Where the copies go.
+                                    description: Where the copies go. Required.
                                   percent:
                                     type:
                                     - integer
@@ -9669,15 +10077,15 @@ components:
                                         - integer
                                         - "null"
                                         minimum: 0
-                                        description: At most the denominator.
+                                        description: At most the denominator. Required.
                                       denominator:
                                         type:
                                         - integer
                                         - "null"
                                         minimum: 0
-                                        description: Defaults to 100.
+                                        description: The total that the numerator is a part of. Defaults to 100.
                                     description: A finer alternative to `percent`.
-                                description: Sends copies of requests to another backend.
+                                description: "Sends copies of requests to another backend. This field is not supported on a backend, so the rule responds with 500: move the filter to the rule."
                               requestRedirect:
                                 type:
                                 - object
@@ -9692,7 +10100,7 @@ components:
                                     type:
                                     - string
                                     - "null"
-                                    description: Defaults to that of the request.
+                                    description: The new host. Defaults to that of the request.
                                   path:
                                     type:
                                     - object
@@ -9702,7 +10110,7 @@ components:
                                         type:
                                         - string
                                         - "null"
-                                        description: "`ReplaceFullPath` or `ReplacePrefixMatch`."
+                                        description: "`ReplaceFullPath` or `ReplacePrefixMatch`. Required."
                                       replaceFullPath:
                                         type:
                                         - string
@@ -9748,7 +10156,7 @@ components:
                                         type:
                                         - string
                                         - "null"
-                                        description: "`ReplaceFullPath` or `ReplacePrefixMatch`."
+                                        description: "`ReplaceFullPath` or `ReplacePrefixMatch`. Required."
                                       replaceFullPath:
                                         type:
                                         - string
@@ -9815,7 +10223,7 @@ components:
                                     type:
                                     - string
                                     - "null"
-                                    description: "`HTTP` or `GRPC`."
+                                    description: "`HTTP` or `GRPC`. Required."
                                   backendRef:
                                     type:
                                     - object
@@ -9835,7 +10243,7 @@ components:
                                         type:
                                         - string
                                         - "null"
-                                        description: Name of the Service, or the `kuma.io/service` tag of a mesh service.
+                                        description: Name of the Service, or the `kuma.io/service` tag of a mesh service. Required.
                                       namespace:
                                         type:
                                         - string
@@ -9853,7 +10261,7 @@ components:
                                         - "null"
                                         minimum: 0
                                         description: Relative to the other backends of the rule. Defaults to 1. A mirror has none.
-                                    description: The authorization service.
+                                    description: The authorization service. Required.
                                   http:
                                     type:
                                     - object
@@ -9921,12 +10329,12 @@ components:
                                     type:
                                     - string
                                     - "null"
-                                    description: A reference to a certificate defaults to `Secret`.
+                                    description: The kind of the object. For a certificate, defaults to `Secret`.
                                   name:
                                     type:
                                     - string
                                     - "null"
-                                    description: Name of the object.
+                                    description: Name of the object. Required.
                                   namespace:
                                     type:
                                     - string
@@ -9934,7 +10342,7 @@ components:
                                     description: >-
                                       Defaults to the namespace of the referring object. Another one needs a
                                       ReferenceGrant.
-                                description: Attaches an edge policy of the group `torii.io` to the rule.
+                                description: "Attaches an edge policy of the group `torii.io` to the rule. This field is not supported on a backend, so the rule responds with 500: move the filter to the rule."
                             description: A step in the handling of a request. The field that `type` names is set.
                           description: Apply only to the requests that go to this backend.
                       description: A backend with filters of its own.
@@ -9942,7 +10350,7 @@ components:
                   sessionPersistence:
                     description: Experimental. Torii does not serve a rule that has it.
                 description: Matches, and what happens to the calls that meet any of them.
-              description: At most 16.
+              description: The rules, at most 16.
           description: Routes gRPC calls from listeners to backends.
       additionalProperties: false
       required:
@@ -9977,30 +10385,35 @@ components:
           type: string
           enum:
           - Gateway
+          description: The kind of the resource.
         mesh:
           readOnly: true
           description: Ignored.
         name:
           type: string
           minLength: 1
+          description: The name of the resource.
         labels:
           type:
           - object
           - "null"
           additionalProperties:
             type: string
+          description: Labels by which commands and other resources select this one.
         creationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource was created.
         modificationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource last changed.
         kri:
           type: string
           readOnly: true
@@ -10015,7 +10428,7 @@ components:
               type:
               - string
               - "null"
-              description: Name of the GatewayClass.
+              description: Name of the GatewayClass. Required.
             listeners:
               type:
               - array
@@ -10027,7 +10440,7 @@ components:
                     type:
                     - string
                     - "null"
-                    description: Unique within its Gateway or ListenerSet.
+                    description: Unique within its Gateway or ListenerSet. Required.
                   hostname:
                     type:
                     - string
@@ -10038,12 +10451,12 @@ components:
                     - integer
                     - "null"
                     minimum: 0
-                    description: From 1 to 65535.
+                    description: The port that clients connect to, from 1 to 65535. Required.
                   protocol:
                     type:
                     - string
                     - "null"
-                    description: "`HTTP`, `HTTPS`, `TLS`, `TCP` or `UDP`."
+                    description: "`HTTP`, `HTTPS`, `TLS`, `TCP` or `UDP`. Required."
                   tls:
                     type:
                     - object
@@ -10070,12 +10483,12 @@ components:
                               type:
                               - string
                               - "null"
-                              description: A reference to a certificate defaults to `Secret`.
+                              description: The kind of the object. For a certificate, defaults to `Secret`.
                             name:
                               type:
                               - string
                               - "null"
-                              description: Name of the object.
+                              description: Name of the object. Required.
                             namespace:
                               type:
                               - string
@@ -10094,7 +10507,7 @@ components:
                         description: >-
                           Torii defines `torii.io/acme`, which orders the certificate. Others have no
                           effect.
-                    description: Required for `HTTPS` and `TLS`.
+                    description: The certificates and TLS mode. Required for `HTTPS` and `TLS`.
                   allowedRoutes:
                     type:
                     - object
@@ -10148,8 +10561,8 @@ components:
                                       description: The values for `In` and `NotIn`.
                                   description: A condition on one label.
                                 description: Further conditions.
-                            description: Required for `Selector`.
-                        description: Defaults to `Same`.
+                            description: The labels of the namespaces. Required for `Selector`.
+                        description: The namespaces whose routes may attach. Defaults to `Same`.
                       kinds:
                         type:
                         - array
@@ -10166,12 +10579,12 @@ components:
                               type:
                               - string
                               - "null"
-                              description: For example `HTTPRoute`.
+                              description: For example `HTTPRoute`. Required.
                           description: A kind of route.
-                        description: Defaults to all kinds that the protocol supports.
+                        description: The kinds of route that may attach. Defaults to all that the protocol supports.
                     description: By default, all routes of the same namespace that the protocol supports.
                 description: A port, protocol and hostname that routes attach to.
-              description: From 1 to 64.
+              description: The ports and hostnames to serve, from 1 to 64. Required.
             addresses:
               type:
               - array
@@ -10224,12 +10637,12 @@ components:
                       type:
                       - string
                       - "null"
-                      description: A reference to a certificate defaults to `Secret`.
+                      description: The kind of the object. For a certificate, defaults to `Secret`.
                     name:
                       type:
                       - string
                       - "null"
-                      description: Name of the object.
+                      description: Name of the object. Required.
                     namespace:
                       type:
                       - string
@@ -10292,8 +10705,8 @@ components:
                                 description: The values for `In` and `NotIn`.
                             description: A condition on one label.
                           description: Further conditions.
-                      description: Required for `Selector`.
-                  description: Defaults to `None`.
+                      description: The labels of the namespaces. Required for `Selector`.
+                  description: The namespaces whose ListenerSets may attach. Defaults to `None`.
               description: The ListenerSets that may attach. By default none may.
             tls:
               type:
@@ -10319,12 +10732,12 @@ components:
                           type:
                           - string
                           - "null"
-                          description: A reference to a certificate defaults to `Secret`.
+                          description: The kind of the object. For a certificate, defaults to `Secret`.
                         name:
                           type:
                           - string
                           - "null"
-                          description: Name of the object.
+                          description: Name of the object. Required.
                         namespace:
                           type:
                           - string
@@ -10365,12 +10778,12 @@ components:
                                     type:
                                     - string
                                     - "null"
-                                    description: A reference to a certificate defaults to `Secret`.
+                                    description: The kind of the object. For a certificate, defaults to `Secret`.
                                   name:
                                     type:
                                     - string
                                     - "null"
-                                    description: Name of the object.
+                                    description: Name of the object. Required.
                                   namespace:
                                     type:
                                     - string
@@ -10379,14 +10792,14 @@ components:
                                       Defaults to the namespace of the referring object. Another one needs a
                                       ReferenceGrant.
                                 description: A reference to a Secret, a ConfigMap or an object with parameters.
-                              description: ConfigMaps with the key `ca.crt`.
+                              description: ConfigMaps with the key `ca.crt`. Required.
                             mode:
                               type:
                               - string
                               - "null"
                               description: "`AllowValidOnly` (the default) or `AllowInsecureFallback`."
                           description: If absent, no certificate is requested.
-                      description: Applies to the ports that `perPort` does not list.
+                      description: Applies to the ports that `perPort` does not list. Required.
                     perPort:
                       type:
                       - array
@@ -10399,7 +10812,7 @@ components:
                             - integer
                             - "null"
                             minimum: 0
-                            description: From 1 to 65535.
+                            description: From 1 to 65535. Required.
                           tls:
                             type:
                             - object
@@ -10426,12 +10839,12 @@ components:
                                           type:
                                           - string
                                           - "null"
-                                          description: A reference to a certificate defaults to `Secret`.
+                                          description: The kind of the object. For a certificate, defaults to `Secret`.
                                         name:
                                           type:
                                           - string
                                           - "null"
-                                          description: Name of the object.
+                                          description: Name of the object. Required.
                                         namespace:
                                           type:
                                           - string
@@ -10440,14 +10853,14 @@ components:
                                             Defaults to the namespace of the referring object. Another one needs a
                                             ReferenceGrant.
                                       description: A reference to a Secret, a ConfigMap or an object with parameters.
-                                    description: ConfigMaps with the key `ca.crt`.
+                                    description: ConfigMaps with the key `ca.crt`. Required.
                                   mode:
                                     type:
                                     - string
                                     - "null"
                                     description: "`AllowValidOnly` (the default) or `AllowInsecureFallback`."
                                 description: If absent, no certificate is requested.
-                            description: The settings.
+                            description: The client certificate settings of the port. Required.
                         description: The validation of client certificates on one port.
                       description: Replaces `default` for single ports.
                   description: Connections from clients.
@@ -10486,30 +10899,35 @@ components:
           type: string
           enum:
           - GatewayClass
+          description: The kind of the resource.
         mesh:
           readOnly: true
           description: Ignored.
         name:
           type: string
           minLength: 1
+          description: The name of the resource.
         labels:
           type:
           - object
           - "null"
           additionalProperties:
             type: string
+          description: Labels by which commands and other resources select this one.
         creationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource was created.
         modificationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource last changed.
         kri:
           type: string
           readOnly: true
@@ -10524,7 +10942,7 @@ components:
               type:
               - string
               - "null"
-              description: Torii's is `torii.io/gateway-controller`.
+              description: Torii's is `torii.io/gateway-controller`. Required.
             parametersRef:
               type:
               - object
@@ -10539,12 +10957,12 @@ components:
                   type:
                   - string
                   - "null"
-                  description: A reference to a certificate defaults to `Secret`.
+                  description: The kind of the object. For a certificate, defaults to `Secret`.
                 name:
                   type:
                   - string
                   - "null"
-                  description: Name of the object.
+                  description: Name of the object. Required.
                 namespace:
                   type:
                   - string
@@ -10552,7 +10970,7 @@ components:
                   description: >-
                     Defaults to the namespace of the referring object. Another one needs a
                     ReferenceGrant.
-              description: Settings for all Gateways of the class.
+              description: "Settings for all Gateways of the class. This field is not supported, so the class is not accepted: set spec.infrastructure.parametersRef on each Gateway."
             description:
               type:
               - string
@@ -10592,30 +11010,35 @@ components:
           type: string
           enum:
           - GlobalSecret
+          description: The kind of the resource.
         mesh:
           readOnly: true
           description: Ignored.
         name:
           type: string
           minLength: 1
+          description: The name of the resource.
         labels:
           type:
           - object
           - "null"
           additionalProperties:
             type: string
+          description: Labels by which commands and other resources select this one.
         creationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource was created.
         modificationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource last changed.
         kri:
           type: string
           readOnly: true
@@ -10628,7 +11051,9 @@ components:
           - string
           - "null"
           format: byte
+          description: The content, in Base64.
       additionalProperties: false
+      description: Confidential data, such as a certificate with its key.
       required:
       - type
       - name
@@ -10660,30 +11085,35 @@ components:
           type: string
           enum:
           - HTTPRoute
+          description: The kind of the resource.
         mesh:
           readOnly: true
           description: Ignored.
         name:
           type: string
           minLength: 1
+          description: The name of the resource.
         labels:
           type:
           - object
           - "null"
           additionalProperties:
             type: string
+          description: Labels by which commands and other resources select this one.
         creationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource was created.
         modificationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource last changed.
         kri:
           type: string
           readOnly: true
@@ -10705,12 +11135,12 @@ components:
                     type:
                     - string
                     - "null"
-                    description: Defaults to `gateway.networking.k8s.io`.
+                    description: The API group of the parent. Defaults to `gateway.networking.k8s.io`.
                   kind:
                     type:
                     - string
                     - "null"
-                    description: Defaults to `Gateway`.
+                    description: "`Gateway` (the default) or `ListenerSet`."
                   namespace:
                     type:
                     - string
@@ -10720,7 +11150,7 @@ components:
                     type:
                     - string
                     - "null"
-                    description: Name of the parent.
+                    description: Name of the parent. Required.
                   sectionName:
                     type:
                     - string
@@ -10774,8 +11204,8 @@ components:
                               type:
                               - string
                               - "null"
-                              description: Defaults to `/`.
-                          description: Defaults to the prefix `/`.
+                              description: An absolute path or an RE2 expression. Defaults to `/`.
+                          description: A condition on the path. Defaults to the prefix `/`.
                         headers:
                           type:
                           - array
@@ -10792,14 +11222,14 @@ components:
                                 type:
                                 - string
                                 - "null"
-                                description: Name of the header or parameter.
+                                description: Name of the header or parameter. Required.
                               value:
                                 type:
                                 - string
                                 - "null"
-                                description: The value, or an RE2 expression that matches all of it.
+                                description: The value, or an RE2 expression that matches all of it. Required.
                             description: A condition on a header or query parameter.
-                          description: Only the first condition on a header counts.
+                          description: Conditions on headers. Only the first for each header counts.
                         queryParams:
                           type:
                           - array
@@ -10816,21 +11246,23 @@ components:
                                 type:
                                 - string
                                 - "null"
-                                description: Name of the header or parameter.
+                                description: Name of the header or parameter. Required.
                               value:
                                 type:
                                 - string
                                 - "null"
-                                description: The value, or an RE2 expression that matches all of it.
+                                description: The value, or an RE2 expression that matches all of it. Required.
                             description: A condition on a header or query parameter.
-                          description: Only the first condition on a parameter counts.
+                          description: Conditions on query parameters. Only the first for each parameter counts.
                         method:
                           type:
                           - string
                           - "null"
-                          description: For example `GET`.
+                          description: The method, such as `GET`. Defaults to any.
                       description: Conditions on a request, all of which must hold.
-                    description: If empty, every request matches.
+                    description: >-
+                      A request must meet all conditions of one entry. If empty, every request
+                      matches.
                   filters:
                     type:
                     - array
@@ -10842,7 +11274,7 @@ components:
                           type:
                           - string
                           - "null"
-                          description: For example `RequestHeaderModifier`.
+                          description: For example `RequestHeaderModifier`. Required.
                         requestHeaderModifier:
                           type:
                           - object
@@ -10859,12 +11291,12 @@ components:
                                     type:
                                     - string
                                     - "null"
-                                    description: Compared without regard to case.
+                                    description: The name of the header, in any case. Required.
                                   value:
                                     type:
                                     - string
                                     - "null"
-                                    description: Literal text.
+                                    description: Literal text. Required.
                                 description: A header.
                               description: Replace existing values.
                             add:
@@ -10878,12 +11310,12 @@ components:
                                     type:
                                     - string
                                     - "null"
-                                    description: Compared without regard to case.
+                                    description: The name of the header, in any case. Required.
                                   value:
                                     type:
                                     - string
                                     - "null"
-                                    description: Literal text.
+                                    description: Literal text. Required.
                                 description: A header.
                               description: Append to existing values.
                             remove:
@@ -10910,12 +11342,12 @@ components:
                                     type:
                                     - string
                                     - "null"
-                                    description: Compared without regard to case.
+                                    description: The name of the header, in any case. Required.
                                   value:
                                     type:
                                     - string
                                     - "null"
-                                    description: Literal text.
+                                    description: Literal text. Required.
                                 description: A header.
                               description: Replace existing values.
                             add:
@@ -10929,12 +11361,12 @@ components:
                                     type:
                                     - string
                                     - "null"
-                                    description: Compared without regard to case.
+                                    description: The name of the header, in any case. Required.
                                   value:
                                     type:
                                     - string
                                     - "null"
-                                    description: Literal text.
+                                    description: Literal text. Required.
                                 description: A header.
                               description: Append to existing values.
                             remove:
@@ -10969,7 +11401,7 @@ components:
                                   type:
                                   - string
                                   - "null"
-                                  description: Name of the Service, or the `kuma.io/service` tag of a mesh service.
+                                  description: Name of the Service, or the `kuma.io/service` tag of a mesh service. Required.
                                 namespace:
                                   type:
                                   - string
@@ -10987,7 +11419,7 @@ components:
                                   - "null"
                                   minimum: 0
                                   description: Relative to the other backends of the rule. Defaults to 1. A mirror has none.
-                              description: Where the copies go.
+                              description: Where the copies go. Required.
                             percent:
                               type:
                               - integer
@@ -11004,13 +11436,13 @@ components:
                                   - integer
                                   - "null"
                                   minimum: 0
-                                  description: At most the denominator.
+                                  description: At most the denominator. Required.
                                 denominator:
                                   type:
                                   - integer
                                   - "null"
                                   minimum: 0
-                                  description: Defaults to 100.
+                                  description: The total that the numerator is a part of. Defaults to 100.
                               description: A finer alternative to `percent`.
                           description: Sends copies of requests to another backend.
                         requestRedirect:
@@ -11027,7 +11459,7 @@ components:
                               type:
                               - string
                               - "null"
-                              description: Defaults to that of the request.
+                              description: The new host. Defaults to that of the request.
                             path:
                               type:
                               - object
@@ -11037,7 +11469,7 @@ components:
                                   type:
                                   - string
                                   - "null"
-                                  description: "`ReplaceFullPath` or `ReplacePrefixMatch`."
+                                  description: "`ReplaceFullPath` or `ReplacePrefixMatch`. Required."
                                 replaceFullPath:
                                   type:
                                   - string
@@ -11083,7 +11515,7 @@ components:
                                   type:
                                   - string
                                   - "null"
-                                  description: "`ReplaceFullPath` or `ReplacePrefixMatch`."
+                                  description: "`ReplaceFullPath` or `ReplacePrefixMatch`. Required."
                                 replaceFullPath:
                                   type:
                                   - string
@@ -11150,7 +11582,7 @@ components:
                               type:
                               - string
                               - "null"
-                              description: "`HTTP` or `GRPC`."
+                              description: "`HTTP` or `GRPC`. Required."
                             backendRef:
                               type:
                               - object
@@ -11170,7 +11602,7 @@ components:
                                   type:
                                   - string
                                   - "null"
-                                  description: Name of the Service, or the `kuma.io/service` tag of a mesh service.
+                                  description: Name of the Service, or the `kuma.io/service` tag of a mesh service. Required.
                                 namespace:
                                   type:
                                   - string
@@ -11188,7 +11620,7 @@ components:
                                   - "null"
                                   minimum: 0
                                   description: Relative to the other backends of the rule. Defaults to 1. A mirror has none.
-                              description: The authorization service.
+                              description: The authorization service. Required.
                             http:
                               type:
                               - object
@@ -11256,12 +11688,12 @@ components:
                               type:
                               - string
                               - "null"
-                              description: A reference to a certificate defaults to `Secret`.
+                              description: The kind of the object. For a certificate, defaults to `Secret`.
                             name:
                               type:
                               - string
                               - "null"
-                              description: Name of the object.
+                              description: Name of the object. Required.
                             namespace:
                               type:
                               - string
@@ -11271,7 +11703,7 @@ components:
                                 ReferenceGrant.
                           description: Attaches an edge policy of the group `torii.io` to the rule.
                       description: A step in the handling of a request. The field that `type` names is set.
-                    description: Apply to all backends.
+                    description: Changes to the request and the response, for all backends.
                   backendRefs:
                     type:
                     - array
@@ -11293,7 +11725,7 @@ components:
                           type:
                           - string
                           - "null"
-                          description: Name of the Service, or the `kuma.io/service` tag of a mesh service.
+                          description: Name of the Service, or the `kuma.io/service` tag of a mesh service. Required.
                         namespace:
                           type:
                           - string
@@ -11322,7 +11754,7 @@ components:
                                 type:
                                 - string
                                 - "null"
-                                description: For example `RequestHeaderModifier`.
+                                description: For example `RequestHeaderModifier`. Required.
                               requestHeaderModifier:
                                 type:
                                 - object
@@ -11339,12 +11771,12 @@ components:
                                           type:
                                           - string
                                           - "null"
-                                          description: Compared without regard to case.
+                                          description: The name of the header, in any case. Required.
                                         value:
                                           type:
                                           - string
                                           - "null"
-                                          description: Literal text.
+                                          description: Literal text. Required.
                                       description: A header.
                                     description: Replace existing values.
                                   add:
@@ -11358,12 +11790,12 @@ components:
                                           type:
                                           - string
                                           - "null"
-                                          description: Compared without regard to case.
+                                          description: The name of the header, in any case. Required.
                                         value:
                                           type:
                                           - string
                                           - "null"
-                                          description: Literal text.
+                                          description: Literal text. Required.
                                       description: A header.
                                     description: Append to existing values.
                                   remove:
@@ -11390,12 +11822,12 @@ components:
                                           type:
                                           - string
                                           - "null"
-                                          description: Compared without regard to case.
+                                          description: The name of the header, in any case. Required.
                                         value:
                                           type:
                                           - string
                                           - "null"
-                                          description: Literal text.
+                                          description: Literal text. Required.
                                       description: A header.
                                     description: Replace existing values.
                                   add:
@@ -11409,12 +11841,12 @@ components:
                                           type:
                                           - string
                                           - "null"
-                                          description: Compared without regard to case.
+                                          description: The name of the header, in any case. Required.
                                         value:
                                           type:
                                           - string
                                           - "null"
-                                          description: Literal text.
+                                          description: Literal text. Required.
                                       description: A header.
                                     description: Append to existing values.
                                   remove:
@@ -11449,7 +11881,7 @@ components:
                                         type:
                                         - string
                                         - "null"
-                                        description: Name of the Service, or the `kuma.io/service` tag of a mesh service.
+                                        description: Name of the Service, or the `kuma.io/service` tag of a mesh service. Required.
                                       namespace:
                                         type:
                                         - string
@@ -11467,7 +11899,7 @@ components:
                                         - "null"
                                         minimum: 0
                                         description: Relative to the other backends of the rule. Defaults to 1. A mirror has none.
-                                    description: Where the copies go.
+                                    description: Where the copies go. Required.
                                   percent:
                                     type:
                                     - integer
@@ -11484,15 +11916,15 @@ components:
                                         - integer
                                         - "null"
                                         minimum: 0
-                                        description: At most the denominator.
+                                        description: At most the denominator. Required.
                                       denominator:
                                         type:
                                         - integer
                                         - "null"
                                         minimum: 0
-                                        description: Defaults to 100.
+                                        description: The total that the numerator is a part of. Defaults to 100.
                                     description: A finer alternative to `percent`.
-                                description: Sends copies of requests to another backend.
+                                description: "Sends copies of requests to another backend. This field is not supported on a backend, so the rule responds with 500: move the filter to the rule."
                               requestRedirect:
                                 type:
                                 - object
@@ -11507,7 +11939,7 @@ components:
                                     type:
                                     - string
                                     - "null"
-                                    description: Defaults to that of the request.
+                                    description: The new host. Defaults to that of the request.
                                   path:
                                     type:
                                     - object
@@ -11517,7 +11949,7 @@ components:
                                         type:
                                         - string
                                         - "null"
-                                        description: "`ReplaceFullPath` or `ReplacePrefixMatch`."
+                                        description: "`ReplaceFullPath` or `ReplacePrefixMatch`. Required."
                                       replaceFullPath:
                                         type:
                                         - string
@@ -11543,7 +11975,7 @@ components:
                                     - "null"
                                     minimum: 0
                                     description: 301, 302 (the default), 303, 307 or 308.
-                                description: Responds with a redirect.
+                                description: "Responds with a redirect. This field is not supported on a backend, so the rule responds with 500: move the filter to the rule."
                               urlRewrite:
                                 type:
                                 - object
@@ -11563,7 +11995,7 @@ components:
                                         type:
                                         - string
                                         - "null"
-                                        description: "`ReplaceFullPath` or `ReplacePrefixMatch`."
+                                        description: "`ReplaceFullPath` or `ReplacePrefixMatch`. Required."
                                       replaceFullPath:
                                         type:
                                         - string
@@ -11575,7 +12007,7 @@ components:
                                         - "null"
                                         description: Replaces the matched prefix.
                                     description: Replaces all or part of the path.
-                                description: Changes the host or path of the forwarded request.
+                                description: "Changes the host or path of the forwarded request. This field is not supported on a backend, so the rule responds with 500: move the filter to the rule."
                               cors:
                                 type:
                                 - object
@@ -11620,7 +12052,7 @@ components:
                                     - "null"
                                     minimum: 0
                                     description: Seconds for which a preflight response is cached. Defaults to 5.
-                                description: Answers preflight requests and adds CORS headers.
+                                description: "Answers preflight requests and adds CORS headers. This field is not supported on a backend, so the rule responds with 500: move the filter to the rule."
                               externalAuth:
                                 type:
                                 - object
@@ -11630,7 +12062,7 @@ components:
                                     type:
                                     - string
                                     - "null"
-                                    description: "`HTTP` or `GRPC`."
+                                    description: "`HTTP` or `GRPC`. Required."
                                   backendRef:
                                     type:
                                     - object
@@ -11650,7 +12082,7 @@ components:
                                         type:
                                         - string
                                         - "null"
-                                        description: Name of the Service, or the `kuma.io/service` tag of a mesh service.
+                                        description: Name of the Service, or the `kuma.io/service` tag of a mesh service. Required.
                                       namespace:
                                         type:
                                         - string
@@ -11668,7 +12100,7 @@ components:
                                         - "null"
                                         minimum: 0
                                         description: Relative to the other backends of the rule. Defaults to 1. A mirror has none.
-                                    description: The authorization service.
+                                    description: The authorization service. Required.
                                   http:
                                     type:
                                     - object
@@ -11721,7 +12153,7 @@ components:
                                           Maximum size in bytes, up to 65535. A larger request gets 413, and 0 sends no
                                           body.
                                     description: Sends the request's body too.
-                                description: Asks a service whether to allow each request.
+                                description: "Asks a service whether to allow each request. This field is not supported on a backend, so the rule responds with 500: move the filter to the rule."
                               extensionRef:
                                 type:
                                 - object
@@ -11736,12 +12168,12 @@ components:
                                     type:
                                     - string
                                     - "null"
-                                    description: A reference to a certificate defaults to `Secret`.
+                                    description: The kind of the object. For a certificate, defaults to `Secret`.
                                   name:
                                     type:
                                     - string
                                     - "null"
-                                    description: Name of the object.
+                                    description: Name of the object. Required.
                                   namespace:
                                     type:
                                     - string
@@ -11749,7 +12181,7 @@ components:
                                     description: >-
                                       Defaults to the namespace of the referring object. Another one needs a
                                       ReferenceGrant.
-                                description: Attaches an edge policy of the group `torii.io` to the rule.
+                                description: "Attaches an edge policy of the group `torii.io` to the rule. This field is not supported on a backend, so the rule responds with 500: move the filter to the rule."
                             description: A step in the handling of a request. The field that `type` names is set.
                           description: Apply only to the requests that go to this backend.
                       description: A backend with filters of its own.
@@ -11763,13 +12195,15 @@ components:
                         type:
                         - string
                         - "null"
-                        description: From the request to the end of the response, including retries.
+                        description: >-
+                          Time from the request to the end of the response, including retries, such as
+                          `30s`. `0s` disables it. Defaults to that of a policy, or else 15s.
                       backendRequest:
                         type:
                         - string
                         - "null"
-                        description: The same for each attempt.
-                    description: Replace those of policies.
+                        description: The same for each attempt. By default, only `request` applies.
+                    description: Timeouts that replace those of policies.
                   retry:
                     type:
                     - object
@@ -11794,11 +12228,11 @@ components:
                         - string
                         - "null"
                         description: Minimum time between attempts, such as `100ms`.
-                    description: Replaces that of policies. Standard since Gateway API 1.7.
+                    description: Retries that replace those of policies. Standard since Gateway API 1.7.
                   sessionPersistence:
                     description: Experimental. Torii does not serve a rule that has it.
                 description: Matches, and what happens to the requests that meet any of them.
-              description: Defaults to one rule that matches every request and has no backends.
+              description: The rules. Defaults to one that matches every request and has no backends.
           description: Routes HTTP requests from listeners to backends.
       additionalProperties: false
       required:
@@ -11833,30 +12267,35 @@ components:
           type: string
           enum:
           - HTTPRouteFilter
+          description: The kind of the resource.
         mesh:
           readOnly: true
           description: Ignored.
         name:
           type: string
           minLength: 1
+          description: The name of the resource.
         labels:
           type:
           - object
           - "null"
           additionalProperties:
             type: string
+          description: Labels by which commands and other resources select this one.
         creationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource was created.
         modificationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource last changed.
         kri:
           type: string
           readOnly: true
@@ -11883,12 +12322,12 @@ components:
                     type:
                     - string
                     - "null"
-                    description: "`Gateway`, `ListenerSet`, `HTTPRoute`, `GRPCRoute`, `TLSRoute` or `TCPRoute` in the policy's namespace, or `MeshGateway`, `MeshGatewayRoute` or `MeshHTTPRoute`."
+                    description: "`Gateway`, `ListenerSet`, `HTTPRoute`, `GRPCRoute`, `TLSRoute` or `TCPRoute` in the policy's namespace, or `MeshGateway`, `MeshGatewayRoute` or `MeshHTTPRoute`. Required."
                   name:
                     type:
                     - string
                     - "null"
-                    description: Name of the target.
+                    description: Name of the target. Required.
                   sectionName:
                     type:
                     - string
@@ -11923,12 +12362,12 @@ components:
                   - "null"
                   minimum: 0
                   maximum: 65535
-                  description: From 200 to 599. Defaults to 200.
+                  description: The status, from 200 to 599. Defaults to 200.
                 contentType:
                   type:
                   - string
                   - "null"
-                  description: Defaults to `text/plain`.
+                  description: The media type of the body. Defaults to `text/plain`.
                 body:
                   type:
                   - object
@@ -11948,14 +12387,14 @@ components:
                           type:
                           - string
                           - "null"
-                          description: Name of the Secret or ConfigMap.
+                          description: Name of the Secret or ConfigMap. Required.
                         key:
                           type:
                           - string
                           - "null"
                           description: Key of the entry. May be omitted if there is only one.
                       description: An entry of a ConfigMap.
-                  description: At most 4,096 bytes.
+                  description: The body, at most 4,096 bytes.
               description: Answers at the gateway. The rule then needs no backend.
             pathRewrite:
               type:
@@ -11966,7 +12405,7 @@ components:
                   type:
                   - string
                   - "null"
-                  description: An RE2 expression. Every match is replaced.
+                  description: An RE2 expression. Every match is replaced. Required.
                 substitution:
                   type:
                   - string
@@ -12011,31 +12450,37 @@ components:
           type: string
           enum:
           - HealthCheck
+          description: The kind of the resource.
         mesh:
           type:
           - string
           - "null"
+          description: Name of the mesh that this resource belongs to. Defaults to `default`.
         name:
           type: string
           minLength: 1
+          description: The name of the resource.
         labels:
           type:
           - object
           - "null"
           additionalProperties:
             type: string
+          description: Labels by which commands and other resources select this one.
         creationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource was created.
         modificationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource last changed.
         kri:
           type: string
           readOnly: true
@@ -12056,7 +12501,13 @@ components:
                 - "null"
                 additionalProperties:
                   type: string
+                description: >-
+                  Tags that must all be present, usually with `kuma.io/service`. The value `*`
+                  matches any value. Required.
             additionalProperties: false
+          description: >-
+            The clients that the policy applies to, by their tags. A gateway has the tags
+            of its Dataplane, MeshGateway and listener. Required.
         destinations:
           type:
           - array
@@ -12070,7 +12521,11 @@ components:
                 - "null"
                 additionalProperties:
                   type: string
+                description: >-
+                  Tags that must all be present, usually with `kuma.io/service`. The value `*`
+                  matches any value. Required.
             additionalProperties: false
+          description: The services that the policy applies to, by their tags. Required.
         conf:
           type:
           - object
@@ -12081,11 +12536,13 @@ components:
               - string
               - "null"
               pattern: ^[-+]?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))+)$
+              description: Time between checks. Required.
             timeout:
               type:
               - string
               - "null"
               pattern: ^[-+]?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))+)$
+              description: Timeout of a check. Required.
             unhealthyThreshold:
               type:
               - integer
@@ -12094,6 +12551,7 @@ components:
               minimum: 0
               maximum: 4294967295
               pattern: ^-?(0|[1-9][0-9]*)$
+              description: Failed checks that make an endpoint unhealthy. Required.
             healthyThreshold:
               type:
               - integer
@@ -12102,6 +12560,7 @@ components:
               minimum: 0
               maximum: 4294967295
               pattern: ^-?(0|[1-9][0-9]*)$
+              description: Passed checks that make it healthy again. Required.
             tcp:
               type:
               - object
@@ -12112,6 +12571,7 @@ components:
                   - string
                   - "null"
                   format: byte
+                  description: The bytes to send. By default, none.
                 receive:
                   type:
                   - array
@@ -12119,7 +12579,11 @@ components:
                   items:
                     type: string
                     format: byte
+                  description: The byte sequences to expect, in this order.
               additionalProperties: false
+              description: >-
+                Checks by exchanging bytes. With neither this nor `http`, a check only opens a
+                connection.
             http:
               type:
               - object
@@ -12129,6 +12593,7 @@ components:
                   type:
                   - string
                   - "null"
+                  description: The path of the request. Required.
                 requestHeadersToAdd:
                   type:
                   - array
@@ -12145,16 +12610,25 @@ components:
                             type:
                             - string
                             - "null"
+                            description: The name of the header. `host` sets the Host header. Required.
                           value:
                             type:
                             - string
                             - "null"
+                            description: The value.
                         additionalProperties: false
+                        description: The name and the value. Required.
                       append:
                         type:
                         - boolean
                         - "null"
+                        description: >-
+                          Whether the value is added to existing ones instead of replacing them. Defaults
+                          to true.
                     additionalProperties: false
+                  description: >-
+                    The headers of the request. Host defaults to the hostname of an
+                    ExternalService, or else to the name of the Envoy cluster.
                 expectedStatuses:
                   type:
                   - array
@@ -12166,19 +12640,23 @@ components:
                     minimum: 0
                     maximum: 4294967295
                     pattern: ^-?(0|[1-9][0-9]*)$
+                  description: The statuses of a healthy endpoint. Defaults to 200.
               additionalProperties: false
               patternProperties:
                 ^(request_headers_to_add|expected_statuses)$: {}
+              description: Checks with an HTTP request. Not allowed with `tcp`.
             initialJitter:
               type:
               - string
               - "null"
               pattern: ^[-+]?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))+)$
+              description: Maximum random delay of the first check. Defaults to none.
             intervalJitter:
               type:
               - string
               - "null"
               pattern: ^[-+]?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))+)$
+              description: Maximum random addition to each interval. Defaults to none.
             intervalJitterPercent:
               type:
               - integer
@@ -12187,36 +12665,49 @@ components:
               minimum: 0
               maximum: 4294967295
               pattern: ^-?(0|[1-9][0-9]*)$
+              description: A further random addition, in percent of the interval. Defaults to 0.
             healthyPanicThreshold:
               type:
               - number
               - string
               - "null"
+              description: >-
+                The percentage of healthy endpoints below which all endpoints get traffic. By
+                default, they do only if none is healthy.
             failTrafficOnPanic:
               type:
               - boolean
               - "null"
+              description: Whether requests fail below that threshold instead. Defaults to false.
             eventLogPath:
               type:
               - string
               - "null"
+              description: A file on the proxy's host that receives health check events. Defaults to none.
             alwaysLogHealthCheckFailures:
               type:
               - boolean
               - "null"
+              description: Whether every failure is logged, not only the first. Defaults to false.
             noTrafficInterval:
               type:
               - string
               - "null"
               pattern: ^[-+]?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))+)$
+              description: Time between checks until the service has had traffic. Defaults to 1m.
             reuseConnection:
               type:
               - boolean
               - "null"
+              description: Whether checks share a connection. Defaults to true.
           additionalProperties: false
           patternProperties:
             ^(unhealthy_threshold|healthy_threshold|initial_jitter|interval_jitter|interval_jitter_percent|healthy_panic_threshold|fail_traffic_on_panic|event_log_path|always_log_health_check_failures|no_traffic_interval|reuse_connection)$: {}
+          description: The check. Required.
       additionalProperties: false
+      description: >-
+        Active health checks, which each client proxy sends to each endpoint of a
+        service.
       required:
       - type
       - name
@@ -12248,30 +12739,35 @@ components:
           type: string
           enum:
           - HostnameGenerator
+          description: The kind of the resource.
         mesh:
           readOnly: true
           description: Ignored.
         name:
           type: string
           minLength: 1
+          description: The name of the resource.
         labels:
           type:
           - object
           - "null"
           additionalProperties:
             type: string
+          description: Labels by which commands and other resources select this one.
         creationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource was created.
         modificationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource last changed.
         kri:
           type: string
           readOnly: true
@@ -12326,14 +12822,14 @@ components:
                         type: string
                       description: Labels that a resource must all have, with exactly these values.
                   description: Selects MeshMultiZoneServices.
-              description: The services that get a hostname, in all meshes.
+              description: The services that get a hostname, in all meshes. Required.
             template:
               type:
               - string
               - "null"
               description: >-
                 The hostname. Can contain `{{ .DisplayName }}`, `{{ .Name }}`, `{{ .Namespace
-                }}`, `{{ .Mesh }}`, `{{ .Zone }}` and `{{ label "KEY" }}`.
+                }}`, `{{ .Mesh }}`, `{{ .Zone }}` and `{{ label "KEY" }}`. Required.
             extension:
               type:
               - object
@@ -12346,8 +12842,10 @@ components:
                   description: Name of the extension.
                 config:
                   description: Any configuration.
-              description: Settings for an extension of Kuma. Has no effect in Torii zones.
-          description: The spec of a HostnameGenerator.
+              description: >-
+                Settings for an extension of Kuma. This field has no effect in Torii zones,
+                which use only spec.template.
+          description: Gives hostnames to MeshServices, MeshExternalServices or MeshMultiZoneServices.
       additionalProperties: false
       required:
       - type
@@ -12381,30 +12879,35 @@ components:
           type: string
           enum:
           - IssuerMetadata
+          description: The kind of the resource.
         mesh:
           readOnly: true
           description: Ignored.
         name:
           type: string
           minLength: 1
+          description: The name of the resource.
         labels:
           type:
           - object
           - "null"
           additionalProperties:
             type: string
+          description: Labels by which commands and other resources select this one.
         creationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource was created.
         modificationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource last changed.
         kri:
           type: string
           readOnly: true
@@ -12493,30 +12996,35 @@ components:
           type: string
           enum:
           - KubernetesNamespace
+          description: The kind of the resource.
         mesh:
           readOnly: true
           description: Ignored.
         name:
           type: string
           minLength: 1
+          description: The name of the resource.
         labels:
           type:
           - object
           - "null"
           additionalProperties:
             type: string
+          description: Labels by which commands and other resources select this one.
         creationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource was created.
         modificationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource last changed.
         kri:
           type: string
           readOnly: true
@@ -12570,30 +13078,35 @@ components:
           type: string
           enum:
           - KubernetesService
+          description: The kind of the resource.
         mesh:
           readOnly: true
           description: Ignored.
         name:
           type: string
           minLength: 1
+          description: The name of the resource.
         labels:
           type:
           - object
           - "null"
           additionalProperties:
             type: string
+          description: Labels by which commands and other resources select this one.
         creationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource was created.
         modificationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource last changed.
         kri:
           type: string
           readOnly: true
@@ -12684,7 +13197,9 @@ components:
                 - spec
                 description: A MeshService derived from a Kubernetes Service (targetref §5.1).
               description: The MeshServices that the zone creates unless `meshServices.mode` is `Disabled`.
-          description: The spec of a KubernetesService.
+          description: >-
+            The addresses and ports of a Kubernetes Service, which sidecars route through
+            the mesh. `torii-kube` writes it.
       additionalProperties: false
       required:
       - type
@@ -12718,30 +13233,35 @@ components:
           type: string
           enum:
           - ListenerSet
+          description: The kind of the resource.
         mesh:
           readOnly: true
           description: Ignored.
         name:
           type: string
           minLength: 1
+          description: The name of the resource.
         labels:
           type:
           - object
           - "null"
           additionalProperties:
             type: string
+          description: Labels by which commands and other resources select this one.
         creationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource was created.
         modificationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource last changed.
         kri:
           type: string
           readOnly: true
@@ -12761,12 +13281,12 @@ components:
                   type:
                   - string
                   - "null"
-                  description: Defaults to `gateway.networking.k8s.io`.
+                  description: The API group of the parent. Defaults to `gateway.networking.k8s.io`.
                 kind:
                   type:
                   - string
                   - "null"
-                  description: Defaults to `Gateway`.
+                  description: "`Gateway` (the default) or `ListenerSet`."
                 namespace:
                   type:
                   - string
@@ -12776,7 +13296,7 @@ components:
                   type:
                   - string
                   - "null"
-                  description: Name of the parent.
+                  description: Name of the parent. Required.
                 sectionName:
                   type:
                   - string
@@ -12788,7 +13308,7 @@ components:
                   - "null"
                   minimum: 0
                   description: Selects the listeners with this port.
-              description: The Gateway.
+              description: The Gateway. Required.
             listeners:
               type:
               - array
@@ -12800,7 +13320,7 @@ components:
                     type:
                     - string
                     - "null"
-                    description: Unique within its Gateway or ListenerSet.
+                    description: Unique within its Gateway or ListenerSet. Required.
                   hostname:
                     type:
                     - string
@@ -12811,12 +13331,12 @@ components:
                     - integer
                     - "null"
                     minimum: 0
-                    description: From 1 to 65535.
+                    description: The port that clients connect to, from 1 to 65535. Required.
                   protocol:
                     type:
                     - string
                     - "null"
-                    description: "`HTTP`, `HTTPS`, `TLS`, `TCP` or `UDP`."
+                    description: "`HTTP`, `HTTPS`, `TLS`, `TCP` or `UDP`. Required."
                   tls:
                     type:
                     - object
@@ -12843,12 +13363,12 @@ components:
                               type:
                               - string
                               - "null"
-                              description: A reference to a certificate defaults to `Secret`.
+                              description: The kind of the object. For a certificate, defaults to `Secret`.
                             name:
                               type:
                               - string
                               - "null"
-                              description: Name of the object.
+                              description: Name of the object. Required.
                             namespace:
                               type:
                               - string
@@ -12867,7 +13387,7 @@ components:
                         description: >-
                           Torii defines `torii.io/acme`, which orders the certificate. Others have no
                           effect.
-                    description: Required for `HTTPS` and `TLS`.
+                    description: The certificates and TLS mode. Required for `HTTPS` and `TLS`.
                   allowedRoutes:
                     type:
                     - object
@@ -12921,8 +13441,8 @@ components:
                                       description: The values for `In` and `NotIn`.
                                   description: A condition on one label.
                                 description: Further conditions.
-                            description: Required for `Selector`.
-                        description: Defaults to `Same`.
+                            description: The labels of the namespaces. Required for `Selector`.
+                        description: The namespaces whose routes may attach. Defaults to `Same`.
                       kinds:
                         type:
                         - array
@@ -12939,12 +13459,12 @@ components:
                               type:
                               - string
                               - "null"
-                              description: For example `HTTPRoute`.
+                              description: For example `HTTPRoute`. Required.
                           description: A kind of route.
-                        description: Defaults to all kinds that the protocol supports.
+                        description: The kinds of route that may attach. Defaults to all that the protocol supports.
                     description: By default, all routes of the same namespace that the protocol supports.
                 description: A port, protocol and hostname that routes attach to.
-              description: From 1 to 64.
+              description: From 1 to 64. Required.
           description: Listeners that are added to a Gateway.
       additionalProperties: false
       required:
@@ -12979,30 +13499,35 @@ components:
           type: string
           enum:
           - Mesh
+          description: The kind of the resource.
         mesh:
           readOnly: true
           description: Ignored.
         name:
           type: string
           minLength: 1
+          description: The name of the resource.
         labels:
           type:
           - object
           - "null"
           additionalProperties:
             type: string
+          description: Labels by which commands and other resources select this one.
         creationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource was created.
         modificationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource last changed.
         kri:
           type: string
           readOnly: true
@@ -13019,6 +13544,9 @@ components:
               type:
               - string
               - "null"
+              description: >-
+                The name of the backend that signs the certificates of proxies. Without it,
+                mTLS is off. To change it, turn mTLS off first.
             backends:
               type:
               - array
@@ -13030,10 +13558,12 @@ components:
                     type:
                     - string
                     - "null"
+                    description: The name that `enabledBackend` refers to.
                   type:
                     type:
                     - string
                     - "null"
+                    description: "`builtin` makes Torii generate the CA. `provided` uses the one in `conf`."
                   dpCert:
                     type:
                     - object
@@ -13048,17 +13578,24 @@ components:
                             type:
                             - string
                             - "null"
+                            description: >-
+                              The lifetime, as a number followed by `y`, `w`, `d`, `h`, `m`, `s` or `ms`.
+                              Required.
                         additionalProperties: false
+                        description: How long a certificate is valid. Required.
                       requestTimeout:
                         type:
                         - string
                         - "null"
                         pattern: ^[-+]?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))+)$
+                        description: "How long a Kuma zone waits for a certificate. This field has no effect in Torii zones, which sign certificates themselves and call no other CA: remove it."
                     additionalProperties: false
+                    description: The certificates of proxies. By default, they are valid for 24h.
                   conf:
                     type:
                     - object
                     - "null"
+                    description: "For `builtin`: `caCert.RSAbits` (2048 by default, 3072 or 4096) and `caCert.expiration` (`10y` by default). For `provided`: `cert` and `key`, each with a `secret`, `inline` or `inlineString`."
                   mode:
                     anyOf:
                     - type: string
@@ -13068,6 +13605,7 @@ components:
                     - type: integer
                       format: int32
                     - type: "null"
+                    description: "`STRICT`, the default, makes inbounds accept only mTLS. `PERMISSIVE` also accepts plaintext."
                   rootChain:
                     type:
                     - object
@@ -13078,13 +13616,20 @@ components:
                         - string
                         - "null"
                         pattern: ^[-+]?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))+)$
+                        description: How long a Kuma zone waits for them.
                     additionalProperties: false
+                    description: "How a Kuma zone fetches the CA's certificates. This field has no effect in Torii zones, which sign certificates themselves and call no other CA: remove it."
                 additionalProperties: false
+              description: The certificate authorities, at most one.
             skipValidation:
               type:
               - boolean
               - "null"
+              description: >-
+                Whether the backend's type, `conf` and certificates are accepted unchecked.
+                Defaults to false.
           additionalProperties: false
+          description: Mutual TLS between proxies. Off by default.
         tracing:
           type:
           - object
@@ -13094,6 +13639,7 @@ components:
               type:
               - string
               - "null"
+              description: The name of the backend for TrafficTraces that name none.
             backends:
               type:
               - array
@@ -13105,21 +13651,27 @@ components:
                     type:
                     - string
                     - "null"
+                    description: The name that a TrafficTrace refers to. Required.
                   sampling:
                     type:
                     - number
                     - string
                     - "null"
+                    description: The share of requests to trace, from 0 to 100. Defaults to 100.
                   type:
                     type:
                     - string
                     - "null"
+                    description: "`zipkin` or `datadog`. Required."
                   conf:
                     type:
                     - object
                     - "null"
+                    description: "For `zipkin`: `url` with a port, and optionally `apiVersion` (`httpJson` by default, or `httpProto`), `traceId128bit` (false) and `sharedSpanContext` (true). For `datadog`: `address`, `port`, and optionally `splitService` (false). Required."
                 additionalProperties: false
+              description: The collectors.
           additionalProperties: false
+          description: The collectors that TrafficTraces refer to.
         logging:
           type:
           - object
@@ -13129,6 +13681,7 @@ components:
               type:
               - string
               - "null"
+              description: The name of the backend for TrafficLogs that name none.
             backends:
               type:
               - array
@@ -13140,20 +13693,28 @@ components:
                     type:
                     - string
                     - "null"
+                    description: The name that a TrafficLog refers to. Required.
                   format:
                     type:
                     - string
                     - "null"
+                    description: >-
+                      Text with Envoy's operators and Kuma's placeholders. Defaults to Kuma's text
+                      format for the protocol.
                   type:
                     type:
                     - string
                     - "null"
+                    description: "`file` or `tcp`. Required."
                   conf:
                     type:
                     - object
                     - "null"
+                    description: "For `file`: the `path` on the proxy's host. For `tcp`: the `address`, as `HOST:PORT`. Required."
                 additionalProperties: false
+              description: The destinations of log entries.
           additionalProperties: false
+          description: The access logs that TrafficLogs refer to.
         metrics:
           type:
           - object
@@ -13163,6 +13724,7 @@ components:
               type:
               - string
               - "null"
+              description: The name of the backend in use. Without it, none is.
             backends:
               type:
               - array
@@ -13174,16 +13736,21 @@ components:
                     type:
                     - string
                     - "null"
+                    description: The name that `enabledBackend` refers to.
                   type:
                     type:
                     - string
                     - "null"
+                    description: Must be `prometheus`.
                   conf:
                     type:
                     - object
                     - "null"
+                    description: The settings, such as `port` (5670 by default) and `path` (`/metrics`).
                 additionalProperties: false
+              description: The ways to serve metrics.
           additionalProperties: false
+          description: "How proxies in Kuma zones serve metrics. This field has no effect in Torii zones: use a MeshMetric to open a metrics port."
         networking:
           type:
           - object
@@ -13198,8 +13765,13 @@ components:
                   type:
                   - boolean
                   - "null"
+                  description: >-
+                    Whether applications with transparent proxying may connect to addresses that
+                    the mesh does not know. Defaults to true.
               additionalProperties: false
+              description: The connections that applications open.
           additionalProperties: false
+          description: Traffic that leaves the mesh.
         routing:
           type:
           - object
@@ -13209,15 +13781,23 @@ components:
               type:
               - boolean
               - "null"
+              description: >-
+                Whether proxies prefer the endpoints in their own zone. By default, each zone
+                gets a share in proportion to its instances.
             zoneEgress:
               type:
               - boolean
               - "null"
+              description: >-
+                Whether traffic to other zones and to external services goes through a
+                ZoneEgress. Needs mTLS. Defaults to false.
             defaultForbidMeshExternalServiceAccess:
               type:
               - boolean
               - "null"
+              description: Whether proxies are denied access to MeshExternalServices. Defaults to false.
           additionalProperties: false
+          description: How traffic crosses zones and reaches external services.
         constraints:
           type:
           - object
@@ -13241,7 +13821,11 @@ components:
                         - "null"
                         additionalProperties:
                           type: string
+                        description: >-
+                          Tags that must all be present. The value `*` matches any value that is not
+                          empty. Required.
                     additionalProperties: false
+                  description: A proxy must match one of these. By default, any proxy does.
                 restrictions:
                   type:
                   - array
@@ -13255,15 +13839,24 @@ components:
                         - "null"
                         additionalProperties:
                           type: string
+                        description: >-
+                          Tags that must all be present. The value `*` matches any value that is not
+                          empty. Required.
                     additionalProperties: false
+                  description: A proxy must match none of these.
               additionalProperties: false
+              description: Conditions on the tags of each inbound and gateway of a Dataplane.
           additionalProperties: false
+          description: Which proxies may join the mesh. By default, all may.
         skipCreatingInitialPolicies:
           type:
           - array
           - "null"
           items:
             type: string
+          description: >-
+            Kinds whose default policy a new mesh does not get, such as `Retry`, or `*` for
+            all.
         meshServices:
           type:
           - object
@@ -13280,8 +13873,15 @@ components:
               - type: integer
                 format: int32
               - type: "null"
+              description: >-
+                Any mode except `Disabled`, the default, generates MeshServices. With
+                `ReachableBackends`, sidecars reach only the service resources that they list. With
+                `Exclusive`, service tags do not cross zones, and only those in `reachableServices` get
+                hostnames.
           additionalProperties: false
+          description: The use of MeshServices in place of `kuma.io/service` tags.
       additionalProperties: false
+      description: A set of services with their own policies and certificate authority.
       required:
       - type
       - name
@@ -13313,31 +13913,37 @@ components:
           type: string
           enum:
           - MeshAccessLog
+          description: The kind of the resource.
         mesh:
           type:
           - string
           - "null"
+          description: Name of the mesh that this resource belongs to. Defaults to `default`.
         name:
           type: string
           minLength: 1
+          description: The name of the resource.
         labels:
           type:
           - object
           - "null"
           additionalProperties:
             type: string
+          description: Labels by which commands and other resources select this one.
         creationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource was created.
         modificationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource last changed.
         kri:
           type: string
           readOnly: true
@@ -13488,7 +14094,7 @@ components:
                           - Sidecar
                           - Gateway
                           description: A type of proxy. Delegated gateways count as gateways.
-                        description: The types of proxy that a Mesh or MeshSubset selects. Defaults to all.
+                        description: "The types of proxy that a Mesh or MeshSubset selects. Defaults to all. This field has no effect here: to select proxies by type, set it in spec.targetRef."
                       mesh:
                         type:
                         - string
@@ -13752,7 +14358,7 @@ components:
                           - Sidecar
                           - Gateway
                           description: A type of proxy. Delegated gateways count as gateways.
-                        description: The types of proxy that a Mesh or MeshSubset selects. Defaults to all.
+                        description: "The types of proxy that a Mesh or MeshSubset selects. Defaults to all. This field has no effect here: to select proxies by type, set it in spec.targetRef."
                       mesh:
                         type:
                         - string
@@ -14216,31 +14822,37 @@ components:
           type: string
           enum:
           - MeshCircuitBreaker
+          description: The kind of the resource.
         mesh:
           type:
           - string
           - "null"
+          description: Name of the mesh that this resource belongs to. Defaults to `default`.
         name:
           type: string
           minLength: 1
+          description: The name of the resource.
         labels:
           type:
           - object
           - "null"
           additionalProperties:
             type: string
+          description: Labels by which commands and other resources select this one.
         creationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource was created.
         modificationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource last changed.
         kri:
           type: string
           readOnly: true
@@ -14391,7 +15003,7 @@ components:
                           - Sidecar
                           - Gateway
                           description: A type of proxy. Delegated gateways count as gateways.
-                        description: The types of proxy that a Mesh or MeshSubset selects. Defaults to all.
+                        description: "The types of proxy that a Mesh or MeshSubset selects. Defaults to all. This field has no effect here: to select proxies by type, set it in spec.targetRef."
                       mesh:
                         type:
                         - string
@@ -14415,31 +15027,31 @@ components:
                             - integer
                             - "null"
                             minimum: 0
-                            description: Open connections.
+                            description: Open connections. Defaults to 50,000.
                           maxConnectionPools:
                             type:
                             - integer
                             - "null"
                             minimum: 0
-                            description: Connection pools.
+                            description: Connection pools. Unlimited by default.
                           maxPendingRequests:
                             type:
                             - integer
                             - "null"
                             minimum: 0
-                            description: Requests that wait for a connection.
+                            description: Requests that wait for a connection. Defaults to 50,000.
                           maxRetries:
                             type:
                             - integer
                             - "null"
                             minimum: 0
-                            description: Active retries.
+                            description: Active retries. Defaults to 1,024.
                           maxRequests:
                             type:
                             - integer
                             - "null"
                             minimum: 0
-                            description: Active requests.
+                            description: Active requests. Defaults to 50,000.
                         description: The limits of each proxy for each service.
                       outlierDetection:
                         type:
@@ -14650,7 +15262,7 @@ components:
                           - Sidecar
                           - Gateway
                           description: A type of proxy. Delegated gateways count as gateways.
-                        description: The types of proxy that a Mesh or MeshSubset selects. Defaults to all.
+                        description: "The types of proxy that a Mesh or MeshSubset selects. Defaults to all. This field has no effect here: to select proxies by type, set it in spec.targetRef."
                       mesh:
                         type:
                         - string
@@ -14674,31 +15286,31 @@ components:
                             - integer
                             - "null"
                             minimum: 0
-                            description: Open connections.
+                            description: Open connections. Defaults to 50,000.
                           maxConnectionPools:
                             type:
                             - integer
                             - "null"
                             minimum: 0
-                            description: Connection pools.
+                            description: Connection pools. Unlimited by default.
                           maxPendingRequests:
                             type:
                             - integer
                             - "null"
                             minimum: 0
-                            description: Requests that wait for a connection.
+                            description: Requests that wait for a connection. Defaults to 50,000.
                           maxRetries:
                             type:
                             - integer
                             - "null"
                             minimum: 0
-                            description: Active retries.
+                            description: Active retries. Defaults to 1,024.
                           maxRequests:
                             type:
                             - integer
                             - "null"
                             minimum: 0
-                            description: Active requests.
+                            description: Active requests. Defaults to 50,000.
                         description: The limits of each proxy for each service.
                       outlierDetection:
                         type:
@@ -14863,31 +15475,31 @@ components:
                             - integer
                             - "null"
                             minimum: 0
-                            description: Open connections.
+                            description: Open connections. Defaults to 50,000.
                           maxConnectionPools:
                             type:
                             - integer
                             - "null"
                             minimum: 0
-                            description: Connection pools.
+                            description: Connection pools. Unlimited by default.
                           maxPendingRequests:
                             type:
                             - integer
                             - "null"
                             minimum: 0
-                            description: Requests that wait for a connection.
+                            description: Requests that wait for a connection. Defaults to 50,000.
                           maxRetries:
                             type:
                             - integer
                             - "null"
                             minimum: 0
-                            description: Active retries.
+                            description: Active retries. Defaults to 1,024.
                           maxRequests:
                             type:
                             - integer
                             - "null"
                             minimum: 0
-                            description: Active requests.
+                            description: Active requests. Defaults to 50,000.
                         description: The limits of each proxy for each service.
                       outlierDetection:
                         type:
@@ -15062,31 +15674,37 @@ components:
           type: string
           enum:
           - MeshExternalService
+          description: The kind of the resource.
         mesh:
           type:
           - string
           - "null"
+          description: Name of the mesh that this resource belongs to. Defaults to `default`.
         name:
           type: string
           minLength: 1
+          description: The name of the resource.
         labels:
           type:
           - object
           - "null"
           additionalProperties:
             type: string
+          description: Labels by which commands and other resources select this one.
         creationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource was created.
         modificationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource last changed.
         kri:
           type: string
           readOnly: true
@@ -15106,7 +15724,7 @@ components:
                   type:
                   - string
                   - "null"
-                  description: Where the service's hostnames come from.
+                  description: Where the service's hostnames come from. Defaults to `HostnameGenerator`.
                 port:
                   type:
                   - integer
@@ -15123,8 +15741,8 @@ components:
                   - http
                   - http2
                   - null
-                  description: The protocol of the traffic.
-              description: How clients address the service.
+                  description: The protocol of the traffic. Defaults to `tcp`.
+              description: How clients address the service. Required.
             extension:
               type:
               - object
@@ -15137,7 +15755,9 @@ components:
                   description: Name of the plugin.
                 config:
                   description: The plugin's configuration.
-              description: A plugin that provides the endpoints. Torii has no such plugins.
+              description: >-
+                A plugin that provides the endpoints. Torii has no such plugins. This field has
+                no effect in Torii zones, which use only spec.endpoints.
             endpoints:
               type:
               - array
@@ -15192,7 +15812,7 @@ components:
                       - TLS12
                       - TLS13
                       - null
-                      description: The lowest version.
+                      description: The lowest version. Defaults to `TLSAuto`.
                     max:
                       type:
                       - string
@@ -15204,7 +15824,7 @@ components:
                       - TLS12
                       - TLS13
                       - null
-                      description: The highest version.
+                      description: The highest version. Defaults to `TLSAuto`.
                   description: The allowed protocol versions. `TLSAuto` means 1.2 for `min` and 1.3 for `max`.
                 allowRenegotiation:
                   type:
@@ -15226,7 +15846,7 @@ components:
                       - SkipCA
                       - SkipAll
                       - null
-                      description: Which checks are skipped.
+                      description: Which checks are skipped. Defaults to `Secured`.
                     serverName:
                       type:
                       - string
@@ -15249,7 +15869,7 @@ components:
                             - Exact
                             - Prefix
                             - null
-                            description: How the value is compared.
+                            description: How the value is compared. Defaults to `Exact`.
                           value:
                             type:
                             - string
@@ -15322,7 +15942,7 @@ components:
                       description: The private key of `clientCert`.
                   description: How the server is verified, and the client's certificate.
               description: TLS origination.
-          description: The spec of a MeshExternalService.
+          description: A service outside the mesh, with its endpoints and TLS settings.
       additionalProperties: false
       required:
       - type
@@ -15356,31 +15976,37 @@ components:
           type: string
           enum:
           - MeshFaultInjection
+          description: The kind of the resource.
         mesh:
           type:
           - string
           - "null"
+          description: Name of the mesh that this resource belongs to. Defaults to `default`.
         name:
           type: string
           minLength: 1
+          description: The name of the resource.
         labels:
           type:
           - object
           - "null"
           additionalProperties:
             type: string
+          description: Labels by which commands and other resources select this one.
         creationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource was created.
         modificationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource last changed.
         kri:
           type: string
           readOnly: true
@@ -15499,14 +16125,14 @@ components:
                         type:
                         - string
                         - "null"
-                        description: The target's Kubernetes namespace. Defaults to that of the policy.
+                        description: "The target's Kubernetes namespace. Defaults to that of the policy. This field has no effect, because a client is matched by its kuma.io/service tag: put that tag's value in name."
                       labels:
                         type:
                         - object
                         - "null"
                         additionalProperties:
                           type: string
-                        description: Labels that the targets must have, instead of a name.
+                        description: "Labels that the targets must have, instead of a name. This field matches no client, because certificates have tags and not labels: use MeshSubset with tags."
                       tags:
                         type:
                         - object
@@ -15518,9 +16144,7 @@ components:
                         type:
                         - string
                         - "null"
-                        description: >-
-                          The name of one port of a service, inbound of a Dataplane, listener of a
-                          Gateway or rule of a route. For a Service, the number of a port.
+                        description: "The name of one port of a service, inbound of a Dataplane, listener of a Gateway or rule of a route. For a Service, the number of a port. This field has no effect, because a client is matched by its kuma.io/service tag: put that tag's value in name."
                       proxyTypes:
                         type:
                         - array
@@ -15531,7 +16155,7 @@ components:
                           - Sidecar
                           - Gateway
                           description: A type of proxy. Delegated gateways count as gateways.
-                        description: The types of proxy that a Mesh or MeshSubset selects. Defaults to all.
+                        description: "The types of proxy that a Mesh or MeshSubset selects. Defaults to all. This field has no effect here: to select proxies by type, set it in spec.targetRef."
                       mesh:
                         type:
                         - string
@@ -15683,7 +16307,7 @@ components:
                           - Sidecar
                           - Gateway
                           description: A type of proxy. Delegated gateways count as gateways.
-                        description: The types of proxy that a Mesh or MeshSubset selects. Defaults to all.
+                        description: "The types of proxy that a Mesh or MeshSubset selects. Defaults to all. This field has no effect here: to select proxies by type, set it in spec.targetRef."
                       mesh:
                         type:
                         - string
@@ -15811,7 +16435,7 @@ components:
                           required:
                           - type
                           - value
-                          description: The server name that the client requested.
+                          description: "The server name that the client requested. This field is not supported in Torii zones, so the entry matches no client: use spiffeID without sni."
                       description: Conditions on an inbound connection, all of which must hold.
                     description: The clients, any of which may match. Defaults to all.
                   default:
@@ -15921,31 +16545,37 @@ components:
           type: string
           enum:
           - MeshGateway
+          description: The kind of the resource.
         mesh:
           type:
           - string
           - "null"
+          description: Name of the mesh that this resource belongs to. Defaults to `default`.
         name:
           type: string
           minLength: 1
+          description: The name of the resource.
         labels:
           type:
           - object
           - "null"
           additionalProperties:
             type: string
+          description: Labels by which commands and other resources select this one.
         creationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource was created.
         modificationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource last changed.
         kri:
           type: string
           readOnly: true
@@ -15966,13 +16596,20 @@ components:
                 - "null"
                 additionalProperties:
                   type: string
+                description: >-
+                  Tags that must all be present, usually with `kuma.io/service`. The value `*`
+                  matches any value. Required.
             additionalProperties: false
+          description: >-
+            The builtin gateways to configure, by the gateway tags of their Dataplanes.
+            Required.
         tags:
           type:
           - object
           - "null"
           additionalProperties:
             type: string
+          description: Further tags by which routes and policies select all of the listeners.
         conf:
           type:
           - object
@@ -15989,6 +16626,7 @@ components:
                     type:
                     - string
                     - "null"
+                    description: A hostname or `*.DOMAIN`. Defaults to any.
                   port:
                     type:
                     - integer
@@ -15997,6 +16635,9 @@ components:
                     minimum: 0
                     maximum: 4294967295
                     pattern: ^-?(0|[1-9][0-9]*)$
+                    description: >-
+                      From 1 to 65535. Listeners can share a port if they have the same protocol and
+                      different hostnames. Required.
                   protocol:
                     anyOf:
                     - type: string
@@ -16009,6 +16650,7 @@ components:
                     - type: integer
                       format: int32
                     - type: "null"
+                    description: What clients speak. `NONE` is not allowed. Required.
                   tls:
                     type:
                     - object
@@ -16024,6 +16666,7 @@ components:
                         - type: integer
                           format: int32
                         - type: "null"
+                        description: "`TERMINATE` decrypts the traffic. `PASSTHROUGH` forwards it encrypted, and needs the protocol `TLS`. Required unless the listener has `crossMesh`."
                       certificates:
                         type:
                         - array
@@ -16035,36 +16678,51 @@ components:
                               type:
                               - string
                               - "null"
+                              description: >-
+                                The name of a Secret in the same mesh. Alternative to `file`, `inline`,
+                                `inlineString`.
                             file:
                               type:
                               - string
                               - "null"
+                              description: >-
+                                A path on the host of a Kuma control plane. Torii rejects it. Alternative to
+                                `secret`, `inline`, `inlineString`.
                             inline:
                               type:
                               - string
                               - "null"
                               format: byte
+                              description: The data in Base64. Alternative to `secret`, `file`, `inlineString`.
                             inlineString:
                               type:
                               - string
                               - "null"
+                              description: The data as text. Alternative to `secret`, `file`, `inline`.
                           additionalProperties: false
+                        description: "For `TERMINATE`: one certificate, or one RSA and one ECDSA certificate. Each is PEM text with the chain and its private key."
                       options:
                         type:
                         - object
                         - "null"
                         additionalProperties: false
+                        description: Has no settings.
                     additionalProperties: false
+                    description: Required for `HTTPS` and `TLS`.
                   tags:
                     type:
                     - object
                     - "null"
                     additionalProperties:
                       type: string
+                    description: Further tags by which routes and policies select this listener.
                   crossMesh:
                     type:
                     - boolean
                     - "null"
+                    description: >-
+                      Whether the listener serves the proxies of other meshes, over mTLS. Needs the
+                      protocol `HTTP`. Defaults to false.
                   resources:
                     type:
                     - object
@@ -16078,12 +16736,20 @@ components:
                         minimum: 0
                         maximum: 4294967295
                         pattern: ^-?(0|[1-9][0-9]*)$
+                        description: >-
+                          The maximum number of client connections to the port, per proxy. Listeners on
+                          one port cannot have different limits. By default, only the proxy's total of
+                          50,000 applies.
                     additionalProperties: false
                     patternProperties:
                       ^(connection_limit)$: {}
+                    description: Limits of the listener.
                 additionalProperties: false
+              description: The ports and hostnames to serve, at least one. Required.
           additionalProperties: false
+          description: What the gateways serve. Required.
       additionalProperties: false
+      description: The listeners of the builtin gateways that it selects.
       required:
       - type
       - name
@@ -16115,31 +16781,37 @@ components:
           type: string
           enum:
           - MeshGatewayRoute
+          description: The kind of the resource.
         mesh:
           type:
           - string
           - "null"
+          description: Name of the mesh that this resource belongs to. Defaults to `default`.
         name:
           type: string
           minLength: 1
+          description: The name of the resource.
         labels:
           type:
           - object
           - "null"
           additionalProperties:
             type: string
+          description: Labels by which commands and other resources select this one.
         creationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource was created.
         modificationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource last changed.
         kri:
           type: string
           readOnly: true
@@ -16160,7 +16832,13 @@ components:
                 - "null"
                 additionalProperties:
                   type: string
+                description: >-
+                  Tags that must all be present, usually with `kuma.io/service`. The value `*`
+                  matches any value. Required.
             additionalProperties: false
+          description: >-
+            The listeners to attach to, by the combined tags of the Dataplane, the
+            MeshGateway and the listener. Required.
         conf:
           type:
           - object
@@ -16193,15 +16871,22 @@ components:
                               minimum: 0
                               maximum: 4294967295
                               pattern: ^-?(0|[1-9][0-9]*)$
+                              description: >-
+                                The share of the traffic, relative to the other backends. Defaults to 0, which
+                                gets none. If no backend has a weight, all get equal shares.
                             destination:
                               type:
                               - object
                               - "null"
                               additionalProperties:
                                 type: string
+                              description: The tags of the endpoints, including `kuma.io/service`. Required.
                           additionalProperties: false
+                        description: Share the connections by weight. Required.
                     additionalProperties: false
+                  description: The rules, at least one. Required.
               additionalProperties: false
+              description: Routes the connections of `TCP` and `TLS` listeners. Alternative to `http`.
             http:
               type:
               - object
@@ -16213,6 +16898,9 @@ components:
                   - "null"
                   items:
                     type: string
+                  description: >-
+                    The hosts that the rules apply to. May start with `*.`. Defaults to those of
+                    the listener.
                 rules:
                   type:
                   - array
@@ -16242,11 +16930,16 @@ components:
                                   - type: integer
                                     format: int32
                                   - type: "null"
+                                  description: >-
+                                    How the path is compared. `PREFIX` compares whole segments, so `/a` matches
+                                    `/a/b` but not `/ab`. Defaults to `EXACT`.
                                 value:
                                   type:
                                   - string
                                   - "null"
+                                  description: An absolute path, or an RE2 expression that matches the whole path. Required.
                               additionalProperties: false
+                              description: A condition on the path. Defaults to any path.
                             method:
                               anyOf:
                               - type: string
@@ -16264,6 +16957,7 @@ components:
                               - type: integer
                                 format: int32
                               - type: "null"
+                              description: The method of the request. Defaults to any method.
                             headers:
                               type:
                               - array
@@ -16282,15 +16976,19 @@ components:
                                     - type: integer
                                       format: int32
                                     - type: "null"
+                                    description: How the header is compared. Defaults to `EXACT`.
                                   name:
                                     type:
                                     - string
                                     - "null"
+                                    description: The name of the header. Required.
                                   value:
                                     type:
                                     - string
                                     - "null"
+                                    description: The text or an RE2 expression. Not allowed with `ABSENT` and `PRESENT`.
                                 additionalProperties: false
+                              description: Conditions on headers.
                             queryParameters:
                               type:
                               - array
@@ -16307,18 +17005,23 @@ components:
                                     - type: integer
                                       format: int32
                                     - type: "null"
+                                    description: How the parameter is compared. Defaults to `EXACT`.
                                   name:
                                     type:
                                     - string
                                     - "null"
+                                    description: The name of the parameter. Required.
                                   value:
                                     type:
                                     - string
                                     - "null"
+                                    description: The text or an RE2 expression. Required.
                                 additionalProperties: false
+                              description: Conditions on query parameters.
                           additionalProperties: false
                           patternProperties:
                             ^(query_parameters)$: {}
+                        description: A request must meet all conditions of one entry. Required.
                       filters:
                         type:
                         - array
@@ -16342,11 +17045,14 @@ components:
                                         type:
                                         - string
                                         - "null"
+                                        description: The name of the header. Required.
                                       value:
                                         type:
                                         - string
                                         - "null"
+                                        description: The value. A request header needs one.
                                     additionalProperties: false
+                                  description: Headers that replace existing values.
                                 add:
                                   type:
                                   - array
@@ -16358,18 +17064,25 @@ components:
                                         type:
                                         - string
                                         - "null"
+                                        description: The name of the header. Required.
                                       value:
                                         type:
                                         - string
                                         - "null"
+                                        description: The value. A request header needs one.
                                     additionalProperties: false
+                                  description: Headers that are added to existing values.
                                 remove:
                                   type:
                                   - array
                                   - "null"
                                   items:
                                     type: string
+                                  description: Names of the headers to remove.
                               additionalProperties: false
+                              description: >-
+                                Edits the headers of the request. Alternative to `mirror`, `redirect`,
+                                `rewrite`, `responseHeader`.
                             mirror:
                               type:
                               - object
@@ -16388,19 +17101,26 @@ components:
                                       minimum: 0
                                       maximum: 4294967295
                                       pattern: ^-?(0|[1-9][0-9]*)$
+                                      description: "The share of the traffic, relative to the other backends. Defaults to 0, which gets none. If no backend has a weight, all get equal shares. This field has no effect, because a mirror has one backend: set its percentage instead."
                                     destination:
                                       type:
                                       - object
                                       - "null"
                                       additionalProperties:
                                         type: string
+                                      description: The tags of the endpoints, including `kuma.io/service`. Required.
                                   additionalProperties: false
+                                  description: Where the copies go. Required.
                                 percentage:
                                   type:
                                   - number
                                   - string
                                   - "null"
+                                  description: The share of requests, from 0 to 100. Required.
                               additionalProperties: false
+                              description: >-
+                                Sends copies of requests to another service, and discards its responses.
+                                Alternative to `requestHeader`, `redirect`, `rewrite`, `responseHeader`.
                             redirect:
                               type:
                               - object
@@ -16410,10 +17130,12 @@ components:
                                   type:
                                   - string
                                   - "null"
+                                  description: "`http` or `https`. Defaults to that of the request."
                                 hostname:
                                   type:
                                   - string
                                   - "null"
+                                  description: The new host. Defaults to that of the request.
                                 port:
                                   type:
                                   - integer
@@ -16422,6 +17144,9 @@ components:
                                   minimum: 0
                                   maximum: 4294967295
                                   pattern: ^-?(0|[1-9][0-9]*)$
+                                  description: >-
+                                    The new port. Defaults to the port that the client used, or to the standard
+                                    port if the scheme changes.
                                 statusCode:
                                   type:
                                   - integer
@@ -16430,6 +17155,7 @@ components:
                                   minimum: 0
                                   maximum: 4294967295
                                   pattern: ^-?(0|[1-9][0-9]*)$
+                                  description: 301, 302, 303, 307 or 308. Required.
                                 path:
                                   type:
                                   - object
@@ -16439,20 +17165,31 @@ components:
                                       type:
                                       - string
                                       - "null"
+                                      description: The new path. Alternative to `replacePrefixMatch`.
                                     replacePrefixMatch:
                                       type:
                                       - string
                                       - "null"
+                                      description: >-
+                                        Replaces the matched prefix. The rule needs a `PREFIX` match. Alternative to
+                                        `replaceFull`.
                                     hostToBackendHostname:
                                       type:
                                       - boolean
                                       - "null"
+                                      description: >-
+                                        Whether the Host header becomes the hostname of the endpoint. Not allowed in a
+                                        redirect. Defaults to false.
                                   additionalProperties: false
                                   patternProperties:
                                     ^(replace_full|replace_prefix_match|host_to_backend_hostname)$: {}
+                                  description: The change to the path. By default, the path is kept.
                               additionalProperties: false
                               patternProperties:
                                 ^(status_code)$: {}
+                              description: >-
+                                Responds with a redirect. The rule can then have no backend and no other
+                                filter. Alternative to `requestHeader`, `mirror`, `rewrite`, `responseHeader`.
                             rewrite:
                               type:
                               - object
@@ -16462,17 +17199,27 @@ components:
                                   type:
                                   - string
                                   - "null"
+                                  description: The new path. Alternative to `replacePrefixMatch`.
                                 replacePrefixMatch:
                                   type:
                                   - string
                                   - "null"
+                                  description: >-
+                                    Replaces the matched prefix. The rule needs a `PREFIX` match. Alternative to
+                                    `replaceFull`.
                                 hostToBackendHostname:
                                   type:
                                   - boolean
                                   - "null"
+                                  description: >-
+                                    Whether the Host header becomes the hostname of the endpoint. Not allowed in a
+                                    redirect. Defaults to false.
                               additionalProperties: false
                               patternProperties:
                                 ^(replace_full|replace_prefix_match|host_to_backend_hostname)$: {}
+                              description: >-
+                                Changes the path or host of the forwarded request. Alternative to
+                                `requestHeader`, `mirror`, `redirect`, `responseHeader`.
                             responseHeader:
                               type:
                               - object
@@ -16489,11 +17236,14 @@ components:
                                         type:
                                         - string
                                         - "null"
+                                        description: The name of the header. Required.
                                       value:
                                         type:
                                         - string
                                         - "null"
+                                        description: The value. A request header needs one.
                                     additionalProperties: false
+                                  description: Headers that replace existing values.
                                 add:
                                   type:
                                   - array
@@ -16505,21 +17255,29 @@ components:
                                         type:
                                         - string
                                         - "null"
+                                        description: The name of the header. Required.
                                       value:
                                         type:
                                         - string
                                         - "null"
+                                        description: The value. A request header needs one.
                                     additionalProperties: false
+                                  description: Headers that are added to existing values.
                                 remove:
                                   type:
                                   - array
                                   - "null"
                                   items:
                                     type: string
+                                  description: Names of the headers to remove.
                               additionalProperties: false
+                              description: >-
+                                Edits the headers of the response. Alternative to `requestHeader`, `mirror`,
+                                `redirect`, `rewrite`.
                           additionalProperties: false
                           patternProperties:
                             ^(request_header|response_header)$: {}
+                        description: Changes to the request and the response.
                       backends:
                         type:
                         - array
@@ -16535,17 +17293,28 @@ components:
                               minimum: 0
                               maximum: 4294967295
                               pattern: ^-?(0|[1-9][0-9]*)$
+                              description: >-
+                                The share of the traffic, relative to the other backends. Defaults to 0, which
+                                gets none. If no backend has a weight, all get equal shares.
                             destination:
                               type:
                               - object
                               - "null"
                               additionalProperties:
                                 type: string
+                              description: The tags of the endpoints, including `kuma.io/service`. Required.
                           additionalProperties: false
+                        description: Share the requests by weight. Required unless the rule redirects.
                     additionalProperties: false
+                  description: >-
+                    The rules. Exact paths are tried first, then prefixes, then regular
+                    expressions, each longest first. Required.
               additionalProperties: false
+              description: Routes the requests of `HTTP` and `HTTPS` listeners. Alternative to `tcp`.
           additionalProperties: false
+          description: The rules, for one protocol. Required.
       additionalProperties: false
+      description: Routes the requests or connections that the listeners of a MeshGateway accept.
       required:
       - type
       - name
@@ -16577,31 +17346,37 @@ components:
           type: string
           enum:
           - MeshHTTPRoute
+          description: The kind of the resource.
         mesh:
           type:
           - string
           - "null"
+          description: Name of the mesh that this resource belongs to. Defaults to `default`.
         name:
           type: string
           minLength: 1
+          description: The name of the resource.
         labels:
           type:
           - object
           - "null"
           additionalProperties:
             type: string
+          description: Labels by which commands and other resources select this one.
         creationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource was created.
         modificationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource last changed.
         kri:
           type: string
           readOnly: true
@@ -16754,7 +17529,7 @@ components:
                           - Sidecar
                           - Gateway
                           description: A type of proxy. Delegated gateways count as gateways.
-                        description: The types of proxy that a Mesh or MeshSubset selects. Defaults to all.
+                        description: "The types of proxy that a Mesh or MeshSubset selects. Defaults to all. This field has no effect here: to select proxies by type, set it in spec.targetRef."
                       mesh:
                         type:
                         - string
@@ -16860,7 +17635,7 @@ components:
                                       - Absent
                                       - Prefix
                                       - null
-                                      description: How the value is compared.
+                                      description: How the value is compared. Defaults to `Exact`.
                                     name:
                                       type: string
                                       description: The name of the header, in lowercase.
@@ -17044,7 +17819,7 @@ components:
                                         - integer
                                         - "null"
                                         minimum: 0
-                                        description: 301, 302, 303, 307 or 308.
+                                        description: 301, 302, 303, 307 or 308. Defaults to 302.
                                     description: Responds with a redirect.
                                   urlRewrite:
                                     type:
@@ -17175,7 +17950,7 @@ components:
                                             - integer
                                             - "null"
                                             minimum: 0
-                                            description: The share of the traffic, relative to the other backends.
+                                            description: "The share of the traffic, relative to the other backends. Defaults to 1. This field has no effect, because a mirror has one backend: set its percentage instead."
                                         required:
                                         - kind
                                         description: A MeshService or MeshServiceSubset.
@@ -17268,7 +18043,7 @@ components:
                                     - integer
                                     - "null"
                                     minimum: 0
-                                    description: The share of the traffic, relative to the other backends.
+                                    description: The share of the traffic, relative to the other backends. Defaults to 1.
                                 required:
                                 - kind
                                 description: A destination of a route (targetref §3.6).
@@ -17320,31 +18095,37 @@ components:
           type: string
           enum:
           - MeshHealthCheck
+          description: The kind of the resource.
         mesh:
           type:
           - string
           - "null"
+          description: Name of the mesh that this resource belongs to. Defaults to `default`.
         name:
           type: string
           minLength: 1
+          description: The name of the resource.
         labels:
           type:
           - object
           - "null"
           additionalProperties:
             type: string
+          description: Labels by which commands and other resources select this one.
         creationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource was created.
         modificationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource last changed.
         kri:
           type: string
           readOnly: true
@@ -17495,7 +18276,7 @@ components:
                           - Sidecar
                           - Gateway
                           description: A type of proxy. Delegated gateways count as gateways.
-                        description: The types of proxy that a Mesh or MeshSubset selects. Defaults to all.
+                        description: "The types of proxy that a Mesh or MeshSubset selects. Defaults to all. This field has no effect here: to select proxies by type, set it in spec.targetRef."
                       mesh:
                         type:
                         - string
@@ -17728,31 +18509,37 @@ components:
           type: string
           enum:
           - MeshIdentity
+          description: The kind of the resource.
         mesh:
           type:
           - string
           - "null"
+          description: Name of the mesh that this resource belongs to. Defaults to `default`.
         name:
           type: string
           minLength: 1
+          description: The name of the resource.
         labels:
           type:
           - object
           - "null"
           additionalProperties:
             type: string
+          description: Labels by which commands and other resources select this one.
         creationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource was created.
         modificationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource last changed.
         kri:
           type: string
           readOnly: true
@@ -17778,7 +18565,7 @@ components:
               - object
               - "null"
               description: The issuer of the certificates.
-          description: The spec of a MeshIdentity.
+          description: How Kuma zones issue the identities of proxies. Torii only stores and syncs it.
       additionalProperties: false
       required:
       - type
@@ -17812,31 +18599,37 @@ components:
           type: string
           enum:
           - MeshLoadBalancingStrategy
+          description: The kind of the resource.
         mesh:
           type:
           - string
           - "null"
+          description: Name of the mesh that this resource belongs to. Defaults to `default`.
         name:
           type: string
           minLength: 1
+          description: The name of the resource.
         labels:
           type:
           - object
           - "null"
           additionalProperties:
             type: string
+          description: Labels by which commands and other resources select this one.
         creationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource was created.
         modificationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource last changed.
         kri:
           type: string
           readOnly: true
@@ -17987,7 +18780,7 @@ components:
                           - Sidecar
                           - Gateway
                           description: A type of proxy. Delegated gateways count as gateways.
-                        description: The types of proxy that a Mesh or MeshSubset selects. Defaults to all.
+                        description: "The types of proxy that a Mesh or MeshSubset selects. Defaults to all. This field has no effect here: to select proxies by type, set it in spec.targetRef."
                       mesh:
                         type:
                         - string
@@ -18513,31 +19306,37 @@ components:
           type: string
           enum:
           - MeshMetric
+          description: The kind of the resource.
         mesh:
           type:
           - string
           - "null"
+          description: Name of the mesh that this resource belongs to. Defaults to `default`.
         name:
           type: string
           minLength: 1
+          description: The name of the resource.
         labels:
           type:
           - object
           - "null"
           additionalProperties:
             type: string
+          description: Labels by which commands and other resources select this one.
         creationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource was created.
         modificationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource last changed.
         kri:
           type: string
           readOnly: true
@@ -18699,7 +19498,7 @@ components:
                             - match
                             description: Selects metrics by name.
                           description: Metrics to add, even if they are excluded.
-                      description: Filters by name, in Kuma zones.
+                      description: "Filters by name, in Kuma zones. This field has no effect in Torii zones, whose proxies serve all statistics: filter them with metric_relabel_configs in Prometheus."
                     includeUnused:
                       type:
                       - boolean
@@ -18731,11 +19530,11 @@ components:
                         type:
                         - string
                         - "null"
-                        description: The path of its metrics.
+                        description: The path of its metrics. Defaults to `/metrics`.
                     required:
                     - port
                     description: An application that serves metrics.
-                  description: Applications whose metrics a proxy in a Kuma zone includes.
+                  description: "Applications whose metrics a proxy in a Kuma zone includes. This field has no effect in Torii zones, whose proxies serve only their own statistics: scrape the application directly."
                 backends:
                   type:
                   - array
@@ -18764,12 +19563,12 @@ components:
                             - integer
                             - "null"
                             minimum: 0
-                            description: The port on the proxy's address.
+                            description: The port on the proxy's address. Defaults to 5670.
                           path:
                             type:
                             - string
                             - "null"
-                            description: The path of the metrics.
+                            description: The path of the metrics. Defaults to `/metrics`.
                           tls:
                             type:
                             - object
@@ -18784,7 +19583,7 @@ components:
                                 - ProvidedTLS
                                 - ActiveMTLSBackend
                                 - null
-                                description: Where the certificate comes from.
+                                description: Where the certificate comes from. Defaults to `Disabled`.
                             description: The use of TLS. Defaults to none.
                         description: A port for Prometheus to scrape.
                       openTelemetry:
@@ -18823,7 +19622,7 @@ components:
                             - "null"
                             pattern: ^[-+]?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))+)$
                             description: The time between pushes. Defaults to 1m.
-                        description: A collector that proxies in Kuma zones push to.
+                        description: "A collector that proxies in Kuma zones push to. This field has no effect in Torii zones: add a Prometheus backend, and scrape it with the collector's Prometheus receiver."
                     required:
                     - type
                     description: A destination of metrics.
@@ -18863,31 +19662,37 @@ components:
           type: string
           enum:
           - MeshMultiZoneService
+          description: The kind of the resource.
         mesh:
           type:
           - string
           - "null"
+          description: Name of the mesh that this resource belongs to. Defaults to `default`.
         name:
           type: string
           minLength: 1
+          description: The name of the resource.
         labels:
           type:
           - object
           - "null"
           additionalProperties:
             type: string
+          description: Labels by which commands and other resources select this one.
         creationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource was created.
         modificationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource last changed.
         kri:
           type: string
           readOnly: true
@@ -18916,7 +19721,7 @@ components:
                         type: string
                       description: Labels that a resource must all have, with exactly these values.
                   description: The labels of the MeshServices. Must not be empty.
-              description: The MeshServices that serve the service.
+              description: The MeshServices that serve the service. Required.
             ports:
               type:
               - array
@@ -18937,14 +19742,14 @@ components:
                     type:
                     - string
                     - "null"
-                    description: "`tcp`, `http`, `http2`, `grpc` or `kafka`."
+                    description: "`tcp`, `http`, `http2`, `grpc` or `kafka`. Defaults to `tcp`."
                 required:
                 - port
                 description: A port of a MeshMultiZoneService.
               description: >-
                 The ports that clients use. Each leads to the MeshServices' ports with the same
-                number.
-          description: The spec of a MeshMultiZoneService.
+                number. Required.
+          description: One service that combines the MeshServices of several zones.
       additionalProperties: false
       required:
       - type
@@ -18978,31 +19783,37 @@ components:
           type: string
           enum:
           - MeshOpenTelemetryBackend
+          description: The kind of the resource.
         mesh:
           type:
           - string
           - "null"
+          description: Name of the mesh that this resource belongs to. Defaults to `default`.
         name:
           type: string
           minLength: 1
+          description: The name of the resource.
         labels:
           type:
           - object
           - "null"
           additionalProperties:
             type: string
+          description: Labels by which commands and other resources select this one.
         creationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource was created.
         modificationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource last changed.
         kri:
           type: string
           readOnly: true
@@ -19060,7 +19871,7 @@ components:
                   - Optional
                   - Required
                   - null
-                  description: Whether the variables are used.
+                  description: Whether the variables are used. Defaults to `Optional`.
                 precedence:
                   type:
                   - string
@@ -19069,13 +19880,13 @@ components:
                   - ExplicitFirst
                   - EnvFirst
                   - null
-                  description: Whether a variable overrides a field.
+                  description: Whether a variable overrides a field. Defaults to `EnvFirst`.
                 allowSignalOverrides:
                   type:
                   - boolean
                   - "null"
                   description: Whether the variables for one signal override the shared ones. Defaults to true.
-              description: How `kuma-dp` uses its `OTEL_EXPORTER_OTLP_*` variables in a Kuma zone.
+              description: "How `kuma-dp` uses its `OTEL_EXPORTER_OTLP_*` variables in a Kuma zone. This field has no effect in Torii zones: Envoy exports to spec.endpoint, and does not read OTEL_EXPORTER_OTLP_* variables."
           description: An OpenTelemetry collector.
       additionalProperties: false
       required:
@@ -19110,31 +19921,37 @@ components:
           type: string
           enum:
           - MeshPassthrough
+          description: The kind of the resource.
         mesh:
           type:
           - string
           - "null"
+          description: Name of the mesh that this resource belongs to. Defaults to `default`.
         name:
           type: string
           minLength: 1
+          description: The name of the resource.
         labels:
           type:
           - object
           - "null"
           additionalProperties:
             type: string
+          description: Labels by which commands and other resources select this one.
         creationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource was created.
         modificationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource last changed.
         kri:
           type: string
           readOnly: true
@@ -19267,7 +20084,7 @@ components:
                         - http2
                         - mysql
                         - null
-                        description: The protocol of the connection.
+                        description: The protocol of the connection. Defaults to `tcp`.
                     required:
                     - type
                     - value
@@ -19308,31 +20125,37 @@ components:
           type: string
           enum:
           - MeshProxyPatch
+          description: The kind of the resource.
         mesh:
           type:
           - string
           - "null"
+          description: Name of the mesh that this resource belongs to. Defaults to `default`.
         name:
           type: string
           minLength: 1
+          description: The name of the resource.
         labels:
           type:
           - object
           - "null"
           additionalProperties:
             type: string
+          description: Labels by which commands and other resources select this one.
         creationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource was created.
         modificationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource last changed.
         kri:
           type: string
           readOnly: true
@@ -19857,31 +20680,37 @@ components:
           type: string
           enum:
           - MeshRateLimit
+          description: The kind of the resource.
         mesh:
           type:
           - string
           - "null"
+          description: Name of the mesh that this resource belongs to. Defaults to `default`.
         name:
           type: string
           minLength: 1
+          description: The name of the resource.
         labels:
           type:
           - object
           - "null"
           additionalProperties:
             type: string
+          description: Labels by which commands and other resources select this one.
         creationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource was created.
         modificationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource last changed.
         kri:
           type: string
           readOnly: true
@@ -20032,7 +20861,7 @@ components:
                           - Sidecar
                           - Gateway
                           description: A type of proxy. Delegated gateways count as gateways.
-                        description: The types of proxy that a Mesh or MeshSubset selects. Defaults to all.
+                        description: "The types of proxy that a Mesh or MeshSubset selects. Defaults to all. This field has no effect here: to select proxies by type, set it in spec.targetRef."
                       mesh:
                         type:
                         - string
@@ -20237,7 +21066,7 @@ components:
                           - Sidecar
                           - Gateway
                           description: A type of proxy. Delegated gateways count as gateways.
-                        description: The types of proxy that a Mesh or MeshSubset selects. Defaults to all.
+                        description: "The types of proxy that a Mesh or MeshSubset selects. Defaults to all. This field has no effect here: to select proxies by type, set it in spec.targetRef."
                       mesh:
                         type:
                         - string
@@ -20418,7 +21247,7 @@ components:
                           required:
                           - type
                           - value
-                          description: The server name that the client requested.
+                          description: "The server name that the client requested. This field is not supported in Torii zones, so the entry matches no client: use spiffeID without sni."
                       description: Conditions on an inbound connection, all of which must hold.
                     description: The clients, any of which may match. Defaults to all.
                   default:
@@ -20579,31 +21408,37 @@ components:
           type: string
           enum:
           - MeshRetry
+          description: The kind of the resource.
         mesh:
           type:
           - string
           - "null"
+          description: Name of the mesh that this resource belongs to. Defaults to `default`.
         name:
           type: string
           minLength: 1
+          description: The name of the resource.
         labels:
           type:
           - object
           - "null"
           additionalProperties:
             type: string
+          description: Labels by which commands and other resources select this one.
         creationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource was created.
         modificationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource last changed.
         kri:
           type: string
           readOnly: true
@@ -20754,7 +21589,7 @@ components:
                           - Sidecar
                           - Gateway
                           description: A type of proxy. Delegated gateways count as gateways.
-                        description: The types of proxy that a Mesh or MeshSubset selects. Defaults to all.
+                        description: "The types of proxy that a Mesh or MeshSubset selects. Defaults to all. This field has no effect here: to select proxies by type, set it in spec.targetRef."
                       mesh:
                         type:
                         - string
@@ -20778,7 +21613,7 @@ components:
                             - integer
                             - "null"
                             minimum: 0
-                            description: Number of connection attempts, at least 1.
+                            description: Number of connection attempts, at least 1. Required.
                         description: Retries of TCP connections.
                       http:
                         type:
@@ -20790,7 +21625,9 @@ components:
                             - integer
                             - "null"
                             minimum: 0
-                            description: Maximum number of retries. 0 disables them. Defaults to 1.
+                            description: >-
+                              Maximum number of retries. 0 disables them. Defaults to that of a Retry, or
+                              else to 1.
                           perTryTimeout:
                             type:
                             - string
@@ -20876,7 +21713,7 @@ components:
                                   - Absent
                                   - Prefix
                                   - null
-                                  description: How the header is compared.
+                                  description: How the header is compared. Defaults to `Exact`.
                                 name:
                                   type: string
                                   description: The name of the header, in lowercase.
@@ -20907,7 +21744,7 @@ components:
                                   - Absent
                                   - Prefix
                                   - null
-                                  description: How the header is compared.
+                                  description: How the header is compared. Defaults to `Exact`.
                                 name:
                                   type: string
                                   description: The name of the header, in lowercase.
@@ -20945,7 +21782,7 @@ components:
                                   type:
                                   - integer
                                   - "null"
-                                  description: The number of attempts per priority for `OmitPreviousPriorities`.
+                                  description: The number of attempts per priority for `OmitPreviousPriorities`. Defaults to 2.
                               required:
                               - predicate
                               description: Endpoints that a retry avoids.
@@ -20966,7 +21803,9 @@ components:
                             - integer
                             - "null"
                             minimum: 0
-                            description: Maximum number of retries. 0 disables them. Defaults to 1.
+                            description: >-
+                              Maximum number of retries. 0 disables them. Defaults to that of a Retry, or
+                              else to 1.
                           perTryTimeout:
                             type:
                             - string
@@ -21082,31 +21921,37 @@ components:
           type: string
           enum:
           - MeshService
+          description: The kind of the resource.
         mesh:
           type:
           - string
           - "null"
+          description: Name of the mesh that this resource belongs to. Defaults to `default`.
         name:
           type: string
           minLength: 1
+          description: The name of the resource.
         labels:
           type:
           - object
           - "null"
           additionalProperties:
             type: string
+          description: Labels by which commands and other resources select this one.
         creationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource was created.
         modificationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource last changed.
         kri:
           type: string
           readOnly: true
@@ -21128,6 +21973,7 @@ components:
               description: >-
                 Whether the service has a ready endpoint. Written by its zone. A
                 MeshMultiZoneService sends no traffic to another zone's service unless it is available.
+                Defaults to `Unavailable`.
             selector:
               type:
               - object
@@ -21195,7 +22041,7 @@ components:
                     type:
                     - string
                     - "null"
-                    description: "`tcp`, `http`, `http2`, `grpc` or `kafka`. Any other value is treated as `tcp`."
+                    description: "`tcp`, `http`, `http2`, `grpc` or `kafka`. Any other value is treated as `tcp`. Defaults to `tcp`."
                 required:
                 - port
                 description: A port of a MeshService.
@@ -21221,7 +22067,7 @@ components:
                 - value
                 description: An identity of a MeshService's proxies.
               description: The identities that the service's proxies present. Written by its zone.
-          description: The spec of a MeshService.
+          description: "A service of one zone: its ports, and the Dataplanes that serve them."
       additionalProperties: false
       required:
       - type
@@ -21255,31 +22101,37 @@ components:
           type: string
           enum:
           - MeshTCPRoute
+          description: The kind of the resource.
         mesh:
           type:
           - string
           - "null"
+          description: Name of the mesh that this resource belongs to. Defaults to `default`.
         name:
           type: string
           minLength: 1
+          description: The name of the resource.
         labels:
           type:
           - object
           - "null"
           additionalProperties:
             type: string
+          description: Labels by which commands and other resources select this one.
         creationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource was created.
         modificationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource last changed.
         kri:
           type: string
           readOnly: true
@@ -21432,7 +22284,7 @@ components:
                           - Sidecar
                           - Gateway
                           description: A type of proxy. Delegated gateways count as gateways.
-                        description: The types of proxy that a Mesh or MeshSubset selects. Defaults to all.
+                        description: "The types of proxy that a Mesh or MeshSubset selects. Defaults to all. This field has no effect here: to select proxies by type, set it in spec.targetRef."
                       mesh:
                         type:
                         - string
@@ -21531,7 +22383,7 @@ components:
                                     - integer
                                     - "null"
                                     minimum: 0
-                                    description: The share of the traffic, relative to the other backends.
+                                    description: The share of the traffic, relative to the other backends. Defaults to 1.
                                 required:
                                 - kind
                                 description: A destination of a route (targetref §3.6).
@@ -21582,31 +22434,37 @@ components:
           type: string
           enum:
           - MeshTLS
+          description: The kind of the resource.
         mesh:
           type:
           - string
           - "null"
+          description: Name of the mesh that this resource belongs to. Defaults to `default`.
         name:
           type: string
           minLength: 1
+          description: The name of the resource.
         labels:
           type:
           - object
           - "null"
           additionalProperties:
             type: string
+          description: Labels by which commands and other resources select this one.
         creationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource was created.
         modificationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource last changed.
         kri:
           type: string
           readOnly: true
@@ -21757,7 +22615,7 @@ components:
                           - Sidecar
                           - Gateway
                           description: A type of proxy. Delegated gateways count as gateways.
-                        description: The types of proxy that a Mesh or MeshSubset selects. Defaults to all.
+                        description: "The types of proxy that a Mesh or MeshSubset selects. Defaults to all. This field has no effect here: to select proxies by type, set it in spec.targetRef."
                       mesh:
                         type:
                         - string
@@ -21787,7 +22645,7 @@ components:
                             - TLS12
                             - TLS13
                             - null
-                            description: The lowest version.
+                            description: The lowest version. Defaults to `TLSAuto`.
                           max:
                             type:
                             - string
@@ -21799,7 +22657,7 @@ components:
                             - TLS12
                             - TLS13
                             - null
-                            description: The highest version.
+                            description: The highest version. Defaults to `TLSAuto`.
                         description: The allowed TLS versions. Only in a policy for the whole mesh.
                       tlsCiphers:
                         type:
@@ -21860,7 +22718,7 @@ components:
                             - TLS12
                             - TLS13
                             - null
-                            description: The lowest version.
+                            description: The lowest version. Defaults to `TLSAuto`.
                           max:
                             type:
                             - string
@@ -21872,7 +22730,7 @@ components:
                             - TLS12
                             - TLS13
                             - null
-                            description: The highest version.
+                            description: The highest version. Defaults to `TLSAuto`.
                         description: The allowed TLS versions. Only in a policy for the whole mesh.
                       tlsCiphers:
                         type:
@@ -21937,31 +22795,37 @@ components:
           type: string
           enum:
           - MeshTimeout
+          description: The kind of the resource.
         mesh:
           type:
           - string
           - "null"
+          description: Name of the mesh that this resource belongs to. Defaults to `default`.
         name:
           type: string
           minLength: 1
+          description: The name of the resource.
         labels:
           type:
           - object
           - "null"
           additionalProperties:
             type: string
+          description: Labels by which commands and other resources select this one.
         creationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource was created.
         modificationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource last changed.
         kri:
           type: string
           readOnly: true
@@ -22112,7 +22976,7 @@ components:
                           - Sidecar
                           - Gateway
                           description: A type of proxy. Delegated gateways count as gateways.
-                        description: The types of proxy that a Mesh or MeshSubset selects. Defaults to all.
+                        description: "The types of proxy that a Mesh or MeshSubset selects. Defaults to all. This field has no effect here: to select proxies by type, set it in spec.targetRef."
                       mesh:
                         type:
                         - string
@@ -22131,7 +22995,9 @@ components:
                         - string
                         - "null"
                         pattern: ^[-+]?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))+)$
-                        description: Time to establish an upstream connection. Defaults to 5s.
+                        description: >-
+                          Time to establish an upstream connection. Defaults to 2s, and to 10s from a
+                          sidecar to its application.
                       idleTimeout:
                         type:
                         - string
@@ -22139,7 +23005,8 @@ components:
                         pattern: ^[-+]?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))+)$
                         description: >-
                           Time after which a connection without data or active requests is closed.
-                          Defaults to 1h, and to 5m for the clients of a gateway.
+                          Defaults to 1h. In `rules`, defaults to 2h on a sidecar, and to 16m for the HTTP
+                          clients of a gateway.
                       http:
                         type:
                         - object
@@ -22152,16 +23019,16 @@ components:
                             pattern: ^[-+]?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))+)$
                             description: >-
                               Time from the end of a request to the end of its response, including retries.
-                              Defaults to 15s. On a gateway's listener, the time to receive a request, which is
-                              unlimited by default.
+                              Defaults to 15s in `to`, and is unlimited in `rules`. On a gateway's listener, the
+                              time to receive a request.
                           streamIdleTimeout:
                             type:
                             - string
                             - "null"
                             pattern: ^[-+]?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))+)$
                             description: >-
-                              Time that a request may go without data. Defaults to 30m, and to 5s on a
-                              gateway.
+                              Time that a request may go without data. Defaults to 30m. In `rules`, defaults
+                              to 1h on a sidecar, and to 5s on a gateway until the request has a route.
                           maxStreamDuration:
                             type:
                             - string
@@ -22173,15 +23040,17 @@ components:
                             - string
                             - "null"
                             pattern: ^[-+]?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))+)$
-                            description: Time after which an upstream connection gets no new requests.
+                            description: >-
+                              Time after which an upstream connection gets no new requests. Defaults to 30s
+                              between proxies with mTLS, and is otherwise unlimited.
                           requestHeadersTimeout:
                             type:
                             - string
                             - "null"
                             pattern: ^[-+]?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))+)$
                             description: >-
-                              Time from the first byte of a request to the end of its headers. Unlimited by
-                              default, and 500ms on a gateway.
+                              Time from the first byte of a request to the end of its headers. Defaults to
+                              10s on a gateway, and is unlimited on a sidecar.
                         description: Timeouts of HTTP and gRPC traffic.
                     description: The configuration.
                 required:
@@ -22256,7 +23125,7 @@ components:
                           - Sidecar
                           - Gateway
                           description: A type of proxy. Delegated gateways count as gateways.
-                        description: The types of proxy that a Mesh or MeshSubset selects. Defaults to all.
+                        description: "The types of proxy that a Mesh or MeshSubset selects. Defaults to all. This field has no effect here: to select proxies by type, set it in spec.targetRef."
                       mesh:
                         type:
                         - string
@@ -22275,7 +23144,9 @@ components:
                         - string
                         - "null"
                         pattern: ^[-+]?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))+)$
-                        description: Time to establish an upstream connection. Defaults to 5s.
+                        description: >-
+                          Time to establish an upstream connection. Defaults to 2s, and to 10s from a
+                          sidecar to its application.
                       idleTimeout:
                         type:
                         - string
@@ -22283,7 +23154,8 @@ components:
                         pattern: ^[-+]?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))+)$
                         description: >-
                           Time after which a connection without data or active requests is closed.
-                          Defaults to 1h, and to 5m for the clients of a gateway.
+                          Defaults to 1h. In `rules`, defaults to 2h on a sidecar, and to 16m for the HTTP
+                          clients of a gateway.
                       http:
                         type:
                         - object
@@ -22296,16 +23168,16 @@ components:
                             pattern: ^[-+]?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))+)$
                             description: >-
                               Time from the end of a request to the end of its response, including retries.
-                              Defaults to 15s. On a gateway's listener, the time to receive a request, which is
-                              unlimited by default.
+                              Defaults to 15s in `to`, and is unlimited in `rules`. On a gateway's listener, the
+                              time to receive a request.
                           streamIdleTimeout:
                             type:
                             - string
                             - "null"
                             pattern: ^[-+]?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))+)$
                             description: >-
-                              Time that a request may go without data. Defaults to 30m, and to 5s on a
-                              gateway.
+                              Time that a request may go without data. Defaults to 30m. In `rules`, defaults
+                              to 1h on a sidecar, and to 5s on a gateway until the request has a route.
                           maxStreamDuration:
                             type:
                             - string
@@ -22317,15 +23189,17 @@ components:
                             - string
                             - "null"
                             pattern: ^[-+]?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))+)$
-                            description: Time after which an upstream connection gets no new requests.
+                            description: >-
+                              Time after which an upstream connection gets no new requests. Defaults to 30s
+                              between proxies with mTLS, and is otherwise unlimited.
                           requestHeadersTimeout:
                             type:
                             - string
                             - "null"
                             pattern: ^[-+]?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))+)$
                             description: >-
-                              Time from the first byte of a request to the end of its headers. Unlimited by
-                              default, and 500ms on a gateway.
+                              Time from the first byte of a request to the end of its headers. Defaults to
+                              10s on a gateway, and is unlimited on a sidecar.
                         description: Timeouts of HTTP and gRPC traffic.
                     description: The configuration.
                 required:
@@ -22378,7 +23252,9 @@ components:
                           required:
                           - type
                           - value
-                          description: The server name that the client requested.
+                          description: >-
+                            The server name that the client requested. This field has no effect in Torii
+                            zones, which select timeouts only by spiffeID.
                       description: Conditions on an inbound connection, all of which must hold.
                     description: The clients, any of which may match. Defaults to all.
                   default:
@@ -22391,7 +23267,9 @@ components:
                         - string
                         - "null"
                         pattern: ^[-+]?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))+)$
-                        description: Time to establish an upstream connection. Defaults to 5s.
+                        description: >-
+                          Time to establish an upstream connection. Defaults to 2s, and to 10s from a
+                          sidecar to its application.
                       idleTimeout:
                         type:
                         - string
@@ -22399,7 +23277,8 @@ components:
                         pattern: ^[-+]?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))+)$
                         description: >-
                           Time after which a connection without data or active requests is closed.
-                          Defaults to 1h, and to 5m for the clients of a gateway.
+                          Defaults to 1h. In `rules`, defaults to 2h on a sidecar, and to 16m for the HTTP
+                          clients of a gateway.
                       http:
                         type:
                         - object
@@ -22412,16 +23291,16 @@ components:
                             pattern: ^[-+]?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))+)$
                             description: >-
                               Time from the end of a request to the end of its response, including retries.
-                              Defaults to 15s. On a gateway's listener, the time to receive a request, which is
-                              unlimited by default.
+                              Defaults to 15s in `to`, and is unlimited in `rules`. On a gateway's listener, the
+                              time to receive a request.
                           streamIdleTimeout:
                             type:
                             - string
                             - "null"
                             pattern: ^[-+]?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))+)$
                             description: >-
-                              Time that a request may go without data. Defaults to 30m, and to 5s on a
-                              gateway.
+                              Time that a request may go without data. Defaults to 30m. In `rules`, defaults
+                              to 1h on a sidecar, and to 5s on a gateway until the request has a route.
                           maxStreamDuration:
                             type:
                             - string
@@ -22433,20 +23312,24 @@ components:
                             - string
                             - "null"
                             pattern: ^[-+]?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))+)$
-                            description: Time after which an upstream connection gets no new requests.
+                            description: >-
+                              Time after which an upstream connection gets no new requests. Defaults to 30s
+                              between proxies with mTLS, and is otherwise unlimited.
                           requestHeadersTimeout:
                             type:
                             - string
                             - "null"
                             pattern: ^[-+]?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))+)$
                             description: >-
-                              Time from the first byte of a request to the end of its headers. Unlimited by
-                              default, and 500ms on a gateway.
+                              Time from the first byte of a request to the end of its headers. Defaults to
+                              10s on a gateway, and is unlimited on a sidecar.
                         description: Timeouts of HTTP and gRPC traffic.
                     description: The configuration.
                 description: The configuration for inbound traffic.
               description: Timeouts of inbound traffic.
-          description: Timeouts of connections, requests and streams.
+          description: >-
+            Timeouts of connections, requests and streams. In `to`, an omitted field has
+            the value of a Timeout, or else its default.
       additionalProperties: false
       required:
       - type
@@ -22480,31 +23363,37 @@ components:
           type: string
           enum:
           - MeshTrace
+          description: The kind of the resource.
         mesh:
           type:
           - string
           - "null"
+          description: Name of the mesh that this resource belongs to. Defaults to `default`.
         name:
           type: string
           minLength: 1
+          description: The name of the resource.
         labels:
           type:
           - object
           - "null"
           additionalProperties:
             type: string
+          description: Labels by which commands and other resources select this one.
         creationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource was created.
         modificationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource last changed.
         kri:
           type: string
           readOnly: true
@@ -22627,12 +23516,12 @@ components:
                             - httpJson
                             - httpProto
                             - null
-                            description: The encoding of spans.
+                            description: The encoding of spans. Defaults to `httpJson`.
                           sharedSpanContext:
                             type:
                             - boolean
                             - "null"
-                            description: Whether client and server spans share a context.
+                            description: Whether client and server spans share a context. Defaults to true.
                         required:
                         - url
                         description: A Zipkin collector.
@@ -22783,31 +23672,37 @@ components:
           type: string
           enum:
           - MeshTrafficPermission
+          description: The kind of the resource.
         mesh:
           type:
           - string
           - "null"
+          description: Name of the mesh that this resource belongs to. Defaults to `default`.
         name:
           type: string
           minLength: 1
+          description: The name of the resource.
         labels:
           type:
           - object
           - "null"
           additionalProperties:
             type: string
+          description: Labels by which commands and other resources select this one.
         creationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource was created.
         modificationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource last changed.
         kri:
           type: string
           readOnly: true
@@ -22933,7 +23828,7 @@ components:
                         - "null"
                         additionalProperties:
                           type: string
-                        description: Labels that the targets must have, instead of a name.
+                        description: "Labels that the targets must have, instead of a name. This field matches no client, because certificates have tags and not labels: use MeshSubset with tags."
                       tags:
                         type:
                         - object
@@ -22958,7 +23853,7 @@ components:
                           - Sidecar
                           - Gateway
                           description: A type of proxy. Delegated gateways count as gateways.
-                        description: The types of proxy that a Mesh or MeshSubset selects. Defaults to all.
+                        description: "The types of proxy that a Mesh or MeshSubset selects. Defaults to all. This field is ignored, so the entry matches all types of proxy: use MeshSubset with tags."
                       mesh:
                         type:
                         - string
@@ -23164,31 +24059,37 @@ components:
           type: string
           enum:
           - MeshTrust
+          description: The kind of the resource.
         mesh:
           type:
           - string
           - "null"
+          description: Name of the mesh that this resource belongs to. Defaults to `default`.
         name:
           type: string
           minLength: 1
+          description: The name of the resource.
         labels:
           type:
           - object
           - "null"
           additionalProperties:
             type: string
+          description: Labels by which commands and other resources select this one.
         creationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource was created.
         modificationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource last changed.
         kri:
           type: string
           readOnly: true
@@ -23215,7 +24116,9 @@ components:
           required:
           - trustDomain
           - caBundles
-          description: The spec of a MeshTrust.
+          description: >-
+            The CAs that Kuma zones trust for a SPIFFE trust domain. Torii only stores and
+            syncs it.
       additionalProperties: false
       required:
       - type
@@ -23249,31 +24152,37 @@ components:
           type: string
           enum:
           - MeshZoneAddress
+          description: The kind of the resource.
         mesh:
           type:
           - string
           - "null"
+          description: Name of the mesh that this resource belongs to. Defaults to `default`.
         name:
           type: string
           minLength: 1
+          description: The name of the resource.
         labels:
           type:
           - object
           - "null"
           additionalProperties:
             type: string
+          description: Labels by which commands and other resources select this one.
         creationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource was created.
         modificationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource last changed.
         kri:
           type: string
           readOnly: true
@@ -23295,7 +24204,9 @@ components:
           required:
           - address
           - port
-          description: The spec of a MeshZoneAddress.
+          description: >-
+            The address at which Kuma zones reach a zone. This field has no effect in Torii
+            zones, which reach other zones only through their ZoneIngresses.
       additionalProperties: false
       required:
       - type
@@ -23329,30 +24240,35 @@ components:
           type: string
           enum:
           - OpaqueSecret
+          description: The kind of the resource.
         mesh:
           readOnly: true
           description: Ignored.
         name:
           type: string
           minLength: 1
+          description: The name of the resource.
         labels:
           type:
           - object
           - "null"
           additionalProperties:
             type: string
+          description: Labels by which commands and other resources select this one.
         creationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource was created.
         modificationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource last changed.
         kri:
           type: string
           readOnly: true
@@ -23404,31 +24320,37 @@ components:
           type: string
           enum:
           - ProxyTemplate
+          description: The kind of the resource.
         mesh:
           type:
           - string
           - "null"
+          description: Name of the mesh that this resource belongs to. Defaults to `default`.
         name:
           type: string
           minLength: 1
+          description: The name of the resource.
         labels:
           type:
           - object
           - "null"
           additionalProperties:
             type: string
+          description: Labels by which commands and other resources select this one.
         creationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource was created.
         modificationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource last changed.
         kri:
           type: string
           readOnly: true
@@ -23449,7 +24371,11 @@ components:
                 - "null"
                 additionalProperties:
                   type: string
+                description: >-
+                  Tags that must all be present, usually with `kuma.io/service`. The value `*`
+                  matches any value. Required.
             additionalProperties: false
+          description: The proxies to change, by their tags.
         conf:
           type:
           - object
@@ -23461,6 +24387,9 @@ components:
               - "null"
               items:
                 type: string
+              description: >-
+                The generated configuration to start from. Without `gateway-proxy`, a gateway
+                loses its listeners.
             resources:
               type:
               - array
@@ -23472,15 +24401,19 @@ components:
                     type:
                     - string
                     - "null"
+                    description: The name of the resource. Required.
                   version:
                     type:
                     - string
                     - "null"
+                    description: Any text that is not empty. Required.
                   resource:
                     type:
                     - string
                     - "null"
+                    description: An Envoy resource with its `@type`, in YAML or JSON. Required.
                 additionalProperties: false
+              description: Envoy resources to add.
             modifications:
               type:
               - array
@@ -23502,20 +24435,28 @@ components:
                             type:
                             - string
                             - "null"
+                            description: What generated the resource, such as `gateway`. Defaults to any.
                           name:
                             type:
                             - string
                             - "null"
+                            description: The name of the cluster. Defaults to any.
                         additionalProperties: false
+                        description: The clusters to change. Defaults to all. Not allowed with `add`.
                       operation:
                         type:
                         - string
                         - "null"
+                        description: "`add`, `remove` or `patch`. Required."
                       value:
                         type:
                         - string
                         - "null"
+                        description: The Envoy cluster to add or merge, in YAML or JSON.
                     additionalProperties: false
+                    description: >-
+                      A change to clusters. Alternative to `listener`, `networkFilter`, `httpFilter`,
+                      `virtualHost`.
                   listener:
                     type:
                     - object
@@ -23530,26 +24471,35 @@ components:
                             type:
                             - string
                             - "null"
+                            description: What generated the resource, such as `gateway`. Defaults to any.
                           name:
                             type:
                             - string
                             - "null"
+                            description: The name of the listener, such as `edge:HTTP:8080`. Defaults to any.
                           tags:
                             type:
                             - object
                             - "null"
                             additionalProperties:
                               type: string
+                            description: Tags of a sidecar's inbound or outbound. The listeners of a gateway have none.
                         additionalProperties: false
+                        description: The listeners to change. Defaults to all. Not allowed with `add`.
                       operation:
                         type:
                         - string
                         - "null"
+                        description: "`add`, `remove` or `patch`. Required."
                       value:
                         type:
                         - string
                         - "null"
+                        description: The Envoy listener to add or merge, in YAML or JSON.
                     additionalProperties: false
+                    description: >-
+                      A change to listeners. Alternative to `cluster`, `networkFilter`, `httpFilter`,
+                      `virtualHost`.
                   networkFilter:
                     type:
                     - object
@@ -23564,32 +24514,42 @@ components:
                             type:
                             - string
                             - "null"
+                            description: What generated the resource, such as `gateway`. Defaults to any.
                           name:
                             type:
                             - string
                             - "null"
+                            description: The name of the filter. Required for `addBefore`, `addAfter` and `patch`.
                           listenerName:
                             type:
                             - string
                             - "null"
+                            description: The name of the listener. Defaults to any.
                           listenerTags:
                             type:
                             - object
                             - "null"
                             additionalProperties:
                               type: string
+                            description: Tags of a sidecar's inbound or outbound. The listeners of a gateway have none.
                         additionalProperties: false
                         patternProperties:
                           ^(listener_name|listener_tags)$: {}
+                        description: The listeners and filters to change. Defaults to all.
                       operation:
                         type:
                         - string
                         - "null"
+                        description: "`addFirst`, `addLast`, `addBefore`, `addAfter`, `remove` or `patch`. Required."
                       value:
                         type:
                         - string
                         - "null"
+                        description: The Envoy filter to add or merge, in YAML or JSON.
                     additionalProperties: false
+                    description: >-
+                      A change to the network filters of listeners. Alternative to `cluster`,
+                      `listener`, `httpFilter`, `virtualHost`.
                   httpFilter:
                     type:
                     - object
@@ -23604,32 +24564,42 @@ components:
                             type:
                             - string
                             - "null"
+                            description: What generated the resource, such as `gateway`. Defaults to any.
                           name:
                             type:
                             - string
                             - "null"
+                            description: The name of the filter. Required for `addBefore`, `addAfter` and `patch`.
                           listenerName:
                             type:
                             - string
                             - "null"
+                            description: The name of the listener. Defaults to any.
                           listenerTags:
                             type:
                             - object
                             - "null"
                             additionalProperties:
                               type: string
+                            description: Tags of a sidecar's inbound or outbound. The listeners of a gateway have none.
                         additionalProperties: false
                         patternProperties:
                           ^(listener_name|listener_tags)$: {}
+                        description: The listeners and filters to change. Defaults to all.
                       operation:
                         type:
                         - string
                         - "null"
+                        description: "`addFirst`, `addLast`, `addBefore`, `addAfter`, `remove` or `patch`. Required."
                       value:
                         type:
                         - string
                         - "null"
+                        description: The Envoy filter to add or merge, in YAML or JSON.
                     additionalProperties: false
+                    description: >-
+                      A change to the HTTP filters of listeners. Alternative to `cluster`,
+                      `listener`, `networkFilter`, `virtualHost`.
                   virtualHost:
                     type:
                     - object
@@ -23644,31 +24614,47 @@ components:
                             type:
                             - string
                             - "null"
+                            description: What generated the resource, such as `gateway`. Defaults to any.
                           name:
                             type:
                             - string
                             - "null"
+                            description: The name of the virtual host. Defaults to any. Not allowed with `add`.
                           routeConfigurationName:
                             type:
                             - string
                             - "null"
+                            description: The name of the route configuration. Defaults to any.
                         additionalProperties: false
                         patternProperties:
                           ^(route_configuration_name)$: {}
+                        description: The virtual hosts to change. Defaults to all.
                       operation:
                         type:
                         - string
                         - "null"
+                        description: "`add`, `remove` or `patch`. Required."
                       value:
                         type:
                         - string
                         - "null"
+                        description: The Envoy virtual host to add or merge, in YAML or JSON.
                     additionalProperties: false
+                    description: >-
+                      A change to virtual hosts. Alternative to `cluster`, `listener`,
+                      `networkFilter`, `httpFilter`.
                 additionalProperties: false
                 patternProperties:
                   ^(network_filter|http_filter|virtual_host)$: {}
+              description: >-
+                Applied in order. A patch writes every field that it names, appends to lists,
+                and removes the fields that are `null`.
           additionalProperties: false
+          description: The configuration, which replaces the default template.
       additionalProperties: false
+      description: >-
+        Changes the Envoy configuration of builtin gateways. It has no effect on the
+        sidecars of Torii zones.
       required:
       - type
       - name
@@ -23700,31 +24686,37 @@ components:
           type: string
           enum:
           - RateLimit
+          description: The kind of the resource.
         mesh:
           type:
           - string
           - "null"
+          description: Name of the mesh that this resource belongs to. Defaults to `default`.
         name:
           type: string
           minLength: 1
+          description: The name of the resource.
         labels:
           type:
           - object
           - "null"
           additionalProperties:
             type: string
+          description: Labels by which commands and other resources select this one.
         creationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource was created.
         modificationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource last changed.
         kri:
           type: string
           readOnly: true
@@ -23745,7 +24737,13 @@ components:
                 - "null"
                 additionalProperties:
                   type: string
+                description: >-
+                  Tags that must all be present, usually with `kuma.io/service`. The value `*`
+                  matches any value. Required.
             additionalProperties: false
+          description: >-
+            The clients that the policy applies to, by their tags. A gateway has the tags
+            of its Dataplane, MeshGateway and listener. Required.
         destinations:
           type:
           - array
@@ -23759,7 +24757,11 @@ components:
                 - "null"
                 additionalProperties:
                   type: string
+                description: >-
+                  Tags that must all be present, usually with `kuma.io/service`. The value `*`
+                  matches any value. Required.
             additionalProperties: false
+          description: The services that the policy applies to, by their tags. Required.
         conf:
           type:
           - object
@@ -23778,11 +24780,13 @@ components:
                   minimum: 0
                   maximum: 4294967295
                   pattern: ^-?(0|[1-9][0-9]*)$
+                  description: The number of requests that pass in each interval. Required.
                 interval:
                   type:
                   - string
                   - "null"
                   pattern: ^[-+]?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))+)$
+                  description: The interval, at least 50ms. Required.
                 onRateLimit:
                   type:
                   - object
@@ -23796,6 +24800,7 @@ components:
                       minimum: 0
                       maximum: 4294967295
                       pattern: ^-?(0|[1-9][0-9]*)$
+                      description: The status. Defaults to 429, or to `RESOURCE_EXHAUSTED` for gRPC.
                     headers:
                       type:
                       - array
@@ -23807,21 +24812,31 @@ components:
                             type:
                             - string
                             - "null"
+                            description: The name of the header. Required.
                           value:
                             type:
                             - string
                             - "null"
+                            description: The value. Required.
                           append:
                             type:
                             - boolean
                             - "null"
+                            description: >-
+                              Whether the value is added to existing ones instead of replacing them. Defaults
+                              to false.
                         additionalProperties: false
+                      description: The headers to add.
                   additionalProperties: false
+                  description: The response to a request over the limit.
               additionalProperties: false
               patternProperties:
                 ^(on_rate_limit)$: {}
+              description: The limit. Without it, there is none.
           additionalProperties: false
+          description: The settings. Required.
       additionalProperties: false
+      description: Limits the rate of HTTP requests. Each proxy counts by itself.
       required:
       - type
       - name
@@ -23853,30 +24868,35 @@ components:
           type: string
           enum:
           - RateLimitPolicy
+          description: The kind of the resource.
         mesh:
           readOnly: true
           description: Ignored.
         name:
           type: string
           minLength: 1
+          description: The name of the resource.
         labels:
           type:
           - object
           - "null"
           additionalProperties:
             type: string
+          description: Labels by which commands and other resources select this one.
         creationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource was created.
         modificationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource last changed.
         kri:
           type: string
           readOnly: true
@@ -23903,12 +24923,12 @@ components:
                     type:
                     - string
                     - "null"
-                    description: "`Gateway`, `ListenerSet`, `HTTPRoute`, `GRPCRoute`, `TLSRoute` or `TCPRoute` in the policy's namespace, or `MeshGateway`, `MeshGatewayRoute` or `MeshHTTPRoute`."
+                    description: "`Gateway`, `ListenerSet`, `HTTPRoute`, `GRPCRoute`, `TLSRoute` or `TCPRoute` in the policy's namespace, or `MeshGateway`, `MeshGatewayRoute` or `MeshHTTPRoute`. Required."
                   name:
                     type:
                     - string
                     - "null"
-                    description: Name of the target.
+                    description: Name of the target. Required.
                   sectionName:
                     type:
                     - string
@@ -23937,13 +24957,13 @@ components:
               - integer
               - "null"
               minimum: 0
-              description: The number of requests that pass in each interval. The others get 429.
+              description: The number of requests that pass in each interval. The others get 429. Required.
             interval:
               type:
               - string
               - "null"
               pattern: ^[-+]?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))+)$
-              description: From 1s to 24h. It starts with a client's first request.
+              description: From 1s to 24h. It starts with a client's first request. Required.
             key:
               type:
               - array
@@ -24032,30 +25052,35 @@ components:
           type: string
           enum:
           - ReferenceGrant
+          description: The kind of the resource.
         mesh:
           readOnly: true
           description: Ignored.
         name:
           type: string
           minLength: 1
+          description: The name of the resource.
         labels:
           type:
           - object
           - "null"
           additionalProperties:
             type: string
+          description: Labels by which commands and other resources select this one.
         creationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource was created.
         modificationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource last changed.
         kri:
           type: string
           readOnly: true
@@ -24077,19 +25102,19 @@ components:
                     type:
                     - string
                     - "null"
-                    description: For example `gateway.networking.k8s.io`.
+                    description: For example `gateway.networking.k8s.io`. Required.
                   kind:
                     type:
                     - string
                     - "null"
-                    description: For example `HTTPRoute`.
+                    description: For example `HTTPRoute`. Required.
                   namespace:
                     type:
                     - string
                     - "null"
-                    description: Their namespace.
+                    description: Their namespace. Required.
                 description: All objects of one kind in one namespace.
-              description: The objects that may refer.
+              description: The objects that may refer. Required.
             to:
               type:
               - array
@@ -24101,19 +25126,19 @@ components:
                     type:
                     - string
                     - "null"
-                    description: Empty for the core group.
+                    description: Empty for the core group. Required.
                   kind:
                     type:
                     - string
                     - "null"
-                    description: For example `Service`.
+                    description: For example `Service`. Required.
                   name:
                     type:
                     - string
                     - "null"
                     description: By default all objects of the kind.
                 description: Objects in the ReferenceGrant's namespace.
-              description: The objects that they may refer to.
+              description: The objects that they may refer to. Required.
           description: Allows objects in other namespaces to refer to objects in its own.
       additionalProperties: false
       required:
@@ -24148,31 +25173,37 @@ components:
           type: string
           enum:
           - Retry
+          description: The kind of the resource.
         mesh:
           type:
           - string
           - "null"
+          description: Name of the mesh that this resource belongs to. Defaults to `default`.
         name:
           type: string
           minLength: 1
+          description: The name of the resource.
         labels:
           type:
           - object
           - "null"
           additionalProperties:
             type: string
+          description: Labels by which commands and other resources select this one.
         creationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource was created.
         modificationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource last changed.
         kri:
           type: string
           readOnly: true
@@ -24193,7 +25224,13 @@ components:
                 - "null"
                 additionalProperties:
                   type: string
+                description: >-
+                  Tags that must all be present, usually with `kuma.io/service`. The value `*`
+                  matches any value. Required.
             additionalProperties: false
+          description: >-
+            The clients that the policy applies to, by their tags. A gateway has the tags
+            of its Dataplane, MeshGateway and listener. Required.
         destinations:
           type:
           - array
@@ -24207,7 +25244,11 @@ components:
                 - "null"
                 additionalProperties:
                   type: string
+                description: >-
+                  Tags that must all be present, usually with `kuma.io/service`. The value `*`
+                  matches any value. Required.
             additionalProperties: false
+          description: The services that the policy applies to, by their tags. Required.
         conf:
           type:
           - object
@@ -24226,11 +25267,15 @@ components:
                   minimum: 0
                   maximum: 4294967295
                   pattern: ^-?(0|[1-9][0-9]*)$
+                  description: >-
+                    Maximum number of retries. 0 disables them. The default Retry of a mesh has 5,
+                    and without it the default is 1.
                 perTryTimeout:
                   type:
                   - string
                   - "null"
                   pattern: ^[-+]?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))+)$
+                  description: Timeout of each attempt. Defaults to the request timeout.
                 backOff:
                   type:
                   - object
@@ -24241,14 +25286,17 @@ components:
                       - string
                       - "null"
                       pattern: ^[-+]?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))+)$
+                      description: The longest delay before the first retry. Required.
                     maxInterval:
                       type:
                       - string
                       - "null"
                       pattern: ^[-+]?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))+)$
+                      description: The longest delay before any retry. Defaults to ten times `baseInterval`.
                   additionalProperties: false
                   patternProperties:
                     ^(base_interval|max_interval)$: {}
+                  description: The exponential delay between attempts. Defaults to between 25ms and 250ms.
                 retriableStatusCodes:
                   type:
                   - array
@@ -24260,6 +25308,7 @@ components:
                     minimum: 0
                     maximum: 4294967295
                     pattern: ^-?(0|[1-9][0-9]*)$
+                  description: Response statuses to retry.
                 retriableMethods:
                   type:
                   - array
@@ -24280,6 +25329,9 @@ components:
                       - TRACE
                     - type: integer
                       format: int32
+                  description: >-
+                    Only requests with these methods are retried. With them, `retryOn` defaults to
+                    `gateway_error`, `connect_failure` and `refused_stream`.
                 retryOn:
                   type:
                   - array
@@ -24300,9 +25352,14 @@ components:
                       - http3_post_connect_failure
                     - type: integer
                       format: int32
+                  description: >-
+                    The failures to retry, even if the backend may have processed the request. By
+                    default, requests that were never sent are retried. Except in Gateway API, so is a
+                    GET, HEAD or OPTIONS after a reset, 502, 503 or 504.
               additionalProperties: false
               patternProperties:
                 ^(num_retries|per_try_timeout|back_off|retriable_status_codes|retriable_methods|retry_on)$: {}
+              description: Retries of HTTP and HTTP/2 requests.
             tcp:
               type:
               - object
@@ -24316,9 +25373,13 @@ components:
                   minimum: 0
                   maximum: 4294967295
                   pattern: ^-?(0|[1-9][0-9]*)$
+                  description: >-
+                    Number of connection attempts, at least 1. The default Retry of a mesh has 5.
+                    Required.
               additionalProperties: false
               patternProperties:
                 ^(max_connect_attempts)$: {}
+              description: Retries of TCP connections.
             grpc:
               type:
               - object
@@ -24339,6 +25400,7 @@ components:
                       - unavailable
                     - type: integer
                       format: int32
+                  description: The statuses to retry. By default, only calls that were never sent are retried.
                 numRetries:
                   type:
                   - integer
@@ -24347,11 +25409,15 @@ components:
                   minimum: 0
                   maximum: 4294967295
                   pattern: ^-?(0|[1-9][0-9]*)$
+                  description: >-
+                    Maximum number of retries. 0 disables them. The default Retry of a mesh has 5,
+                    and without it the default is 1.
                 perTryTimeout:
                   type:
                   - string
                   - "null"
                   pattern: ^[-+]?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))+)$
+                  description: Timeout of each attempt. Defaults to the request timeout.
                 backOff:
                   type:
                   - object
@@ -24362,19 +25428,27 @@ components:
                       - string
                       - "null"
                       pattern: ^[-+]?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))+)$
+                      description: The longest delay before the first retry. Required.
                     maxInterval:
                       type:
                       - string
                       - "null"
                       pattern: ^[-+]?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))+)$
+                      description: The longest delay before any retry. Defaults to ten times `baseInterval`.
                   additionalProperties: false
                   patternProperties:
                     ^(base_interval|max_interval)$: {}
+                  description: The exponential delay between attempts. Defaults to between 25ms and 250ms.
               additionalProperties: false
               patternProperties:
                 ^(retry_on|num_retries|per_try_timeout|back_off)$: {}
+              description: Retries of the calls to a gRPC service.
           additionalProperties: false
+          description: The settings, for at least one protocol. Required.
       additionalProperties: false
+      description: >-
+        Retries failed requests and connection attempts. An omitted field comes from a
+        more general Retry, such as the default one of the mesh.
       required:
       - type
       - name
@@ -24406,31 +25480,37 @@ components:
           type: string
           enum:
           - Secret
+          description: The kind of the resource.
         mesh:
           type:
           - string
           - "null"
+          description: Name of the mesh that this resource belongs to. Defaults to `default`.
         name:
           type: string
           minLength: 1
+          description: The name of the resource.
         labels:
           type:
           - object
           - "null"
           additionalProperties:
             type: string
+          description: Labels by which commands and other resources select this one.
         creationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource was created.
         modificationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource last changed.
         kri:
           type: string
           readOnly: true
@@ -24443,7 +25523,9 @@ components:
           - string
           - "null"
           format: byte
+          description: The content, in Base64.
       additionalProperties: false
+      description: Confidential data, such as a certificate with its key.
       required:
       - type
       - name
@@ -24475,30 +25557,35 @@ components:
           type: string
           enum:
           - SessionPersistencePolicy
+          description: The kind of the resource.
         mesh:
           readOnly: true
           description: Ignored.
         name:
           type: string
           minLength: 1
+          description: The name of the resource.
         labels:
           type:
           - object
           - "null"
           additionalProperties:
             type: string
+          description: Labels by which commands and other resources select this one.
         creationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource was created.
         modificationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource last changed.
         kri:
           type: string
           readOnly: true
@@ -24525,12 +25612,12 @@ components:
                     type:
                     - string
                     - "null"
-                    description: "`Gateway`, `ListenerSet`, `HTTPRoute`, `GRPCRoute`, `TLSRoute` or `TCPRoute` in the policy's namespace, or `MeshGateway`, `MeshGatewayRoute` or `MeshHTTPRoute`."
+                    description: "`Gateway`, `ListenerSet`, `HTTPRoute`, `GRPCRoute`, `TLSRoute` or `TCPRoute` in the policy's namespace, or `MeshGateway`, `MeshGatewayRoute` or `MeshHTTPRoute`. Required."
                   name:
                     type:
                     - string
                     - "null"
-                    description: Name of the target.
+                    description: Name of the target. Required.
                   sectionName:
                     type:
                     - string
@@ -24613,30 +25700,35 @@ components:
           type: string
           enum:
           - TCPRoute
+          description: The kind of the resource.
         mesh:
           readOnly: true
           description: Ignored.
         name:
           type: string
           minLength: 1
+          description: The name of the resource.
         labels:
           type:
           - object
           - "null"
           additionalProperties:
             type: string
+          description: Labels by which commands and other resources select this one.
         creationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource was created.
         modificationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource last changed.
         kri:
           type: string
           readOnly: true
@@ -24658,12 +25750,12 @@ components:
                     type:
                     - string
                     - "null"
-                    description: Defaults to `gateway.networking.k8s.io`.
+                    description: The API group of the parent. Defaults to `gateway.networking.k8s.io`.
                   kind:
                     type:
                     - string
                     - "null"
-                    description: Defaults to `Gateway`.
+                    description: "`Gateway` (the default) or `ListenerSet`."
                   namespace:
                     type:
                     - string
@@ -24673,7 +25765,7 @@ components:
                     type:
                     - string
                     - "null"
-                    description: Name of the parent.
+                    description: Name of the parent. Required.
                   sectionName:
                     type:
                     - string
@@ -24720,7 +25812,7 @@ components:
                           type:
                           - string
                           - "null"
-                          description: Name of the Service, or the `kuma.io/service` tag of a mesh service.
+                          description: Name of the Service, or the `kuma.io/service` tag of a mesh service. Required.
                         namespace:
                           type:
                           - string
@@ -24739,9 +25831,9 @@ components:
                           minimum: 0
                           description: Relative to the other backends of the rule. Defaults to 1. A mirror has none.
                       description: A Service or a mesh service, and its share of the traffic.
-                    description: Share the connections or sessions by weight.
+                    description: Share the connections or sessions by weight. Required.
                 description: The backends of a route without matches.
-              description: Exactly one.
+              description: Exactly one rule. Required.
           description: Routes TCP connections.
       additionalProperties: false
       required:
@@ -24776,30 +25868,35 @@ components:
           type: string
           enum:
           - TLSRoute
+          description: The kind of the resource.
         mesh:
           readOnly: true
           description: Ignored.
         name:
           type: string
           minLength: 1
+          description: The name of the resource.
         labels:
           type:
           - object
           - "null"
           additionalProperties:
             type: string
+          description: Labels by which commands and other resources select this one.
         creationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource was created.
         modificationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource last changed.
         kri:
           type: string
           readOnly: true
@@ -24821,12 +25918,12 @@ components:
                     type:
                     - string
                     - "null"
-                    description: Defaults to `gateway.networking.k8s.io`.
+                    description: The API group of the parent. Defaults to `gateway.networking.k8s.io`.
                   kind:
                     type:
                     - string
                     - "null"
-                    description: Defaults to `Gateway`.
+                    description: "`Gateway` (the default) or `ListenerSet`."
                   namespace:
                     type:
                     - string
@@ -24836,7 +25933,7 @@ components:
                     type:
                     - string
                     - "null"
-                    description: Name of the parent.
+                    description: Name of the parent. Required.
                   sectionName:
                     type:
                     - string
@@ -24856,7 +25953,7 @@ components:
               - "null"
               items:
                 type: string
-              description: Server names or `*.DOMAIN`.
+              description: Server names or `*.DOMAIN`. Required.
             rules:
               type:
               - array
@@ -24890,7 +25987,7 @@ components:
                           type:
                           - string
                           - "null"
-                          description: Name of the Service, or the `kuma.io/service` tag of a mesh service.
+                          description: Name of the Service, or the `kuma.io/service` tag of a mesh service. Required.
                         namespace:
                           type:
                           - string
@@ -24909,9 +26006,9 @@ components:
                           minimum: 0
                           description: Relative to the other backends of the rule. Defaults to 1. A mirror has none.
                       description: A Service or a mesh service, and its share of the traffic.
-                    description: Share the connections or sessions by weight.
+                    description: Share the connections or sessions by weight. Required.
                 description: The backends of a route without matches.
-              description: Exactly one.
+              description: Exactly one rule. Required.
           description: Routes TLS connections by their server name.
       additionalProperties: false
       required:
@@ -24946,30 +26043,35 @@ components:
           type: string
           enum:
           - TLSSecret
+          description: The kind of the resource.
         mesh:
           readOnly: true
           description: Ignored.
         name:
           type: string
           minLength: 1
+          description: The name of the resource.
         labels:
           type:
           - object
           - "null"
           additionalProperties:
             type: string
+          description: Labels by which commands and other resources select this one.
         creationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource was created.
         modificationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource last changed.
         kri:
           type: string
           readOnly: true
@@ -25024,31 +26126,37 @@ components:
           type: string
           enum:
           - Timeout
+          description: The kind of the resource.
         mesh:
           type:
           - string
           - "null"
+          description: Name of the mesh that this resource belongs to. Defaults to `default`.
         name:
           type: string
           minLength: 1
+          description: The name of the resource.
         labels:
           type:
           - object
           - "null"
           additionalProperties:
             type: string
+          description: Labels by which commands and other resources select this one.
         creationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource was created.
         modificationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource last changed.
         kri:
           type: string
           readOnly: true
@@ -25069,7 +26177,13 @@ components:
                 - "null"
                 additionalProperties:
                   type: string
+                description: >-
+                  Tags that must all be present, usually with `kuma.io/service`. The value `*`
+                  matches any value. Required.
             additionalProperties: false
+          description: >-
+            The clients that the policy applies to, by their tags. A gateway has the tags
+            of its Dataplane, MeshGateway and listener. Required.
         destinations:
           type:
           - array
@@ -25083,7 +26197,11 @@ components:
                 - "null"
                 additionalProperties:
                   type: string
+                description: >-
+                  Tags that must all be present, usually with `kuma.io/service`. The value `*`
+                  matches any value. Required.
             additionalProperties: false
+          description: The services that the policy applies to, by their tags. Required.
         conf:
           type:
           - object
@@ -25094,6 +26212,7 @@ components:
               - string
               - "null"
               pattern: ^[-+]?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))+)$
+              description: Time to establish a connection to an endpoint. Defaults to 2s.
             tcp:
               type:
               - object
@@ -25104,9 +26223,13 @@ components:
                   - string
                   - "null"
                   pattern: ^[-+]?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))+)$
+                  description: >-
+                    Time after which a connection without data is closed. `0s` disables it.
+                    Defaults to 1h.
               additionalProperties: false
               patternProperties:
                 ^(idle_timeout)$: {}
+              description: Timeouts of TCP traffic.
             http:
               type:
               - object
@@ -25117,24 +26240,35 @@ components:
                   - string
                   - "null"
                   pattern: ^[-+]?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))+)$
+                  description: >-
+                    Time from the end of a request to the end of its response, including retries.
+                    `0s` disables it. Defaults to 15s.
                 idleTimeout:
                   type:
                   - string
                   - "null"
                   pattern: ^[-+]?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))+)$
+                  description: >-
+                    Time after which a connection to the service without active requests is closed.
+                    `0s` disables it. Defaults to 1h.
                 streamIdleTimeout:
                   type:
                   - string
                   - "null"
                   pattern: ^[-+]?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))+)$
+                  description: >-
+                    Time that a request, stream or WebSocket may go without data. `0s` disables it.
+                    Defaults to 30m.
                 maxStreamDuration:
                   type:
                   - string
                   - "null"
                   pattern: ^[-+]?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))+)$
+                  description: Maximum duration of a request or stream. Unlimited by default.
               additionalProperties: false
               patternProperties:
                 ^(request_timeout|idle_timeout|stream_idle_timeout|max_stream_duration)$: {}
+              description: Timeouts of HTTP and gRPC traffic.
             grpc:
               type:
               - object
@@ -25145,18 +26279,32 @@ components:
                   - string
                   - "null"
                   pattern: ^[-+]?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))+)$
+                  description: >-
+                    Time that a call may go without data, unless this policy sets
+                    `http.streamIdleTimeout`. Defaults to 30m.
                 maxStreamDuration:
                   type:
                   - string
                   - "null"
                   pattern: ^[-+]?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))+)$
+                  description: >-
+                    Maximum duration of a call. It replaces the request timeout. Unlimited by
+                    default.
               additionalProperties: false
               patternProperties:
                 ^(stream_idle_timeout|max_stream_duration)$: {}
+              description: >-
+                Timeouts of the calls to a gRPC service. With this section, the request timeout
+                of more general policies does not apply. Kuma deprecates it in favor of `http`.
           additionalProperties: false
           patternProperties:
             ^(connect_timeout)$: {}
+          description: The timeouts. Required.
       additionalProperties: false
+      description: >-
+        Timeouts of the traffic to a service. An omitted field comes from a more
+        general Timeout, or else has its default. Without any Timeout, a sidecar has only a
+        connect timeout.
       required:
       - type
       - name
@@ -25188,31 +26336,37 @@ components:
           type: string
           enum:
           - TrafficLog
+          description: The kind of the resource.
         mesh:
           type:
           - string
           - "null"
+          description: Name of the mesh that this resource belongs to. Defaults to `default`.
         name:
           type: string
           minLength: 1
+          description: The name of the resource.
         labels:
           type:
           - object
           - "null"
           additionalProperties:
             type: string
+          description: Labels by which commands and other resources select this one.
         creationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource was created.
         modificationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource last changed.
         kri:
           type: string
           readOnly: true
@@ -25233,7 +26387,13 @@ components:
                 - "null"
                 additionalProperties:
                   type: string
+                description: >-
+                  Tags that must all be present, usually with `kuma.io/service`. The value `*`
+                  matches any value. Required.
             additionalProperties: false
+          description: >-
+            The clients that the policy applies to, by their tags. A gateway has the tags
+            of its Dataplane, MeshGateway and listener. Required.
         destinations:
           type:
           - array
@@ -25247,7 +26407,11 @@ components:
                 - "null"
                 additionalProperties:
                   type: string
+                description: >-
+                  Tags that must all be present, usually with `kuma.io/service`. The value `*`
+                  matches any value. Required.
             additionalProperties: false
+          description: The services that the policy applies to, by their tags. Required.
         conf:
           type:
           - object
@@ -25257,8 +26421,13 @@ components:
               type:
               - string
               - "null"
+              description: >-
+                The name of one of the Mesh's `logging.backends`. Defaults to its
+                `logging.defaultBackend`.
           additionalProperties: false
+          description: Where the entries go.
       additionalProperties: false
+      description: "Writes access logs. For a gateway, the destination must be `kuma.io/service: '*'`."
       required:
       - type
       - name
@@ -25290,31 +26459,37 @@ components:
           type: string
           enum:
           - TrafficPermission
+          description: The kind of the resource.
         mesh:
           type:
           - string
           - "null"
+          description: Name of the mesh that this resource belongs to. Defaults to `default`.
         name:
           type: string
           minLength: 1
+          description: The name of the resource.
         labels:
           type:
           - object
           - "null"
           additionalProperties:
             type: string
+          description: Labels by which commands and other resources select this one.
         creationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource was created.
         modificationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource last changed.
         kri:
           type: string
           readOnly: true
@@ -25335,7 +26510,11 @@ components:
                 - "null"
                 additionalProperties:
                   type: string
+                description: >-
+                  Tags that must all be present, usually with `kuma.io/service`. The value `*`
+                  matches any value. Required.
             additionalProperties: false
+          description: The clients that may connect, by the tags of their Dataplanes. Required.
         destinations:
           type:
           - array
@@ -25349,8 +26528,17 @@ components:
                 - "null"
                 additionalProperties:
                   type: string
+                description: >-
+                  Tags that must all be present, usually with `kuma.io/service`. The value `*`
+                  matches any value. Required.
             additionalProperties: false
+          description: >-
+            The services that they may connect to, by their tags. Only the most specific
+            TrafficPermission of a service counts. Required.
       additionalProperties: false
+      description: >-
+        Allows clients to connect to services in a mesh with mTLS, and to
+        ExternalServices.
       required:
       - type
       - name
@@ -25382,31 +26570,37 @@ components:
           type: string
           enum:
           - TrafficRoute
+          description: The kind of the resource.
         mesh:
           type:
           - string
           - "null"
+          description: Name of the mesh that this resource belongs to. Defaults to `default`.
         name:
           type: string
           minLength: 1
+          description: The name of the resource.
         labels:
           type:
           - object
           - "null"
           additionalProperties:
             type: string
+          description: Labels by which commands and other resources select this one.
         creationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource was created.
         modificationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource last changed.
         kri:
           type: string
           readOnly: true
@@ -25427,7 +26621,11 @@ components:
                 - "null"
                 additionalProperties:
                   type: string
+                description: >-
+                  Tags that must all be present, usually with `kuma.io/service`. The value `*`
+                  matches any value. Required.
             additionalProperties: false
+          description: The sidecars that the policy applies to, by their tags. Required.
         destinations:
           type:
           - array
@@ -25441,7 +26639,11 @@ components:
                 - "null"
                 additionalProperties:
                   type: string
+                description: >-
+                  Tags that must all be present, usually with `kuma.io/service`. The value `*`
+                  matches any value. Required.
             additionalProperties: false
+          description: The services that the policy applies to, by their tags. Required.
         conf:
           type:
           - object
@@ -25462,13 +26664,18 @@ components:
                     minimum: 0
                     maximum: 4294967295
                     pattern: ^-?(0|[1-9][0-9]*)$
+                    description: The share of the traffic, relative to the other entries. 0 gets none. Required.
                   destination:
                     type:
                     - object
                     - "null"
                     additionalProperties:
                       type: string
+                    description: >-
+                      The tags of the endpoints, including `kuma.io/service`. The value `*` keeps
+                      that of the outbound. Required.
                 additionalProperties: false
+              description: Destinations that share the traffic by weight. Set either this or `destination`.
             loadBalancer:
               type:
               - object
@@ -25479,6 +26686,9 @@ components:
                   - object
                   - "null"
                   additionalProperties: false
+                  description: >-
+                    Uses the endpoints in turn. Alternative to `leastRequest`, `ringHash`,
+                    `random`, `maglev`.
                 leastRequest:
                   type:
                   - object
@@ -25492,9 +26702,13 @@ components:
                       minimum: 0
                       maximum: 4294967295
                       pattern: ^-?(0|[1-9][0-9]*)$
+                      description: The number of endpoints to compare. Defaults to 2.
                   additionalProperties: false
                   patternProperties:
                     ^(choice_count)$: {}
+                  description: >-
+                    Prefers the endpoints with fewer active requests. Alternative to `roundRobin`,
+                    `ringHash`, `random`, `maglev`.
                 ringHash:
                   type:
                   - object
@@ -25504,6 +26718,7 @@ components:
                       type:
                       - string
                       - "null"
+                      description: "`XX_HASH` or `MURMUR_HASH_2`. Required."
                     minRingSize:
                       type:
                       - integer
@@ -25512,6 +26727,7 @@ components:
                       minimum: 0
                       maximum: 18446744073709551615
                       pattern: ^-?(0|[1-9][0-9]*)$
+                      description: The minimum number of entries in the ring. Defaults to 1,024.
                     maxRingSize:
                       type:
                       - integer
@@ -25520,28 +26736,42 @@ components:
                       minimum: 0
                       maximum: 18446744073709551615
                       pattern: ^-?(0|[1-9][0-9]*)$
+                      description: The maximum number of entries in the ring. Defaults to 8,388,608.
                   additionalProperties: false
                   patternProperties:
                     ^(hash_function|min_ring_size|max_ring_size)$: {}
+                  description: >-
+                    Uses consistent hashing on a ring. Alternative to `roundRobin`, `leastRequest`,
+                    `random`, `maglev`.
                 random:
                   type:
                   - object
                   - "null"
                   additionalProperties: false
+                  description: >-
+                    Picks an endpoint at random. Alternative to `roundRobin`, `leastRequest`,
+                    `ringHash`, `maglev`.
                 maglev:
                   type:
                   - object
                   - "null"
                   additionalProperties: false
+                  description: >-
+                    Uses consistent hashing with a Maglev table. Alternative to `roundRobin`,
+                    `leastRequest`, `ringHash`, `random`.
               additionalProperties: false
               patternProperties:
                 ^(round_robin|least_request|ring_hash)$: {}
+              description: How an endpoint is chosen. Defaults to round robin.
             destination:
               type:
               - object
               - "null"
               additionalProperties:
                 type: string
+              description: >-
+                The tags of the only destination, including `kuma.io/service`. The value `*`
+                keeps that of the outbound.
             http:
               type:
               - array
@@ -25563,15 +26793,21 @@ components:
                             type:
                             - string
                             - "null"
+                            description: Text that the value must start with. Alternative to `exact`, `regex`.
                           exact:
                             type:
                             - string
                             - "null"
+                            description: Text that the value must equal. Alternative to `prefix`, `regex`.
                           regex:
                             type:
                             - string
                             - "null"
+                            description: >-
+                              An RE2 expression that matches the whole value. Alternative to `prefix`,
+                              `exact`.
                         additionalProperties: false
+                        description: A condition on the method. Defaults to any method.
                       path:
                         type:
                         - object
@@ -25581,15 +26817,21 @@ components:
                             type:
                             - string
                             - "null"
+                            description: Text that the value must start with. Alternative to `exact`, `regex`.
                           exact:
                             type:
                             - string
                             - "null"
+                            description: Text that the value must equal. Alternative to `prefix`, `regex`.
                           regex:
                             type:
                             - string
                             - "null"
+                            description: >-
+                              An RE2 expression that matches the whole value. Alternative to `prefix`,
+                              `exact`.
                         additionalProperties: false
+                        description: A condition on the path. Defaults to any path.
                       headers:
                         type:
                         - object
@@ -25601,16 +26843,23 @@ components:
                               type:
                               - string
                               - "null"
+                              description: Text that the value must start with. Alternative to `exact`, `regex`.
                             exact:
                               type:
                               - string
                               - "null"
+                              description: Text that the value must equal. Alternative to `prefix`, `regex`.
                             regex:
                               type:
                               - string
                               - "null"
+                              description: >-
+                                An RE2 expression that matches the whole value. Alternative to `prefix`,
+                                `exact`.
                           additionalProperties: false
+                        description: Conditions on headers, by their names.
                     additionalProperties: false
+                    description: The conditions, all of which a request must meet. Required.
                   modify:
                     type:
                     - object
@@ -25625,6 +26874,7 @@ components:
                             type:
                             - string
                             - "null"
+                            description: Replaces the matched prefix. Needs `match.path.prefix`. Alternative to `regex`.
                           regex:
                             type:
                             - object
@@ -25634,14 +26884,18 @@ components:
                                 type:
                                 - string
                                 - "null"
+                                description: An RE2 expression to find in the path. Required.
                               substitution:
                                 type:
                                 - string
                                 - "null"
+                                description: The replacement, in which `\1` to `\9` are the groups. Required.
                             additionalProperties: false
+                            description: Rewrites the path with a regular expression. Alternative to `rewritePrefix`.
                         additionalProperties: false
                         patternProperties:
                           ^(rewrite_prefix)$: {}
+                        description: Changes the path.
                       host:
                         type:
                         - object
@@ -25651,6 +26905,7 @@ components:
                             type:
                             - string
                             - "null"
+                            description: The new host. Alternative to `fromPath`.
                           fromPath:
                             type:
                             - object
@@ -25660,14 +26915,20 @@ components:
                                 type:
                                 - string
                                 - "null"
+                                description: An RE2 expression to find in the path. Required.
                               substitution:
                                 type:
                                 - string
                                 - "null"
+                                description: The replacement, in which `\1` to `\9` are the groups. Required.
                             additionalProperties: false
+                            description: >-
+                              Derives the host from the path with a regular expression. Alternative to
+                              `value`.
                         additionalProperties: false
                         patternProperties:
                           ^(from_path)$: {}
+                        description: Changes the Host header.
                       requestHeaders:
                         type:
                         - object
@@ -25684,15 +26945,21 @@ components:
                                   type:
                                   - string
                                   - "null"
+                                  description: The name of the header. Required.
                                 value:
                                   type:
                                   - string
                                   - "null"
+                                  description: The value. Required.
                                 append:
                                   type:
                                   - boolean
                                   - "null"
+                                  description: >-
+                                    Whether the value is added to existing ones instead of replacing them. Defaults
+                                    to false.
                               additionalProperties: false
+                            description: The headers to add.
                           remove:
                             type:
                             - array
@@ -25704,8 +26971,11 @@ components:
                                   type:
                                   - string
                                   - "null"
+                                  description: The name of the header. Required.
                               additionalProperties: false
+                            description: The headers to remove.
                         additionalProperties: false
+                        description: Edits the headers of the request.
                       responseHeaders:
                         type:
                         - object
@@ -25722,15 +26992,21 @@ components:
                                   type:
                                   - string
                                   - "null"
+                                  description: The name of the header. Required.
                                 value:
                                   type:
                                   - string
                                   - "null"
+                                  description: The value. Required.
                                 append:
                                   type:
                                   - boolean
                                   - "null"
+                                  description: >-
+                                    Whether the value is added to existing ones instead of replacing them. Defaults
+                                    to false.
                               additionalProperties: false
+                            description: The headers to add.
                           remove:
                             type:
                             - array
@@ -25742,11 +27018,15 @@ components:
                                   type:
                                   - string
                                   - "null"
+                                  description: The name of the header. Required.
                               additionalProperties: false
+                            description: The headers to remove.
                         additionalProperties: false
+                        description: Edits the headers of the response.
                     additionalProperties: false
                     patternProperties:
                       ^(request_headers|response_headers)$: {}
+                    description: Changes to the request and the response.
                   split:
                     type:
                     - array
@@ -25762,24 +27042,37 @@ components:
                           minimum: 0
                           maximum: 4294967295
                           pattern: ^-?(0|[1-9][0-9]*)$
+                          description: The share of the traffic, relative to the other entries. 0 gets none. Required.
                         destination:
                           type:
                           - object
                           - "null"
                           additionalProperties:
                             type: string
+                          description: >-
+                            The tags of the endpoints, including `kuma.io/service`. The value `*` keeps
+                            that of the outbound. Required.
                       additionalProperties: false
+                    description: Destinations that share the traffic by weight. Set either this or `destination`.
                   destination:
                     type:
                     - object
                     - "null"
                     additionalProperties:
                       type: string
+                    description: >-
+                      The tags of the only destination, including `kuma.io/service`. The value `*`
+                      keeps that of the outbound.
                 additionalProperties: false
+              description: >-
+                Rules for HTTP requests. The first that matches applies, and other requests go
+                to `split` or `destination`.
           additionalProperties: false
           patternProperties:
             ^(load_balancer)$: {}
+          description: Where the traffic goes. Required.
       additionalProperties: false
+      description: Routes the outbound traffic of sidecars. It has no effect on builtin gateways.
       required:
       - type
       - name
@@ -25811,31 +27104,37 @@ components:
           type: string
           enum:
           - TrafficTrace
+          description: The kind of the resource.
         mesh:
           type:
           - string
           - "null"
+          description: Name of the mesh that this resource belongs to. Defaults to `default`.
         name:
           type: string
           minLength: 1
+          description: The name of the resource.
         labels:
           type:
           - object
           - "null"
           additionalProperties:
             type: string
+          description: Labels by which commands and other resources select this one.
         creationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource was created.
         modificationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource last changed.
         kri:
           type: string
           readOnly: true
@@ -25856,7 +27155,11 @@ components:
                 - "null"
                 additionalProperties:
                   type: string
+                description: >-
+                  Tags that must all be present, usually with `kuma.io/service`. The value `*`
+                  matches any value. Required.
             additionalProperties: false
+          description: The proxies that trace, by their tags. Required.
         conf:
           type:
           - object
@@ -25866,8 +27169,13 @@ components:
               type:
               - string
               - "null"
+              description: >-
+                The name of one of the Mesh's `tracing.backends`. Defaults to its
+                `tracing.defaultBackend`.
           additionalProperties: false
+          description: Where the spans go.
       additionalProperties: false
+      description: Traces the HTTP requests of proxies.
       required:
       - type
       - name
@@ -25899,30 +27207,35 @@ components:
           type: string
           enum:
           - UDPRoute
+          description: The kind of the resource.
         mesh:
           readOnly: true
           description: Ignored.
         name:
           type: string
           minLength: 1
+          description: The name of the resource.
         labels:
           type:
           - object
           - "null"
           additionalProperties:
             type: string
+          description: Labels by which commands and other resources select this one.
         creationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource was created.
         modificationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource last changed.
         kri:
           type: string
           readOnly: true
@@ -25944,12 +27257,12 @@ components:
                     type:
                     - string
                     - "null"
-                    description: Defaults to `gateway.networking.k8s.io`.
+                    description: The API group of the parent. Defaults to `gateway.networking.k8s.io`.
                   kind:
                     type:
                     - string
                     - "null"
-                    description: Defaults to `Gateway`.
+                    description: "`Gateway` (the default) or `ListenerSet`."
                   namespace:
                     type:
                     - string
@@ -25959,7 +27272,7 @@ components:
                     type:
                     - string
                     - "null"
-                    description: Name of the parent.
+                    description: Name of the parent. Required.
                   sectionName:
                     type:
                     - string
@@ -26006,7 +27319,7 @@ components:
                           type:
                           - string
                           - "null"
-                          description: Name of the Service, or the `kuma.io/service` tag of a mesh service.
+                          description: Name of the Service, or the `kuma.io/service` tag of a mesh service. Required.
                         namespace:
                           type:
                           - string
@@ -26025,9 +27338,9 @@ components:
                           minimum: 0
                           description: Relative to the other backends of the rule. Defaults to 1. A mirror has none.
                       description: A Service or a mesh service, and its share of the traffic.
-                    description: Share the connections or sessions by weight.
+                    description: Share the connections or sessions by weight. Required.
                 description: The backends of a route without matches.
-              description: Exactly one.
+              description: Exactly one rule. Required.
           description: Routes UDP sessions.
       additionalProperties: false
       required:
@@ -26062,31 +27375,37 @@ components:
           type: string
           enum:
           - VirtualOutbound
+          description: The kind of the resource.
         mesh:
           type:
           - string
           - "null"
+          description: Name of the mesh that this resource belongs to. Defaults to `default`.
         name:
           type: string
           minLength: 1
+          description: The name of the resource.
         labels:
           type:
           - object
           - "null"
           additionalProperties:
             type: string
+          description: Labels by which commands and other resources select this one.
         creationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource was created.
         modificationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource last changed.
         kri:
           type: string
           readOnly: true
@@ -26107,7 +27426,11 @@ components:
                 - "null"
                 additionalProperties:
                   type: string
+                description: >-
+                  Tags that must all be present, usually with `kuma.io/service`. The value `*`
+                  matches any value. Required.
             additionalProperties: false
+          description: The services that get a hostname, by their tags. Required.
         conf:
           type:
           - object
@@ -26117,10 +27440,14 @@ components:
               type:
               - string
               - "null"
+              description: >-
+                The hostname, with parameters such as `{{.service}}`. Go's functions and
+                conditions are not supported. Required.
             port:
               type:
               - string
               - "null"
+              description: The port, as a number or a parameter. Required.
             parameters:
               type:
               - array
@@ -26132,15 +27459,24 @@ components:
                     type:
                     - string
                     - "null"
+                    description: The name in the templates, of letters and digits. Required.
                   tagKey:
                     type:
                     - string
                     - "null"
+                    description: The tag that has the value. Defaults to `name`.
                 additionalProperties: false
                 patternProperties:
                   ^(tag_key)$: {}
+              description: >-
+                The tags that the templates use. One must have the `tagKey` `kuma.io/service`.
+                Required.
           additionalProperties: false
+          description: The templates. Required.
       additionalProperties: false
+      description: >-
+        Gives services further hostnames and ports, for sidecars with transparent
+        proxying.
       required:
       - type
       - name
@@ -26172,31 +27508,37 @@ components:
           type: string
           enum:
           - Workload
+          description: The kind of the resource.
         mesh:
           type:
           - string
           - "null"
+          description: Name of the mesh that this resource belongs to. Defaults to `default`.
         name:
           type: string
           minLength: 1
+          description: The name of the resource.
         labels:
           type:
           - object
           - "null"
           additionalProperties:
             type: string
+          description: Labels by which commands and other resources select this one.
         creationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource was created.
         modificationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource last changed.
         kri:
           type: string
           readOnly: true
@@ -26206,7 +27548,9 @@ components:
           description: Ignored.
         spec:
           type: object
-          description: The spec of a Workload, which has no fields.
+          description: >-
+            A group of Dataplanes in a Kuma zone. It has no fields, and Torii only stores
+            and syncs it.
       additionalProperties: false
       required:
       - type
@@ -26240,30 +27584,35 @@ components:
           type: string
           enum:
           - Zone
+          description: The kind of the resource.
         mesh:
           readOnly: true
           description: Ignored.
         name:
           type: string
           minLength: 1
+          description: The name of the resource.
         labels:
           type:
           - object
           - "null"
           additionalProperties:
             type: string
+          description: Labels by which commands and other resources select this one.
         creationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource was created.
         modificationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource last changed.
         kri:
           type: string
           readOnly: true
@@ -26275,7 +27624,9 @@ components:
           type:
           - boolean
           - "null"
+          description: Whether other zones send traffic to this one. Defaults to true.
       additionalProperties: false
+      description: A zone that has connected to the global control plane.
       required:
       - type
       - name
@@ -26307,7 +27658,9 @@ components:
           type:
           - boolean
           - "null"
+          description: Whether other zones send traffic to this one. Defaults to true.
       additionalProperties: false
+      description: A zone that has connected to the global control plane.
     ZoneEgress:
       type: object
       properties:
@@ -26315,30 +27668,35 @@ components:
           type: string
           enum:
           - ZoneEgress
+          description: The kind of the resource.
         mesh:
           readOnly: true
           description: Ignored.
         name:
           type: string
           minLength: 1
+          description: The name of the resource.
         labels:
           type:
           - object
           - "null"
           additionalProperties:
             type: string
+          description: Labels by which commands and other resources select this one.
         creationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource was created.
         modificationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource last changed.
         kri:
           type: string
           readOnly: true
@@ -26350,6 +27708,7 @@ components:
           type:
           - string
           - "null"
+          description: The zone of the proxy. The control plane sets it.
         networking:
           type:
           - object
@@ -26359,6 +27718,7 @@ components:
               type:
               - string
               - "null"
+              description: The address to listen on, which the proxies of the zone connect to. Required.
             port:
               type:
               - integer
@@ -26367,6 +27727,7 @@ components:
               minimum: 0
               maximum: 4294967295
               pattern: ^-?(0|[1-9][0-9]*)$
+              description: The port to listen on. Required.
             admin:
               type:
               - object
@@ -26380,9 +27741,17 @@ components:
                   minimum: 0
                   maximum: 4294967295
                   pattern: ^-?(0|[1-9][0-9]*)$
+                  description: >-
+                    The port on 127.0.0.1, for `kuma-dp`. Defaults to 9901. `torii dp run` uses a
+                    Unix socket.
               additionalProperties: false
+              description: Envoy's admin interface.
           additionalProperties: false
+          description: The address and ports of the proxy. Required.
       additionalProperties: false
+      description: >-
+        A proxy through which traffic leaves its zone, in meshes with
+        `routing.zoneEgress`.
       required:
       - type
       - name
@@ -26414,6 +27783,7 @@ components:
           type:
           - string
           - "null"
+          description: The zone of the proxy. The control plane sets it.
         networking:
           type:
           - object
@@ -26423,6 +27793,7 @@ components:
               type:
               - string
               - "null"
+              description: The address to listen on, which the proxies of the zone connect to. Required.
             port:
               type:
               - integer
@@ -26431,6 +27802,7 @@ components:
               minimum: 0
               maximum: 4294967295
               pattern: ^-?(0|[1-9][0-9]*)$
+              description: The port to listen on. Required.
             admin:
               type:
               - object
@@ -26444,9 +27816,17 @@ components:
                   minimum: 0
                   maximum: 4294967295
                   pattern: ^-?(0|[1-9][0-9]*)$
+                  description: >-
+                    The port on 127.0.0.1, for `kuma-dp`. Defaults to 9901. `torii dp run` uses a
+                    Unix socket.
               additionalProperties: false
+              description: Envoy's admin interface.
           additionalProperties: false
+          description: The address and ports of the proxy. Required.
       additionalProperties: false
+      description: >-
+        A proxy through which traffic leaves its zone, in meshes with
+        `routing.zoneEgress`.
     ZoneIngress:
       type: object
       properties:
@@ -26454,30 +27834,35 @@ components:
           type: string
           enum:
           - ZoneIngress
+          description: The kind of the resource.
         mesh:
           readOnly: true
           description: Ignored.
         name:
           type: string
           minLength: 1
+          description: The name of the resource.
         labels:
           type:
           - object
           - "null"
           additionalProperties:
             type: string
+          description: Labels by which commands and other resources select this one.
         creationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource was created.
         modificationTime:
           type:
           - string
           - "null"
           format: date-time
           readOnly: true
+          description: When the resource last changed.
         kri:
           type: string
           readOnly: true
@@ -26489,6 +27874,7 @@ components:
           type:
           - string
           - "null"
+          description: The zone of the proxy. The control plane sets it.
         networking:
           type:
           - object
@@ -26498,10 +27884,14 @@ components:
               type:
               - string
               - "null"
+              description: The address to listen on. Required.
             advertisedAddress:
               type:
               - string
               - "null"
+              description: >-
+                The IP address or DNS name that other zones connect to, such as that of a load
+                balancer. Without it, the ingress gets no traffic.
             port:
               type:
               - integer
@@ -26510,6 +27900,7 @@ components:
               minimum: 0
               maximum: 4294967295
               pattern: ^-?(0|[1-9][0-9]*)$
+              description: The port to listen on. Required.
             advertisedPort:
               type:
               - integer
@@ -26518,6 +27909,7 @@ components:
               minimum: 0
               maximum: 4294967295
               pattern: ^-?(0|[1-9][0-9]*)$
+              description: The port that other zones connect to. Set it together with `advertisedAddress`.
             admin:
               type:
               - object
@@ -26531,8 +27923,13 @@ components:
                   minimum: 0
                   maximum: 4294967295
                   pattern: ^-?(0|[1-9][0-9]*)$
+                  description: >-
+                    The port on 127.0.0.1, for `kuma-dp`. Defaults to 9901. `torii dp run` uses a
+                    Unix socket.
               additionalProperties: false
+              description: Envoy's admin interface.
           additionalProperties: false
+          description: The addresses and ports of the proxy. Required.
         availableServices:
           type:
           - array
@@ -26546,6 +27943,7 @@ components:
                 - "null"
                 additionalProperties:
                   type: string
+                description: The tags of the instances, including `kuma.io/service`.
               instances:
                 type:
                 - integer
@@ -26554,16 +27952,21 @@ components:
                 minimum: 0
                 maximum: 4294967295
                 pattern: ^-?(0|[1-9][0-9]*)$
+                description: The number of instances, which gives the zone its share of the traffic.
               mesh:
                 type:
                 - string
                 - "null"
+                description: The mesh of the service.
               externalService:
                 type:
                 - boolean
                 - "null"
+                description: Whether it is an ExternalService of this zone.
             additionalProperties: false
+          description: The services that other zones can reach. The zone writes this list.
       additionalProperties: false
+      description: A proxy through which other zones reach the services of its zone.
       required:
       - type
       - name
@@ -26595,6 +27998,7 @@ components:
           type:
           - string
           - "null"
+          description: The zone of the proxy. The control plane sets it.
         networking:
           type:
           - object
@@ -26604,10 +28008,14 @@ components:
               type:
               - string
               - "null"
+              description: The address to listen on. Required.
             advertisedAddress:
               type:
               - string
               - "null"
+              description: >-
+                The IP address or DNS name that other zones connect to, such as that of a load
+                balancer. Without it, the ingress gets no traffic.
             port:
               type:
               - integer
@@ -26616,6 +28024,7 @@ components:
               minimum: 0
               maximum: 4294967295
               pattern: ^-?(0|[1-9][0-9]*)$
+              description: The port to listen on. Required.
             advertisedPort:
               type:
               - integer
@@ -26624,6 +28033,7 @@ components:
               minimum: 0
               maximum: 4294967295
               pattern: ^-?(0|[1-9][0-9]*)$
+              description: The port that other zones connect to. Set it together with `advertisedAddress`.
             admin:
               type:
               - object
@@ -26637,8 +28047,13 @@ components:
                   minimum: 0
                   maximum: 4294967295
                   pattern: ^-?(0|[1-9][0-9]*)$
+                  description: >-
+                    The port on 127.0.0.1, for `kuma-dp`. Defaults to 9901. `torii dp run` uses a
+                    Unix socket.
               additionalProperties: false
+              description: Envoy's admin interface.
           additionalProperties: false
+          description: The addresses and ports of the proxy. Required.
         availableServices:
           type:
           - array
@@ -26652,6 +28067,7 @@ components:
                 - "null"
                 additionalProperties:
                   type: string
+                description: The tags of the instances, including `kuma.io/service`.
               instances:
                 type:
                 - integer
@@ -26660,16 +28076,21 @@ components:
                 minimum: 0
                 maximum: 4294967295
                 pattern: ^-?(0|[1-9][0-9]*)$
+                description: The number of instances, which gives the zone its share of the traffic.
               mesh:
                 type:
                 - string
                 - "null"
+                description: The mesh of the service.
               externalService:
                 type:
                 - boolean
                 - "null"
+                description: Whether it is an ExternalService of this zone.
             additionalProperties: false
+          description: The services that other zones can reach. The zone writes this list.
       additionalProperties: false
+      description: A proxy through which other zones reach the services of its zone.
     Resource:
       oneOf:
       - $ref: "#/components/schemas/ACMECertificate"

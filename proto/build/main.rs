@@ -19,11 +19,15 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     // Sort for reproducible output.
     files.sort();
     let descriptors = protox::compile(files, ["."])?;
-    // The descriptors are embedded in every binary, so strip comments and source locations. Only
-    // code generation needs them.
+    // The descriptors are embedded in every binary. Of their source information, keep only the
+    // comments that describe the fields of resources.
     let mut stripped = descriptors.clone();
     for file in &mut stripped.file {
-        file.source_code_info = None;
+        let is_kuma = file.name().starts_with("kuma/");
+        if let Some(source) = &mut file.source_code_info {
+            let locations = &mut source.location;
+            locations.retain(|location| is_kuma && location.leading_comments.is_some());
+        }
     }
     std::fs::write(out.join("torii.descriptors.bin"), stripped.encode_to_vec())?;
 

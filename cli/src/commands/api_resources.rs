@@ -1,23 +1,25 @@
 //! `torii api-resources`: lists the resource kinds, or the fields of one kind.
 
 use clap::Args;
-use serde_json::Value;
-use torii_resource::{Scope, registry, schema};
+use torii_resource::schema::{self, Field};
+use torii_resource::{KindEntry, Scope, registry};
 
 use crate::error::{Exit, Failure};
 use crate::output::print;
 use crate::output::table::TextTable;
+use crate::output::wrap::{INDENT, wrap};
 
 use super::kind_arg;
 
 const EXAMPLES: &str = "\
 Examples:
   torii api-resources                               list all kinds
-  torii api-resources meshgateway                   show every field of a kind
-  torii explain meshgatewayroute.conf.http.rules    show the fields below a path, as with kubectl
+  torii api-resources meshgateway                   describe every field of a kind
+  torii explain meshgatewayroute.conf.http.rules    describe the fields below a path, as with kubectl
+  torii api-resources --json-schema > torii.json    write a schema for editors
 
 No control plane is needed. Torii stores and syncs kinds whose effect is `none`, but its proxies ignore them.
-In a field path, [] stands for each element of a list. On Kubernetes, the fields are under `spec`.";
+In a field path, [] stands for each element of a list and * for each value of a map. On Kubernetes, the fields are under `spec`.";
 
 /// List the resource kinds, or show the fields of one
 #[derive(Args, Debug)]
@@ -26,12 +28,16 @@ pub(crate) struct ApiResources {
     /// Kind whose fields to show, optionally followed by a field path [default: list all kinds]
     #[arg(value_name = "KIND[.FIELD]")]
     kind: Option<String>,
+    /// Print a JSON Schema of all kinds, with which an editor completes and checks YAML files
+    #[arg(long, conflicts_with = "kind")]
+    json_schema: bool,
 }
 
 impl ApiResources {
     pub(crate) fn run(self) -> Result<Exit, Failure> {
         print(&match &self.kind {
             Some(path) => render_fields(path)?,
+            None if self.json_schema => format!("{:#}\n", schema::for_editors()),
             None => render_kinds(),
         })?;
         Ok(Exit::Success)
@@ -59,7 +65,7 @@ fn render_kinds() -> String {
             (true, false) => "global",
             (false, _) => "zone",
         };
-        let effect = if kind.is_json() && !registry::is_torii_only(kind.name) {
+        let effect = if registry::by_name(kind.name).is_some_and(KindEntry::is_stored_only) {
             "none"
         } else {
             "applied"
@@ -70,86 +76,64 @@ fn render_kinds() -> String {
     table.render()
 }
 
-/// Renders the field at `KIND.FIELD.FIELD` and all fields below it.
+/// Describes the field at `KIND.FIELD.FIELD` and all fields below it.
 fn render_fields(argument: &str) -> Result<String, Failure> {
     let mut names = argument.split('.');
     let kind = kind_arg::find(names.next().unwrap_or_default())?;
-    let root = registry::by_name(kind.name).map(schema::universal);
+    let root = registry::by_name(kind.name).map(schema::document);
     let root = root.unwrap_or_default();
-    let (mut schema, mut path) = (&root, String::new());
-    let mut prefix = String::new();
-    for name in names.map(|name| name.trim_end_matches("[]")) {
-        let found = fields(schema).find(|(field, _)| *field == name);
-        let Some((_, field)) = found else {
-            let valid: Vec<_> = fields(schema).map(|(field, _)| field).collect();
+    let mut fields = schema::fields(&root);
+    let mut selected: Option<Field> = None;
+    for name in names.filter(|name| *name != "*") {
+        let name = name.trim_end_matches("[]");
+        let children = children(&fields);
+        let Some(field) = children.iter().find(|field| split(field).1 == name) else {
+            let valid: Vec<_> = children.iter().map(|field| split(field).1).collect();
+            let (prefix, valid) = match (children.first(), selected) {
+                (Some(first), _) => (split(first).0.to_owned(), valid.join(", ")),
+                (None, leaf) => {
+                    let prefix = leaf.map(|leaf| format!("{}.", leaf.path));
+                    (prefix.unwrap_or_default(), "none".to_owned())
+                }
+            };
             return Err(Failure::Usage(format!(
-                "{} has no field {prefix}{name}; valid fields there: {}",
-                kind.name,
-                if valid.is_empty() {
-                    "none".to_owned()
-                } else {
-                    valid.join(", ")
-                },
+                "{} has no field {prefix}{name}; valid fields there: {valid}",
+                kind.name
             )));
         };
-        path = format!("{prefix}{name}");
-        (schema, prefix) = (field, child_prefix(&path, field));
+        let field = Field::clone(field);
+        fields.retain(|other| other.is_below(&field.path));
+        selected = Some(field);
     }
-    let mut table = TextTable::new(&["FIELD", "TYPE"], false);
-    add_rows(&mut table, &path, schema);
-    Ok(table.render())
+    let mut text = String::new();
+    if let (None, Some(description)) = (&selected, root["description"].as_str()) {
+        add_entry(kind.name, description, &mut text);
+    }
+    for field in selected.iter().chain(&fields) {
+        let required = if field.is_required { ", required" } else { "" };
+        let heading = format!("{} ({}{required})", field.path, field.type_name);
+        add_entry(&heading, &field.description, &mut text);
+    }
+    Ok(text)
 }
 
-/// Adds the field at `path`, which is empty for the resource itself, and the fields below it.
-fn add_rows(table: &mut TextTable, path: &str, schema: &Value) {
-    let mut prefix = String::new();
-    if !path.is_empty() {
-        table.plain_row([path, &type_name(schema)]);
-        prefix = child_prefix(path, schema);
-    }
-    for (name, field) in fields(schema) {
-        add_rows(table, &format!("{prefix}{name}"), field);
-    }
+/// Returns the fields that are not below another one in the list.
+fn children(fields: &[Field]) -> Vec<&Field> {
+    let mut children: Vec<_> = fields.iter().collect();
+    children.dedup_by(|field, previous| field.is_below(&previous.path));
+    children
 }
 
-fn child_prefix(path: &str, schema: &Value) -> String {
-    let list = if schema["items"].is_object() {
-        "[]"
-    } else {
-        ""
-    };
-    format!("{path}{list}.")
+/// Splits the path of a field before its name.
+fn split(field: &Field) -> (&str, &str) {
+    let start = field.path.rfind('.').map_or(0, |dot| dot + 1);
+    field.path.split_at(start)
 }
 
-/// Returns the writable fields of an object, or of the elements of a list.
-fn fields(schema: &Value) -> impl Iterator<Item = (&str, &Value)> {
-    let object = schema.get("items").unwrap_or(schema);
-    let all = object["properties"].as_object().into_iter().flatten();
-    all.filter(|(_, field)| field["readOnly"] != true)
-        .map(|(name, field)| (name.as_str(), field))
-}
-
-/// Describes a JSON Schema from [`schema::universal`]. Where it allows several types, the first is
-/// the usual one.
-fn type_name(schema: &Value) -> String {
-    let schema = schema["anyOf"].get(0).unwrap_or(schema);
-    if let Some(values) = schema["enum"].as_array() {
-        let values: Vec<_> = values.iter().filter_map(Value::as_str).collect();
-        return values.join(" | ");
-    }
-    match schema["type"]
-        .get(0)
-        .unwrap_or_else(|| &schema["type"])
-        .as_str()
-    {
-        Some("array") => format!("list of {}", type_name(&schema["items"])),
-        Some("object") if schema["additionalProperties"].is_object() => {
-            format!("map of {}", type_name(&schema["additionalProperties"]))
-        }
-        Some("string") if schema["format"] == "byte" => "Base64 string".to_owned(),
-        Some("string") if schema["pattern"].is_string() => "duration".to_owned(),
-        name => name.unwrap_or("any").to_owned(),
-    }
+fn add_entry(heading: &str, description: &str, text: &mut String) {
+    text.push_str(heading);
+    text.push('\n');
+    wrap(description, [INDENT; 2], text);
 }
 
 #[cfg(test)]
@@ -168,7 +152,8 @@ mod tests {
         for row in [
             "dataplanes dp Dataplane mesh zone applied",
             "gateways gtw Gateway namespace global,zone applied",
-            "meshtimeouts mt MeshTimeout mesh global,zone none",
+            "meshtimeouts mt MeshTimeout mesh global,zone applied",
+            "meshtrusts mtrust MeshTrust mesh global,zone none",
         ] {
             assert!(has_row(&table, row), "{row}: {table}");
         }
@@ -177,22 +162,27 @@ mod tests {
     #[test]
     fn fields_show_types_at_and_below_path() {
         for (path, row) in [
-            ("meshgateway", "conf.listeners[].port integer"),
+            ("meshgateway", "conf.listeners[].port (integer, required)"),
             (
                 "meshgateways.conf.listeners",
-                "conf.listeners list of object",
+                "conf.listeners (list of object, required)",
             ),
             (
                 "meshgateway.conf.listeners[].tags",
-                "conf.listeners[].tags map of string",
+                "conf.listeners[].tags (map of string)",
             ),
             (
                 "dp.networking.gateway",
-                "networking.gateway.type DELEGATED | BUILTIN",
+                "networking.gateway.type (DELEGATED | BUILTIN)",
             ),
-            ("timeout", "conf.connectTimeout duration"),
-            ("secret", "data Base64 string"),
-            ("meshtimeout.spec", "spec.targetRef object"),
+            ("timeout", "conf.connectTimeout (duration)"),
+            ("secret", "data (Base64 string)"),
+            ("meshtimeout.spec", "spec.targetRef (object)"),
+            ("httproute.metadata", "metadata.name (string, required)"),
+            (
+                "trafficroute.conf.http.match.headers.*.exact",
+                "conf.http[].match.headers.*.exact (string)",
+            ),
         ] {
             let table = render_fields(path).unwrap();
             assert!(has_row(&table, row), "{row}: {table}");
@@ -201,6 +191,14 @@ mod tests {
             !render_fields("meshgateway.conf")
                 .unwrap()
                 .contains("selectors")
+        );
+    }
+
+    #[test]
+    fn field_is_followed_by_its_description() {
+        assert_eq!(
+            render_fields("timeout.conf.connectTimeout").unwrap(),
+            "conf.connectTimeout (duration)\n    Time to establish a connection to an endpoint. Defaults to 2s.\n"
         );
     }
 

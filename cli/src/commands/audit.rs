@@ -11,7 +11,8 @@ use torii_store::state::audit::{self, AuditRecord};
 use torii_store::{Digest, Outcome};
 
 use crate::error::{Exit, Failure};
-use crate::output::{OutputFormat, Terminal, error, print, print_document, sanitize};
+use crate::output::wrap::{INDENT, wrap};
+use crate::output::{OutputFormat, Terminal, error, print, print_document};
 use torii_client::RestClient;
 use torii_client::context::ConnectionFlags;
 use torii_resource::duration::DurationArg;
@@ -89,10 +90,8 @@ pub(crate) struct Audit {
 
 /// Default number of records in table output.
 const DEFAULT_LIMIT: usize = 50;
-/// Output width in characters, chosen to fit any terminal.
-const WIDTH: usize = 80;
-/// Indentation of the lines under a record's header.
-const INDENT: &str = "    ";
+/// Continuation lines get the deepest indentation, so a crafted name cannot pass as a separate change.
+const CONTINUATION: &str = "        ";
 
 impl Audit {
     pub(crate) async fn run(self, terminal: Terminal) -> Result<Exit, Failure> {
@@ -232,7 +231,7 @@ fn render(records: &[&AuditRecord]) -> String {
         };
         let time = record.time.strftime("%Y-%m-%d %H:%M:%SZ");
         let header = format!("{:<8}  {time}  {actor}", record.revision.to_string());
-        wrap(&header, "", &mut text);
+        wrap(&header, ["", CONTINUATION], &mut text);
         let note = Some(record.note.clone()).filter(|note| !note.is_empty());
         let changes = record.changes.iter().map(|change| {
             let outcome = match change.outcome {
@@ -244,31 +243,10 @@ fn render(records: &[&AuditRecord]) -> String {
             format!("{} {outcome}", change.key)
         });
         for line in note.into_iter().chain(changes) {
-            wrap(&line, INDENT, &mut text);
+            wrap(&line, [INDENT, CONTINUATION], &mut text);
         }
     }
     text
-}
-
-/// Word-wraps `line` into `text`. Continuation lines get the deepest indentation, so a crafted name
-/// cannot pass as a separate change.
-fn wrap(line: &str, indent: &str, text: &mut String) {
-    let mut column = indent.len();
-    text.push_str(indent);
-    for (number, word) in sanitize::single_line(line).split(' ').enumerate() {
-        let length = word.chars().count();
-        if number > 0 && column + 1 + length > WIDTH {
-            column = 2 * INDENT.len();
-            text.push('\n');
-            text.push_str(&INDENT.repeat(2));
-        } else if number > 0 {
-            column += 1;
-            text.push(' ');
-        }
-        column += length;
-        text.push_str(word);
-    }
-    text.push('\n');
 }
 
 #[cfg(test)]

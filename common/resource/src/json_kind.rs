@@ -16,7 +16,7 @@ use crate::violation::Violations;
 
 pub(crate) use fields::DURATION_PATTERN;
 pub use fields::{GoDuration, IntOrString};
-pub(crate) use walk::unknown_fields;
+pub(crate) use walk::{stored_default, unknown_fields};
 
 /// A resource kind with a JSON spec. Field paths in its violations start with `spec`.
 pub trait JsonKind: 'static {

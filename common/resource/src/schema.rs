@@ -1,19 +1,32 @@
-//! JSON schemas of the resource kinds, generated from their protobuf descriptors or Rust types. The OpenAPI
-//! document and the CRDs both use them.
+//! JSON schemas of the resource kinds, generated from their protobuf descriptors or Rust types. The
+//! OpenAPI document, the CRDs, `torii explain`, the reference and the schema for editors use them.
+//!
+//! The description of a field is its comment in the `.proto` file, or its doc comment.
 //!
 //! A schema describes the structure that [`proto_json`](crate::format::proto_json) decodes and
 //! encodes. It does not express validation rules, so a write can still reject a matching document.
 
+mod description;
+mod editor;
+mod field;
 #[cfg(test)]
 mod tests;
 
 use prost_reflect::{FieldDescriptor, Kind, MessageDescriptor};
 use serde_json::{Map, Value, json};
 
+use crate::format::kubernetes::API_VERSION;
 use crate::format::proto_json::declared_fields;
-use crate::json_kind::DURATION_PATTERN;
+use crate::gateway_api::{self, EDGE_GROUP, EDGE_KINDS, EDGE_VERSION};
+use crate::json_kind::{DURATION_PATTERN, stored_default};
 use crate::kind::Scope;
 use crate::registry::KindEntry;
+
+pub use editor::for_editors;
+pub use field::{Field, fields, type_name};
+
+/// The description of the field `mesh`.
+pub const MESH: &str = "Name of the mesh that this resource belongs to. Defaults to `default`.";
 
 /// A quoted integer.
 const INTEGER_PATTERN: &str = "^-?(0|[1-9][0-9]*)$";
@@ -31,24 +44,105 @@ pub enum SchemaDialect {
 
 /// Returns the schema of a kind's spec, which is the `spec` of its Kubernetes object.
 pub fn spec(kind: &KindEntry, dialect: SchemaDialect) -> Value {
-    if kind.descriptor.is_json() {
-        return dialect.derived(kind.json_schema());
+    let mut schema = if kind.descriptor.is_json() {
+        dialect.derived(kind.json_schema())
+    } else if let Some(message) =
+        torii_proto::descriptor::kuma().get_message_by_name(kind.descriptor.message)
+    {
+        let mut schema = dialect.message(&message);
+        description::append(&mut schema, &description::of_message(&message));
+        schema
+    } else {
+        dialect.any_object()
+    };
+    description::note_ignored_fields(kind, &mut schema);
+    schema
+}
+
+/// Returns the JSON Schema of a resource in the format in which users write it: that of Kubernetes
+/// for the objects of Gateway API and the edge policies, and otherwise Universal.
+pub fn document(kind: &KindEntry) -> Value {
+    if gateway_api::is_object_kind(kind.descriptor.name) {
+        kubernetes(kind)
+    } else {
+        universal(kind)
     }
-    let message = torii_proto::descriptor::kuma().get_message_by_name(kind.descriptor.message);
-    message.map_or_else(|| dialect.any_object(), |message| dialect.message(&message))
+}
+
+fn api_version(kind: &KindEntry) -> String {
+    match kind.descriptor.name {
+        name if EDGE_KINDS.contains(&name) => format!("{EDGE_GROUP}/{EDGE_VERSION}"),
+        name if gateway_api::is_object_kind(name) => format!("{}/v1", gateway_api::GROUP),
+        _ => API_VERSION.to_owned(),
+    }
+}
+
+/// Returns the JSON Schema of a resource as a custom resource of Kubernetes.
+fn kubernetes(kind: &KindEntry) -> Value {
+    let text = |description: &str| json!({"type": "string", "description": description});
+    let mut schema = json!({
+        "type": "object",
+        "required": ["apiVersion", "kind", "metadata"],
+        "properties": {
+            "apiVersion": text(&format!("The API group and version: `{}`.", api_version(kind))),
+            "kind": kind_name(kind),
+            "metadata": {
+                "type": "object",
+                "description": "The identity of the object, as in Kubernetes.",
+                "required": ["name"],
+                "properties": {
+                    "name": text("The name of the object."),
+                    "namespace": text("The namespace, if the kind has one. Defaults to `default`."),
+                    "labels": labels(),
+                    "annotations": string_map("Settings and notes that select nothing."),
+                },
+                "additionalProperties": true,
+            },
+            "spec": spec(kind, SchemaDialect::JsonSchema),
+            "status": {"readOnly": true, "description": "Ignored."},
+        },
+    });
+    if !kind.descriptor.is_json() {
+        schema["properties"]["mesh"] = text(MESH);
+    }
+    schema
+}
+
+fn kind_name(kind: &KindEntry) -> Value {
+    let description = "The kind of the resource.";
+    json!({"type": "string", "enum": [kind.descriptor.name], "description": description})
+}
+
+fn labels() -> Value {
+    string_map("Labels by which commands and other resources select this one.")
+}
+
+fn string_map(description: &str) -> Value {
+    json!({
+        "type": ["object", "null"],
+        "additionalProperties": {"type": "string"},
+        "description": description,
+    })
 }
 
 /// Returns the JSON Schema of a resource in Universal format, as the REST API accepts and returns
 /// it.
 pub fn universal(kind: &KindEntry) -> Value {
-    let time = json!({"type": ["string", "null"], "format": "date-time", "readOnly": true});
+    let time = |description: &str| {
+        json!({
+            "type": ["string", "null"],
+            "format": "date-time",
+            "readOnly": true,
+            "description": description,
+        })
+    };
     let mut properties = json!({
-        "type": {"type": "string", "enum": [kind.descriptor.name]},
-        "mesh": {"type": ["string", "null"]},
-        "name": {"type": "string", "minLength": 1},
-        "labels": {"type": ["object", "null"], "additionalProperties": {"type": "string"}},
-        "creationTime": time,
-        "modificationTime": time,
+        "type": kind_name(kind),
+        "mesh": {"type": ["string", "null"], "description": MESH},
+        "name": {"type": "string", "minLength": 1, "description": "The name of the resource."},
+        "labels": labels(),
+        "creationTime": time("When the resource was created."),
+        "modificationTime": time("When the resource last changed."),
         "kri": {"type": "string", "readOnly": true, "description": "Kuma resource identifier."},
         "status": {"readOnly": true, "description": "Ignored."},
     });
@@ -80,10 +174,9 @@ impl SchemaDialect {
     fn message(self, message: &MessageDescriptor) -> Value {
         let fields = || declared_fields(message);
         let properties = fields().map(|field| {
-            (
-                field.json_name().to_owned(),
-                self.optional(self.field(&field)),
-            )
+            let mut schema = self.optional(self.field(&field));
+            description::append(&mut schema, &description::of_field(&field));
+            (field.json_name().to_owned(), schema)
         });
         let mut schema = self.object(properties.collect());
         let proto_names: Vec<String> = fields()
@@ -206,6 +299,10 @@ impl SchemaDialect {
         };
         if let Some(text) = derived["description"].as_str() {
             schema["description"] = text.replace('\n', " ").into();
+            if let Some(default) = stored_default(derived) {
+                let default = default.to_string().replace('"', "`");
+                description::append(&mut schema, &format!("Defaults to {default}."));
+            }
         }
         schema
     }

@@ -1,10 +1,10 @@
 //! CustomResourceDefinitions, generated from the resource registry and from the types of
 //! MeshGatewayInstance and GatewayParameters.
 //!
-//! The schemas of registry kinds declare only the fields that the API server needs, and preserve
-//! unknown fields. Validation is left to the webhook and the control plane, because tightening a
-//! schema makes existing objects that violate it impossible to delete (kubernetes §D). Those of
-//! the edge kinds also declare the types of their fields.
+//! The schemas of registry kinds describe the fields of the spec, but accept and preserve any value.
+//! Validation is left to the webhook and the control plane, because tightening a schema makes
+//! existing objects that violate it impossible to delete (kubernetes §D). Those of the edge kinds
+//! also declare the types of their fields.
 
 mod edge;
 #[cfg(test)]

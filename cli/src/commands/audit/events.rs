@@ -8,7 +8,7 @@ use jiff::Timestamp;
 use serde_json::Value;
 use torii_resource::ResourceKey;
 
-use super::{AuditFilter, INDENT, wrap};
+use super::{AuditFilter, CONTINUATION, INDENT, wrap};
 use crate::error::{Exit, Failure};
 use crate::output::{OutputFormat, Terminal, error, print, print_document};
 
@@ -66,7 +66,7 @@ impl Event {
         };
         let time = self.time.strftime("%Y-%m-%d %H:%M:%SZ");
         let header = join(&[("", "event"), ("by ", "actor"), ("at ", "server")]);
-        wrap(&format!("{time}  {header}"), "", text);
+        wrap(&format!("{time}  {header}"), ["", CONTINUATION], text);
         let details = [
             join(&[
                 ("", "method"),
@@ -86,7 +86,7 @@ impl Event {
             .map(|(key, outcome)| format!("{key} {}", outcome.unwrap_or("read").to_lowercase()));
         for line in details.into_iter().chain(resources) {
             if !line.is_empty() {
-                wrap(&line, INDENT, text);
+                wrap(&line, [INDENT, CONTINUATION], text);
             }
         }
     }

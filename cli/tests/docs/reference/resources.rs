@@ -1,13 +1,13 @@
-//! Generates `resources.md` from the kind registry and the protobuf descriptors.
+//! Generates `resources.md` from the kind registry and the schemas of the kinds.
 
-use prost_reflect::{FieldDescriptor, Kind, MessageDescriptor};
 use torii_resource::JsonKind as _;
 use torii_resource::gateway_api::is_kind;
 use torii_resource::kind::{Access, Descriptor, Scope};
 use torii_resource::kinds::{AccessRole, AccessRoleBinding};
-use torii_resource::registry::{KINDS, kuma_kinds};
+use torii_resource::registry::{KINDS, KindEntry, kuma_kinds};
+use torii_resource::schema::{self, Field, SchemaDialect};
 
-use torii_testing::reference_page::{check, code, table};
+use torii_testing::reference_page::{check, code, escape, table};
 
 const INTRODUCTION: &str = "\
 # Resources
@@ -16,9 +16,8 @@ This page lists the resource kinds and their fields. Every resource has a `type`
 A mesh-scoped resource also has a `mesh`. The plural is the kind's path in the [REST API](rest-api.md). The CLI accepts the kind,
 the plural and the short name.
 
-The field tables give names and types. For meaning, defaults and validation rules, see
-[Gateways and routes](../concepts/gateways-and-routes.md), [Policies](../concepts/policies.md) and the Kuma specification of
-[resources](../kuma-spec/resources.md#2-schemas) and [policies](../kuma-spec/policies.md).
+`torii explain KIND[.FIELD]` prints the same descriptions as the [field tables](#fields), and so can
+[your editor](../guides/operations/cli.md#complete-and-check-files-in-an-editor).
 
 ## Kinds with top-level fields
 
@@ -29,8 +28,7 @@ const JSON_KINDS: &str = "\
 ## Kinds with a spec
 
 These are Kuma's [targetRef policies](../concepts/targetref-policies.md) and [services](../concepts/mesh-services.md). Their fields are
-under `spec`, and the [OpenAPI document](rest-api.md) and the CRDs describe them. Torii only stores and syncs MeshIdentity, MeshTrust
-and Workload.
+under `spec`. Torii only stores and syncs MeshIdentity, MeshTrust and Workload.
 
 KubernetesService is not a Kuma kind. `torii-kube` writes it, it stays in its zone, and sidecars
 [route its addresses](../concepts/kubernetes-addresses.md) through the mesh.";
@@ -44,13 +42,17 @@ These are the kinds of Kubernetes Gateway API and the objects that they refer to
 const ACCESS_KINDS: &str = "\
 ## Roles
 
-These kinds say what users may do. They have no CRDs. [Roles and bindings](access-roles.md) describes their fields.";
+These kinds say what users may do. They have no CRDs. See [Roles and bindings](access-roles.md).";
 
 const FIELDS: &str = "\
 ## Fields
 
 In a path, `[]` stands for each element of a list and `*` for each value of a map. A `duration` is a string such as `500ms` or
-`1m30s`, `bytes` are Base64-encoded, and `JSON` is a free-form object.";
+`1m30s`. A required field must be set if the object that has it is. Unless its description gives a default, an omitted boolean is
+false, and an omitted list or map is empty. [Defaults](defaults.md) gives the reasons for the defaults that affect traffic.";
+
+/// An object with at least this many fields is listed only once for each kind.
+const MIN_SHARED_FIELDS: usize = 4;
 
 #[test]
 fn page_is_up_to_date() {
@@ -71,22 +73,14 @@ fn page_is_up_to_date() {
         overview(&[&AccessRole::DESCRIPTOR, &AccessRoleBinding::DESCRIPTOR]),
         FIELDS.to_owned(),
     ];
-    for kind in protobuf {
-        let message = torii_proto::descriptor::kuma().get_message_by_name(kind.message);
-        blocks.push(format!("### {}", kind.name));
-        let rows = rows("", &message.unwrap());
-        blocks.push(table(["Field", "Type", "Notes"], rows));
-    }
+    let is_public = |kind: &&KindEntry| kind.descriptor.access != Access::Internal;
+    blocks.extend(KINDS.iter().filter(is_public).flat_map(section));
     check("resources.md", &blocks);
 }
 
 fn overview(kinds: &[&Descriptor]) -> String {
     let rows = kinds.iter().map(|kind| {
-        let name = if kind.is_json() {
-            kind.name.to_owned()
-        } else {
-            format!("[{}](#{})", kind.name, kind.name.to_lowercase())
-        };
+        let name = format!("[{}](#{})", kind.name, kind.name.to_lowercase());
         let scope = match kind.scope {
             Scope::Mesh => "mesh",
             Scope::Global if kind.namespaced && is_kind(kind.name) => "namespace",
@@ -104,56 +98,45 @@ fn overview(kinds: &[&Descriptor]) -> String {
     table(columns, rows)
 }
 
-/// Returns a row for each field of `message` and of its nested messages.
-fn rows(prefix: &str, message: &MessageDescriptor) -> Vec<[String; 3]> {
-    let mut all = Vec::new();
-    for field in message.fields() {
-        let path = format!("{prefix}{}", field.json_name());
-        let (kind, container, element) = match field.kind() {
-            Kind::Message(entry) if field.is_map() => {
-                (entry.map_entry_value_field().kind(), "map of ", ".*")
-            }
-            kind if field.is_list() => (kind, "list of ", "[]"),
-            kind => (kind, "", ""),
-        };
-        let name = type_name(&kind);
-        let field_type = format!("{container}{name}");
-        all.push([code([&path]), field_type, notes(&field, &kind)]);
-        if let (Kind::Message(nested), "object") = (&kind, name.as_str()) {
-            all.extend(rows(&format!("{path}{element}."), nested));
+/// Returns the heading, the description and the field table of a kind.
+fn section(kind: &KindEntry) -> Vec<String> {
+    let spec = schema::spec(kind, SchemaDialect::JsonSchema);
+    let mut blocks = vec![
+        format!("### {}", kind.descriptor.name),
+        escape(spec["description"].as_str().unwrap()),
+    ];
+    let prefix = if kind.has_spec_field() { "spec." } else { "" };
+    let rows = rows(prefix, &schema::fields(&spec));
+    if !rows.is_empty() {
+        blocks.push(table(["Field", "Type", "Required", "Description"], rows));
+    }
+    blocks
+}
+
+/// Returns a row for each field. An object with the same fields as an earlier one refers to that.
+fn rows(prefix: &str, mut fields: &[Field]) -> Vec<[String; 4]> {
+    let mut rows = Vec::new();
+    let mut objects: Vec<(String, Vec<Field>)> = Vec::new();
+    while let [field, rest @ ..] = fields {
+        fields = rest;
+        let path = code([format!("{prefix}{}", field.path)]);
+        let mut description = escape(&field.description);
+        let nested = rest.iter().take_while(|next| next.is_below(&field.path));
+        let nested: Vec<_> = nested
+            .map(|next| Field {
+                path: next.path[field.path.len()..].to_owned(),
+                ..next.clone()
+            })
+            .collect();
+        if let Some((first, _)) = objects.iter().find(|(_, fields)| *fields == nested) {
+            description = format!("{description} Has the same fields as {first}.");
+            fields = &rest[nested.len()..];
+        } else if nested.len() >= MIN_SHARED_FIELDS {
+            objects.push((path.clone(), nested));
         }
+        let required = if field.is_required { "yes" } else { "" };
+        let type_name = field.type_name.clone();
+        rows.push([path, type_name, required.to_owned(), description]);
     }
-    all
-}
-
-/// Returns the type of a value as it is written in YAML.
-fn type_name(kind: &Kind) -> String {
-    match kind {
-        Kind::Enum(_) => "enum".to_owned(),
-        Kind::Message(message) => match message.full_name().strip_prefix("google.protobuf.") {
-            None => "object".to_owned(),
-            Some("Struct") => "JSON".to_owned(),
-            // `Duration`, or a wrapper such as `UInt32Value`.
-            Some(name) => name.trim_end_matches("Value").to_lowercase(),
-        },
-        // Scalars print their protobuf name.
-        scalar => format!("{scalar:?}"),
-    }
-}
-
-/// Lists the values of an enum, and the other members of the field's oneof.
-fn notes(field: &FieldDescriptor, kind: &Kind) -> String {
-    let mut notes = Vec::new();
-    if let Kind::Enum(values) = kind {
-        let values = values.values().map(|value| value.name().to_owned());
-        notes.push(format!("Values: {}.", code(values)));
-    }
-    if let Some(oneof) = field.containing_oneof()
-        && oneof.fields().len() > 1
-    {
-        let others = oneof.fields().filter(|other| other != field);
-        let others = others.map(|other| other.json_name().to_owned());
-        notes.push(format!("Alternative to {}.", code(others)));
-    }
-    notes.join(" ")
+    rows
 }

@@ -32,9 +32,10 @@ const DIRECTORIES: [(&str, &str); 2] = [
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields, rename_all = "camelCase")]
 pub struct ACMECertificate {
-    /// The hostnames, without wildcards.
+    /// The hostnames, without wildcards. Required.
     pub dns_names: Vec<String>,
-    /// The TLS Secret to write, in the same namespace. A Secret that Torii did not create is never changed.
+    /// The TLS Secret to write, in the same namespace. A Secret that Torii did not create is never
+    /// changed. Required.
     pub secret_name: String,
     /// Writes a Kuma Secret in this mesh instead, for a MeshGateway.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -42,7 +43,7 @@ pub struct ACMECertificate {
     /// The URL of the CA's directory, `letsencrypt` (the default) or `letsencrypt-staging`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub directory: Option<String>,
-    /// Must be true, to accept the CA's terms of service.
+    /// Must be true, to accept the CA's terms of service. Required.
     pub accept_terms: bool,
     /// A profile that the CA offers, such as `shortlived`.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -59,9 +60,9 @@ pub struct ACMECertificate {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields, rename_all = "camelCase")]
 pub struct ExternalAccount {
-    /// The key identifier from the CA.
+    /// The key identifier from the CA. Required.
     pub key_id: String,
-    /// The Secret with the MAC key, in base64url as the CA shows it.
+    /// The Secret with the MAC key, in base64url as the CA shows it. Required.
     pub secret_ref: KeyRef,
 }
 

@@ -50,7 +50,7 @@ pub struct NoAuthentication {}
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields, rename_all = "camelCase")]
 pub struct JwtAuthentication {
-    /// A token must be valid for one of these, and have an expiry.
+    /// A token must be valid for one of these, and have an expiry. Required.
     pub providers: Vec<JwtProvider>,
     /// Claims that backends receive as headers.
     pub claim_to_headers: Vec<ClaimHeader>,
@@ -62,7 +62,7 @@ pub struct JwtAuthentication {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields, rename_all = "camelCase")]
 pub struct JwtProvider {
-    /// The claim `iss`, which must match exactly, including a trailing slash.
+    /// The claim `iss`, which must match exactly, including a trailing slash. Required.
     pub issuer: String,
     /// The claim `aud` must have one of these. Without them, every audience is accepted.
     pub audiences: Vec<String>,
@@ -90,9 +90,9 @@ pub struct KeySetSource {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields, rename_all = "camelCase")]
 pub struct ClaimHeader {
-    /// The path of the claim, such as `[sub]` or `[realm_access, roles]`.
+    /// The path of the claim, such as `[sub]` or `[realm_access, roles]`. Required.
     pub claim: Vec<String>,
-    /// Name of the header. A client cannot set it.
+    /// Name of the header. A client cannot set it. Required.
     pub header: String,
 }
 
@@ -100,11 +100,11 @@ pub struct ClaimHeader {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields, rename_all = "camelCase")]
 pub struct OidcAuthentication {
-    /// The URL of the provider, from which its endpoints and keys are discovered.
+    /// The URL of the provider, from which its endpoints and keys are discovered. Required.
     pub issuer: String,
-    /// The client ID that the provider has for the gateway.
+    /// The client ID that the provider has for the gateway. Required.
     pub client_id: String,
-    /// The Secret with the client secret.
+    /// The Secret with the client secret. Required.
     pub client_secret_ref: KeyRef,
     /// Scopes to request besides `openid`.
     pub scopes: Vec<String>,
@@ -131,7 +131,7 @@ pub struct OidcAuthentication {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields, rename_all = "camelCase")]
 pub struct ApiKeyAuthentication {
-    /// A Secret with one entry per client: its name and its key.
+    /// A Secret with one entry per client: its name and its key. Required.
     pub secret_ref: NameRef,
     /// Where a request has its key. Defaults to the header `x-api-key`. Backends do not receive it.
     pub from: Vec<ApiKeySource>,
@@ -159,7 +159,7 @@ pub struct ApiKeySource {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields, rename_all = "camelCase")]
 pub struct BasicAuthentication {
-    /// The Secret with a file that `htpasswd -B` wrote.
+    /// The Secret with a file that `htpasswd -B` wrote. Required.
     pub secret_ref: KeyRef,
     /// The name that browsers show when they ask for the password. Defaults to `Restricted`.
     #[serde(skip_serializing_if = "Option::is_none")]

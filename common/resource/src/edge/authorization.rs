@@ -55,10 +55,10 @@ pub struct AllowRule {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields, rename_all = "camelCase")]
 pub struct ClaimRule {
-    /// The path of the claim, such as `[groups]` or `[realm_access, roles]`.
+    /// The path of the claim, such as `[groups]` or `[realm_access, roles]`. Required.
     pub claim: Vec<String>,
     /// The claim must be one of these strings, or a list that has one. `scope` counts as a list.
-    /// `"true"` and `"false"` also match booleans.
+    /// `"true"` and `"false"` also match booleans. Required.
     pub any_of: Vec<String>,
 }
 
@@ -100,7 +100,7 @@ pub struct ExternalService {
     /// `HTTP` (the default) or `GRPC`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub protocol: Option<ExternalProtocol>,
-    /// A Service, or a service of the mesh, as in the `backendRefs` of an HTTPRoute.
+    /// A Service, or a service of the mesh, as in the `backendRefs` of an HTTPRoute. Required.
     pub backend_ref: BackendRef,
     /// Settings of the protocol `HTTP`.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -159,9 +159,9 @@ pub struct ForwardBody {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "camelCase")]
 pub struct ExternalAuthFilter {
-    /// `HTTP` or `GRPC`.
+    /// `HTTP` or `GRPC`. Required.
     pub protocol: String,
-    /// The authorization service.
+    /// The authorization service. Required.
     pub backend_ref: BackendRef,
     /// Settings of the protocol `HTTP`.
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -12,7 +12,7 @@ use crate::validation::FieldChecker;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields, rename_all = "camelCase")]
 pub struct ClientTrafficPolicy {
-    /// The Gateways or MeshGateways, or single listeners of them.
+    /// The Gateways or MeshGateways, or single listeners of them. Required.
     pub target_refs: Vec<TargetReference>,
     /// Takes the client's address from a load balancer or CDN.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -39,6 +39,7 @@ pub struct ClientTrafficPolicy {
 #[serde(default, deny_unknown_fields, rename_all = "camelCase")]
 pub struct ClientAddress {
     /// The addresses or ranges from which they connect. No other client can state an address.
+    /// Required.
     pub trusted_sources: Vec<String>,
     /// The number of trusted proxies that append to `X-Forwarded-For`. Defaults to 1, or to 0 with
     /// `proxyProtocol`.
@@ -136,10 +137,10 @@ pub enum ForwardedHeaders {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields, rename_all = "camelCase")]
 pub struct ClientTls {
-    /// Defaults to `"1.2"`.
+    /// The lowest version. Defaults to `"1.2"`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub min_version: Option<TlsVersion>,
-    /// Defaults to `"1.3"`.
+    /// The highest version. Defaults to `"1.3"`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub max_version: Option<TlsVersion>,
 }

@@ -17,9 +17,9 @@ pub struct RateLimitPolicy {
     /// The gateways, listeners, routes or rules that the policy applies to. May be empty if rules name
     /// the policy in an `ExtensionRef` filter.
     pub target_refs: Vec<TargetReference>,
-    /// The number of requests that pass in each interval. The others get 429.
+    /// The number of requests that pass in each interval. The others get 429. Required.
     pub requests: u32,
-    /// From 1s to 24h. It starts with a client's first request.
+    /// From 1s to 24h. It starts with a client's first request. Required.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub interval: Option<GoDuration>,
     /// What identifies a client. Requests that lack a value share one counter, as all do without a key.
@@ -92,7 +92,7 @@ pub struct BodyLimitPolicy {
     /// The gateways, listeners, routes or rules that the policy applies to. May be empty if rules name
     /// the policy in an `ExtensionRef` filter.
     pub target_refs: Vec<TargetReference>,
-    /// A size such as `10Mi`. A larger request gets 413.
+    /// A size such as `10Mi`. A larger request gets 413. Required.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub max_request_size: Option<IntOrString>,
 }

@@ -15,7 +15,7 @@ use crate::validation::FieldChecker;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields, rename_all = "camelCase")]
 pub struct NameRef {
-    /// Its name.
+    /// Its name. Required.
     pub name: String,
 }
 
@@ -23,7 +23,7 @@ pub struct NameRef {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields, rename_all = "camelCase")]
 pub struct KeyRef {
-    /// Name of the Secret or ConfigMap.
+    /// Name of the Secret or ConfigMap. Required.
     pub name: String,
     /// Key of the entry. May be omitted if there is only one.
     #[serde(skip_serializing_if = "Option::is_none")]

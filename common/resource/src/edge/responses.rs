@@ -75,15 +75,15 @@ pub struct ErrorPagePolicy {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields, rename_all = "camelCase")]
 pub struct ErrorPage {
-    /// From 400 to 599.
+    /// The statuses to replace, from 400 to 599. Required.
     pub statuses: Vec<u16>,
     /// `Gateway` (the default) replaces only the gateway's own responses, and `Any` also a backend's.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub from: Option<PageSource>,
-    /// Defaults to `text/html`.
+    /// The media type of the page. Defaults to `text/html`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub content_type: Option<String>,
-    /// At most 64 KiB.
+    /// The page, at most 64 KiB. Required.
     pub body: ResponseBody,
 }
 
@@ -209,7 +209,7 @@ pub struct CORSPolicy {
     /// The gateways, listeners, routes or rules that the policy applies to. May be empty if rules name
     /// the policy in an `ExtensionRef` filter.
     pub target_refs: Vec<TargetReference>,
-    /// Origins such as `https://app.example.com`, `https://*.example.com` or `*`.
+    /// Origins such as `https://app.example.com`, `https://*.example.com` or `*`. Required.
     pub allow_origins: Vec<String>,
     /// Whether requests may carry cookies. Cannot be combined with the origin `*`.
     pub allow_credentials: bool,
@@ -321,13 +321,13 @@ pub struct HTTPRouteFilter {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields, rename_all = "camelCase")]
 pub struct DirectResponse {
-    /// From 200 to 599. Defaults to 200.
+    /// The status, from 200 to 599. Defaults to 200.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub status_code: Option<u16>,
-    /// Defaults to `text/plain`.
+    /// The media type of the body. Defaults to `text/plain`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub content_type: Option<String>,
-    /// At most 4,096 bytes.
+    /// The body, at most 4,096 bytes.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub body: Option<ResponseBody>,
 }
@@ -336,7 +336,7 @@ pub struct DirectResponse {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields, rename_all = "camelCase")]
 pub struct RegexRewrite {
-    /// An RE2 expression. Every match is replaced.
+    /// An RE2 expression. Every match is replaced. Required.
     pub pattern: String,
     /// The replacement, in which `\1` to `\9` are the groups.
     pub substitution: String,

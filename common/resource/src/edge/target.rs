@@ -22,9 +22,9 @@ pub struct TargetReference {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub group: Option<String>,
     /// `Gateway`, `ListenerSet`, `HTTPRoute`, `GRPCRoute`, `TLSRoute` or `TCPRoute` in the policy's
-    /// namespace, or `MeshGateway`, `MeshGatewayRoute` or `MeshHTTPRoute`.
+    /// namespace, or `MeshGateway`, `MeshGatewayRoute` or `MeshHTTPRoute`. Required.
     pub kind: String,
-    /// Name of the target.
+    /// Name of the target. Required.
     pub name: String,
     /// Selects the listener or the rule with this name. Only for the kinds of Gateway API.
     #[serde(skip_serializing_if = "Option::is_none")]

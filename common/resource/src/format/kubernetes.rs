@@ -26,7 +26,7 @@ use crate::registry::KindEntry;
 use crate::violation::Violations;
 
 /// API group and version of all Kuma kinds.
-const API_VERSION: &str = "kuma.io/v1alpha1";
+pub(crate) const API_VERSION: &str = "kuma.io/v1alpha1";
 /// Set by `torii-kube` on an object in `kuma-system` if the control plane is in another namespace,
 /// which is the value. `kuma-system` is then an application namespace.
 pub const CONTROL_PLANE_NAMESPACE: &str = "torii.io/control-plane-namespace";

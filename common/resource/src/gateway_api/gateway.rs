@@ -14,7 +14,7 @@ use crate::labels::LabelSelector;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "camelCase")]
 pub struct GatewayClass {
-    /// Torii's is `torii.io/gateway-controller`.
+    /// Torii's is `torii.io/gateway-controller`. Required.
     pub controller_name: String,
     /// Settings for all Gateways of the class.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -38,9 +38,9 @@ impl JsonKind for GatewayClass {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "camelCase")]
 pub struct Gateway {
-    /// Name of the GatewayClass.
+    /// Name of the GatewayClass. Required.
     pub gateway_class_name: String,
-    /// From 1 to 64.
+    /// The ports and hostnames to serve, from 1 to 64. Required.
     pub listeners: Vec<Listener>,
     /// The addresses to request.
     pub addresses: Vec<GatewayAddress>,
@@ -66,9 +66,9 @@ impl JsonKind for Gateway {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "camelCase")]
 pub struct ListenerSet {
-    /// The Gateway.
+    /// The Gateway. Required.
     pub parent_ref: ParentRef,
-    /// From 1 to 64.
+    /// From 1 to 64. Required.
     pub listeners: Vec<Listener>,
 }
 
@@ -83,16 +83,16 @@ impl JsonKind for ListenerSet {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "camelCase")]
 pub struct Listener {
-    /// Unique within its Gateway or ListenerSet.
+    /// Unique within its Gateway or ListenerSet. Required.
     pub name: String,
     /// A hostname or `*.DOMAIN`. By default any.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub hostname: Option<String>,
-    /// From 1 to 65535.
+    /// The port that clients connect to, from 1 to 65535. Required.
     pub port: u32,
-    /// `HTTP`, `HTTPS`, `TLS`, `TCP` or `UDP`.
+    /// `HTTP`, `HTTPS`, `TLS`, `TCP` or `UDP`. Required.
     pub protocol: String,
-    /// Required for `HTTPS` and `TLS`.
+    /// The certificates and TLS mode. Required for `HTTPS` and `TLS`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub tls: Option<ListenerTls>,
     /// By default, all routes of the same namespace that the protocol supports.
@@ -117,10 +117,10 @@ pub struct ListenerTls {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "camelCase")]
 pub struct AllowedRoutes {
-    /// Defaults to `Same`.
+    /// The namespaces whose routes may attach. Defaults to `Same`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub namespaces: Option<NamespaceSelection>,
-    /// Defaults to all kinds that the protocol supports.
+    /// The kinds of route that may attach. Defaults to all that the protocol supports.
     pub kinds: Vec<RouteGroupKind>,
 }
 
@@ -128,7 +128,7 @@ pub struct AllowedRoutes {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "camelCase")]
 pub struct AllowedListeners {
-    /// Defaults to `None`.
+    /// The namespaces whose ListenerSets may attach. Defaults to `None`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub namespaces: Option<NamespaceSelection>,
 }
@@ -140,7 +140,7 @@ pub struct NamespaceSelection {
     /// `All`, `Same`, `Selector` or `None`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub from: Option<String>,
-    /// Required for `Selector`.
+    /// The labels of the namespaces. Required for `Selector`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub selector: Option<LabelSelector>,
 }
@@ -152,7 +152,7 @@ pub struct RouteGroupKind {
     /// Defaults to `gateway.networking.k8s.io`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub group: Option<String>,
-    /// For example `HTTPRoute`.
+    /// For example `HTTPRoute`. Required.
     pub kind: String,
 }
 
@@ -207,7 +207,7 @@ pub struct BackendTls {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "camelCase")]
 pub struct FrontendTls {
-    /// Applies to the ports that `perPort` does not list.
+    /// Applies to the ports that `perPort` does not list. Required.
     pub default: FrontendTlsConfig,
     /// Replaces `default` for single ports.
     pub per_port: Vec<PortTls>,
@@ -217,9 +217,9 @@ pub struct FrontendTls {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "camelCase")]
 pub struct PortTls {
-    /// From 1 to 65535.
+    /// From 1 to 65535. Required.
     pub port: u32,
-    /// The settings.
+    /// The client certificate settings of the port. Required.
     pub tls: FrontendTlsConfig,
 }
 
@@ -236,7 +236,7 @@ pub struct FrontendTlsConfig {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "camelCase")]
 pub struct FrontendValidation {
-    /// ConfigMaps with the key `ca.crt`.
+    /// ConfigMaps with the key `ca.crt`. Required.
     pub ca_certificate_refs: Vec<ObjectRef>,
     /// `AllowValidOnly` (the default) or `AllowInsecureFallback`.
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -16,7 +16,7 @@ pub struct HTTPRoute {
     pub parent_refs: Vec<ParentRef>,
     /// Hostnames or `*.DOMAIN`. By default, those of the listener.
     pub hostnames: Vec<String>,
-    /// Defaults to one rule that matches every request and has no backends.
+    /// The rules. Defaults to one that matches every request and has no backends.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub rules: Option<Vec<HttpRule>>,
 }
@@ -35,16 +35,16 @@ pub struct HttpRule {
     /// Unique within the route.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub name: Option<String>,
-    /// If empty, every request matches.
+    /// A request must meet all conditions of one entry. If empty, every request matches.
     pub matches: Vec<HttpRouteMatch>,
-    /// Apply to all backends.
+    /// Changes to the request and the response, for all backends.
     pub filters: Vec<Filter>,
     /// Share the requests by weight.
     pub backend_refs: Vec<HttpBackendRef>,
-    /// Replace those of policies.
+    /// Timeouts that replace those of policies.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub timeouts: Option<RouteTimeouts>,
-    /// Replaces that of policies. Standard since Gateway API 1.7.
+    /// Retries that replace those of policies. Standard since Gateway API 1.7.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub retry: Option<RouteRetry>,
     /// Experimental. Torii does not serve a rule that has it.
@@ -56,14 +56,14 @@ pub struct HttpRule {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "camelCase")]
 pub struct HttpRouteMatch {
-    /// Defaults to the prefix `/`.
+    /// A condition on the path. Defaults to the prefix `/`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub path: Option<PathMatch>,
-    /// Only the first condition on a header counts.
+    /// Conditions on headers. Only the first for each header counts.
     pub headers: Vec<NamedMatch>,
-    /// Only the first condition on a parameter counts.
+    /// Conditions on query parameters. Only the first for each parameter counts.
     pub query_params: Vec<NamedMatch>,
-    /// For example `GET`.
+    /// The method, such as `GET`. Defaults to any.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub method: Option<String>,
 }
@@ -75,7 +75,7 @@ pub struct PathMatch {
     /// `PathPrefix` (the default), `Exact` or `RegularExpression`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub r#type: Option<String>,
-    /// Defaults to `/`.
+    /// An absolute path or an RE2 expression. Defaults to `/`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub value: Option<String>,
 }
@@ -87,9 +87,9 @@ pub struct NamedMatch {
     /// `Exact` (the default) or `RegularExpression`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub r#type: Option<String>,
-    /// Name of the header or parameter.
+    /// Name of the header or parameter. Required.
     pub name: String,
-    /// The value, or an RE2 expression that matches all of it.
+    /// The value, or an RE2 expression that matches all of it. Required.
     pub value: String,
 }
 
@@ -108,7 +108,7 @@ pub struct HttpBackendRef {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "camelCase")]
 pub struct Filter {
-    /// For example `RequestHeaderModifier`.
+    /// For example `RequestHeaderModifier`. Required.
     pub r#type: String,
     /// Edits the request headers.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -152,9 +152,9 @@ pub struct HeaderFilter {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "camelCase")]
 pub struct Header {
-    /// Compared without regard to case.
+    /// The name of the header, in any case. Required.
     pub name: String,
-    /// Literal text.
+    /// Literal text. Required.
     pub value: String,
 }
 
@@ -162,7 +162,7 @@ pub struct Header {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "camelCase")]
 pub struct MirrorFilter {
-    /// Where the copies go.
+    /// Where the copies go. Required.
     pub backend_ref: BackendRef,
     /// From 0 to 100. By default, all requests are copied.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -176,9 +176,9 @@ pub struct MirrorFilter {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "camelCase")]
 pub struct Fraction {
-    /// At most the denominator.
+    /// At most the denominator. Required.
     pub numerator: u32,
-    /// Defaults to 100.
+    /// The total that the numerator is a part of. Defaults to 100.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub denominator: Option<u32>,
 }
@@ -190,7 +190,7 @@ pub struct RedirectFilter {
     /// `http` or `https`. Defaults to that of the request.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub scheme: Option<String>,
-    /// Defaults to that of the request.
+    /// The new host. Defaults to that of the request.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub hostname: Option<String>,
     /// Defaults to that of the request.
@@ -220,7 +220,7 @@ pub struct RewriteFilter {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "camelCase")]
 pub struct PathModifier {
-    /// `ReplaceFullPath` or `ReplacePrefixMatch`.
+    /// `ReplaceFullPath` or `ReplacePrefixMatch`. Required.
     pub r#type: String,
     /// The new path.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -254,10 +254,11 @@ pub struct CorsFilter {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "camelCase")]
 pub struct RouteTimeouts {
-    /// From the request to the end of the response, including retries.
+    /// Time from the request to the end of the response, including retries, such as `30s`. `0s`
+    /// disables it. Defaults to that of a policy, or else 15s.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub request: Option<String>,
-    /// The same for each attempt.
+    /// The same for each attempt. By default, only `request` applies.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub backend_request: Option<String>,
 }
@@ -284,7 +285,7 @@ pub struct GRPCRoute {
     pub parent_refs: Vec<ParentRef>,
     /// Hostnames or `*.DOMAIN`. By default, those of the listener.
     pub hostnames: Vec<String>,
-    /// At most 16.
+    /// The rules, at most 16.
     pub rules: Vec<GrpcRule>,
 }
 
@@ -317,10 +318,10 @@ pub struct GrpcRule {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "camelCase")]
 pub struct GrpcMatch {
-    /// By default any service and method.
+    /// A condition on the service and method. Defaults to any.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub method: Option<GrpcMethodMatch>,
-    /// Only the first condition on a header counts.
+    /// Conditions on headers. Only the first for each header counts.
     pub headers: Vec<NamedMatch>,
 }
 
@@ -334,7 +335,7 @@ pub struct GrpcMethodMatch {
     /// The full name of the service. By default any.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub service: Option<String>,
-    /// By default any.
+    /// The name of the method. By default any.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub method: Option<String>,
 }

@@ -13,9 +13,9 @@ use crate::kind::Descriptor;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "camelCase")]
 pub struct ReferenceGrant {
-    /// The objects that may refer.
+    /// The objects that may refer. Required.
     pub from: Vec<GrantFrom>,
-    /// The objects that they may refer to.
+    /// The objects that they may refer to. Required.
     pub to: Vec<GrantTo>,
 }
 
@@ -44,11 +44,11 @@ impl JsonKind for ReferenceGrant {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "camelCase")]
 pub struct GrantFrom {
-    /// For example `gateway.networking.k8s.io`.
+    /// For example `gateway.networking.k8s.io`. Required.
     pub group: String,
-    /// For example `HTTPRoute`.
+    /// For example `HTTPRoute`. Required.
     pub kind: String,
-    /// Their namespace.
+    /// Their namespace. Required.
     pub namespace: String,
 }
 
@@ -56,9 +56,9 @@ pub struct GrantFrom {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "camelCase")]
 pub struct GrantTo {
-    /// Empty for the core group.
+    /// Empty for the core group. Required.
     pub group: String,
-    /// For example `Service`.
+    /// For example `Service`. Required.
     pub kind: String,
     /// By default all objects of the kind.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -69,9 +69,9 @@ pub struct GrantTo {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "camelCase")]
 pub struct BackendTLSPolicy {
-    /// Services in the same namespace.
+    /// Services in the same namespace. Required.
     pub target_refs: Vec<PolicyTarget>,
-    /// The requirements for the backend's certificate.
+    /// The requirements for the backend's certificate. Required.
     pub validation: BackendValidation,
     /// Settings for other implementations. Torii defines none.
     pub options: BTreeMap<String, String>,
@@ -89,11 +89,11 @@ impl JsonKind for BackendTLSPolicy {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "camelCase")]
 pub struct PolicyTarget {
-    /// Empty.
+    /// The empty string, for the core group. Required.
     pub group: String,
-    /// `Service`.
+    /// `Service`. Required.
     pub kind: String,
-    /// Name of the Service.
+    /// Name of the Service. Required.
     pub name: String,
     /// Name of the port. By default all ports.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -112,7 +112,7 @@ pub struct BackendValidation {
         skip_serializing_if = "Option::is_none"
     )]
     pub well_known_ca_certificates: Option<String>,
-    /// The SNI. The certificate must have this name unless `subjectAltNames` is set.
+    /// The SNI. The certificate must have this name unless `subjectAltNames` is set. Required.
     pub hostname: String,
     /// The certificate must have one of these.
     pub subject_alt_names: Vec<SubjectAltName>,
@@ -122,7 +122,7 @@ pub struct BackendValidation {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "camelCase")]
 pub struct SubjectAltName {
-    /// `Hostname` or `URI`.
+    /// `Hostname` or `URI`. Required.
     pub r#type: String,
     /// A DNS name or `*.DOMAIN`.
     #[serde(skip_serializing_if = "Option::is_none")]

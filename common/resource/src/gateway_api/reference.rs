@@ -16,10 +16,10 @@ use crate::targetref::TargetKind;
 pub struct ObjectRef {
     /// Empty for the core group.
     pub group: String,
-    /// A reference to a certificate defaults to `Secret`.
+    /// The kind of the object. For a certificate, defaults to `Secret`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub kind: Option<String>,
-    /// Name of the object.
+    /// Name of the object. Required.
     pub name: String,
     /// Defaults to the namespace of the referring object. Another one needs a ReferenceGrant.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -31,16 +31,16 @@ pub struct ObjectRef {
 #[schema(as = GatewayParentRef)]
 #[serde(default, rename_all = "camelCase")]
 pub struct ParentRef {
-    /// Defaults to `gateway.networking.k8s.io`.
+    /// The API group of the parent. Defaults to `gateway.networking.k8s.io`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub group: Option<String>,
-    /// Defaults to `Gateway`.
+    /// `Gateway` (the default) or `ListenerSet`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub kind: Option<String>,
     /// Defaults to the namespace of the referring object.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub namespace: Option<String>,
-    /// Name of the parent.
+    /// Name of the parent. Required.
     pub name: String,
     /// Selects the listener with this name.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -69,7 +69,7 @@ pub struct BackendRef {
     /// `Service` (the default), or `MeshService` or `ExternalService` in the group `kuma.io`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub kind: Option<String>,
-    /// Name of the Service, or the `kuma.io/service` tag of a mesh service.
+    /// Name of the Service, or the `kuma.io/service` tag of a mesh service. Required.
     pub name: String,
     /// Defaults to the namespace of the route. Another one needs a ReferenceGrant.
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -13,9 +13,9 @@ use crate::kind::Descriptor;
 pub struct TLSRoute {
     /// The Gateways and ListenerSets to attach to.
     pub parent_refs: Vec<ParentRef>,
-    /// Server names or `*.DOMAIN`.
+    /// Server names or `*.DOMAIN`. Required.
     pub hostnames: Vec<String>,
-    /// Exactly one.
+    /// Exactly one rule. Required.
     pub rules: Vec<StreamRule>,
 }
 
@@ -32,7 +32,7 @@ impl JsonKind for TLSRoute {
 pub struct TCPRoute {
     /// The Gateways and ListenerSets to attach to.
     pub parent_refs: Vec<ParentRef>,
-    /// Exactly one.
+    /// Exactly one rule. Required.
     pub rules: Vec<StreamRule>,
 }
 
@@ -49,7 +49,7 @@ impl JsonKind for TCPRoute {
 pub struct UDPRoute {
     /// The Gateways and ListenerSets to attach to.
     pub parent_refs: Vec<ParentRef>,
-    /// Exactly one.
+    /// Exactly one rule. Required.
     pub rules: Vec<StreamRule>,
 }
 
@@ -67,6 +67,6 @@ pub struct StreamRule {
     /// Unique within the route.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub name: Option<String>,
-    /// Share the connections or sessions by weight.
+    /// Share the connections or sessions by weight. Required.
     pub backend_refs: Vec<BackendRef>,
 }

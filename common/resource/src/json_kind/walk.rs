@@ -39,7 +39,7 @@ fn properties(schema: &Value) -> Option<&Map<String, Value>> {
 }
 
 /// Returns the default that is stored for a missing field. Zero values are implied.
-fn stored_default(schema: &Value) -> Option<&Value> {
+pub(crate) fn stored_default(schema: &Value) -> Option<&Value> {
     schema.get("default").filter(|default| match default {
         Value::String(text) => !text.is_empty(),
         Value::Number(number) => number.as_f64() != Some(0.0),

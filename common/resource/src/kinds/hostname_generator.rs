@@ -22,16 +22,16 @@ pub use template::HostnameTemplate;
 #[derive(Clone, Copy, Debug)]
 pub struct HostnameGenerator;
 
-/// The spec of a HostnameGenerator.
+/// Gives hostnames to MeshServices, MeshExternalServices or MeshMultiZoneServices.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "camelCase")]
 pub struct HostnameGeneratorSpec {
-    /// The services that get a hostname, in all meshes.
+    /// The services that get a hostname, in all meshes. Required.
     pub selector: HostnameGeneratorSelector,
-    /// The hostname. Can contain `{{ .DisplayName }}`, `{{ .Name }}`, `{{ .Namespace }}`,
-    /// `{{ .Mesh }}`, `{{ .Zone }}` and `{{ label "KEY" }}`.
+    /// The hostname. Can contain `{{ .DisplayName }}`, `{{ .Name }}`, `{{ .Namespace }}`, `{{ .Mesh
+    /// }}`, `{{ .Zone }}` and `{{ label "KEY" }}`. Required.
     pub template: String,
-    /// Settings for an extension of Kuma. Has no effect in Torii zones.
+    /// Settings for an extension of Kuma.
     pub extension: Option<HostnameGeneratorExtension>,
 }
 

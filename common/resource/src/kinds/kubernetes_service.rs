@@ -13,7 +13,8 @@ use crate::json_kind::JsonKind;
 use crate::kind::{Access, Descriptor, Scope, SyncFlags};
 use crate::tags::TagSet;
 
-/// The spec of a KubernetesService.
+/// The addresses and ports of a Kubernetes Service, which sidecars route through the mesh.
+/// `torii-kube` writes it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "camelCase")]
 pub struct KubernetesService {

@@ -50,15 +50,15 @@ pub struct MeshCircuitBreakerConf {
 #[derive(Clone, Debug, Default, PartialEq, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "camelCase")]
 pub struct MeshConnectionLimits {
-    /// Open connections.
+    /// Open connections. Defaults to 50,000.
     pub max_connections: Option<u32>,
-    /// Connection pools.
+    /// Connection pools. Unlimited by default.
     pub max_connection_pools: Option<u32>,
-    /// Requests that wait for a connection.
+    /// Requests that wait for a connection. Defaults to 50,000.
     pub max_pending_requests: Option<u32>,
-    /// Active retries.
+    /// Active retries. Defaults to 1,024.
     pub max_retries: Option<u32>,
-    /// Active requests.
+    /// Active requests. Defaults to 50,000.
     pub max_requests: Option<u32>,
 }
 

@@ -50,11 +50,11 @@ impl JsonKind for MeshExternalService {
     }
 }
 
-/// The spec of a MeshExternalService.
+/// A service outside the mesh, with its endpoints and TLS settings.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
 #[serde(default, rename_all = "camelCase")]
 pub struct MeshExternalServiceSpec {
-    /// How clients address the service.
+    /// How clients address the service. Required.
     pub r#match: ExternalMatch,
     /// A plugin that provides the endpoints. Torii has no such plugins.
     #[serde(skip_serializing_if = "Option::is_none")]

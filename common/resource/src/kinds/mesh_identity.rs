@@ -28,7 +28,7 @@ impl JsonKind for MeshIdentity {
     }
 }
 
-/// The spec of a MeshIdentity.
+/// How Kuma zones issue the identities of proxies. Torii only stores and syncs it.
 #[derive(Clone, Debug, PartialEq, Deserialize, JsonSchema)]
 pub struct MeshIdentitySpec {
     /// The Dataplanes that get the identity.

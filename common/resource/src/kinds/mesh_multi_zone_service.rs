@@ -50,13 +50,14 @@ impl JsonKind for MeshMultiZoneService {
     }
 }
 
-/// The spec of a MeshMultiZoneService.
+/// One service that combines the MeshServices of several zones.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize, JsonSchema)]
 #[serde(default, rename_all = "camelCase")]
 pub struct MeshMultiZoneServiceSpec {
-    /// The MeshServices that serve the service.
+    /// The MeshServices that serve the service. Required.
     pub selector: MultiZoneSelector,
     /// The ports that clients use. Each leads to the MeshServices' ports with the same number.
+    /// Required.
     pub ports: Vec<MultiZonePort>,
 }
 

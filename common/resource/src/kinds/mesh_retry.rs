@@ -47,7 +47,7 @@ pub struct MeshRetryConf {
 #[derive(Clone, Debug, Default, PartialEq, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "camelCase")]
 pub struct MeshRetryTcp {
-    /// Number of connection attempts, at least 1.
+    /// Number of connection attempts, at least 1. Required.
     pub max_connect_attempt: Option<u32>,
 }
 
@@ -55,7 +55,7 @@ pub struct MeshRetryTcp {
 #[derive(Clone, Debug, Default, PartialEq, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "camelCase")]
 pub struct MeshRetryAttempts {
-    /// Maximum number of retries. 0 disables them. Defaults to 1.
+    /// Maximum number of retries. 0 disables them. Defaults to that of a Retry, or else to 1.
     pub num_retries: Option<u32>,
     /// Timeout of each attempt. Defaults to the request timeout.
     pub per_try_timeout: Option<GoDuration>,

@@ -60,7 +60,7 @@ impl JsonKind for MeshService {
     }
 }
 
-/// The spec of a MeshService.
+/// A service of one zone: its ports, and the Dataplanes that serve them.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
 #[serde(default, rename_all = "camelCase")]
 pub struct MeshServiceSpec {

@@ -14,7 +14,8 @@ use crate::violation::Violations;
 #[derive(Debug)]
 pub struct MeshTimeout;
 
-/// Timeouts of connections, requests and streams.
+/// Timeouts of connections, requests and streams. In `to`, an omitted field has the value of a
+/// Timeout, or else its default.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "camelCase")]
 pub struct MeshTimeoutSpec {
@@ -32,10 +33,11 @@ pub struct MeshTimeoutSpec {
 #[derive(Clone, Debug, Default, PartialEq, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "camelCase")]
 pub struct MeshTimeoutConf {
-    /// Time to establish an upstream connection. Defaults to 5s.
+    /// Time to establish an upstream connection. Defaults to 2s, and to 10s from a sidecar to its
+    /// application.
     pub connection_timeout: Option<GoDuration>,
-    /// Time after which a connection without data or active requests is closed. Defaults to 1h, and
-    /// to 5m for the clients of a gateway.
+    /// Time after which a connection without data or active requests is closed. Defaults to 1h. In
+    /// `rules`, defaults to 2h on a sidecar, and to 16m for the HTTP clients of a gateway.
     pub idle_timeout: Option<GoDuration>,
     /// Timeouts of HTTP and gRPC traffic.
     pub http: Option<MeshTimeoutHttp>,
@@ -46,16 +48,19 @@ pub struct MeshTimeoutConf {
 #[serde(default, rename_all = "camelCase")]
 pub struct MeshTimeoutHttp {
     /// Time from the end of a request to the end of its response, including retries. Defaults to
-    /// 15s. On a gateway's listener, the time to receive a request, which is unlimited by default.
+    /// 15s in `to`, and is unlimited in `rules`. On a gateway's listener, the time to receive a
+    /// request.
     pub request_timeout: Option<GoDuration>,
-    /// Time that a request may go without data. Defaults to 30m, and to 5s on a gateway.
+    /// Time that a request may go without data. Defaults to 30m. In `rules`, defaults to 1h on a
+    /// sidecar, and to 5s on a gateway until the request has a route.
     pub stream_idle_timeout: Option<GoDuration>,
     /// Maximum duration of an upstream request. Unlimited by default.
     pub max_stream_duration: Option<GoDuration>,
-    /// Time after which an upstream connection gets no new requests.
+    /// Time after which an upstream connection gets no new requests. Defaults to 30s between
+    /// proxies with mTLS, and is otherwise unlimited.
     pub max_connection_duration: Option<GoDuration>,
-    /// Time from the first byte of a request to the end of its headers. Unlimited by default, and
-    /// 500ms on a gateway.
+    /// Time from the first byte of a request to the end of its headers. Defaults to 10s on a
+    /// gateway, and is unlimited on a sidecar.
     pub request_headers_timeout: Option<GoDuration>,
 }
 

@@ -28,7 +28,7 @@ impl JsonKind for MeshTrust {
     }
 }
 
-/// The spec of a MeshTrust.
+/// The CAs that Kuma zones trust for a SPIFFE trust domain. Torii only stores and syncs it.
 #[derive(Clone, Debug, PartialEq, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct MeshTrustSpec {

@@ -22,7 +22,7 @@ impl JsonKind for MeshZoneAddress {
     );
 }
 
-/// The spec of a MeshZoneAddress.
+/// The address at which Kuma zones reach a zone.
 #[derive(Clone, Debug, PartialEq, Deserialize, JsonSchema)]
 pub struct MeshZoneAddressSpec {
     /// An IP address or a DNS name.

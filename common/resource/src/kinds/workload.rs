@@ -19,6 +19,6 @@ impl JsonKind for Workload {
         Descriptor::json("Workload", "workloads", &["wl"], SyncFlags::ZONE_TO_GLOBAL);
 }
 
-/// The spec of a Workload, which has no fields.
+/// A group of Dataplanes in a Kuma zone. It has no fields, and Torii only stores and syncs it.
 #[derive(Clone, Debug, PartialEq, Deserialize, JsonSchema)]
 pub struct WorkloadSpec {}

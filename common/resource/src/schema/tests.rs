@@ -73,3 +73,73 @@ fn structural_schemas_have_one_type_per_field_and_prune_nothing() {
         assert_structural(&spec(kind, SchemaDialect::Structural));
     }
 }
+
+#[test]
+fn every_kind_and_field_has_description() {
+    let (mut count, mut undescribed) = (0, Vec::new());
+    for kind in KINDS {
+        let name = kind.descriptor.name;
+        if !spec(kind, SchemaDialect::JsonSchema)["description"].is_string() {
+            undescribed.push(name.to_owned());
+        }
+        for field in [universal(kind), kubernetes(kind)].iter().flat_map(fields) {
+            count += 1;
+            if field.description.is_empty() {
+                undescribed.push(format!("{name} {}", field.path));
+            }
+        }
+    }
+    assert!(count > 4_000, "found only {count} fields");
+    assert!(
+        undescribed.is_empty(),
+        "add a comment in the .proto file, or a doc comment: {undescribed:#?}"
+    );
+}
+
+fn find_field(kind: &str, path: &str) -> Field {
+    let mut all = fields(&document(registry::by_name(kind).unwrap())).into_iter();
+    all.find(|field| field.path == path).expect(path)
+}
+
+#[test]
+fn description_has_stored_default_and_alternatives() {
+    for (kind, path, end) in [
+        (
+            "MeshService",
+            "spec.ports[].appProtocol",
+            "Defaults to `tcp`.",
+        ),
+        ("MeshGatewayRoute", "conf.tcp", "Alternative to `http`."),
+    ] {
+        let text = find_field(kind, path).description;
+        assert!(text.ends_with(end), "{text}");
+    }
+}
+
+#[test]
+fn description_of_ignored_field_says_so() {
+    use crate::ignored_fields::{IGNORED_FIELDS, NO_TLS_OPTIONS};
+
+    for field in IGNORED_FIELDS {
+        for kind in field.kinds {
+            let text = find_field(kind, field.path).description;
+            let is_noted = text.contains(field.reason);
+            assert_eq!(is_noted, field.reason != NO_TLS_OPTIONS, "{kind}: {text}");
+        }
+    }
+}
+
+#[test]
+fn editor_schema_requires_fields_and_rejects_unknown_ones() {
+    let schema = for_editors();
+    let gateway = &schema["definitions"]["Gateway"];
+    let listener = &gateway["properties"]["listeners"]["items"];
+    assert_eq!(listener["required"], json!(["name", "port", "protocol"]));
+    assert_eq!(listener["additionalProperties"], false);
+    for (format, key) in [("then", "kind"), ("else", "type")] {
+        let mut rules = schema[format]["allOf"].as_array().unwrap().iter();
+        let rule = rules.find(|rule| rule["if"]["properties"][key]["const"] == "Gateway");
+        let spec = &rule.unwrap()["then"]["properties"]["spec"];
+        assert_eq!(spec["$ref"], "#/definitions/Gateway");
+    }
+}

@@ -45,7 +45,7 @@ spec:
               must be reachable on port 80.
             properties:
               acceptTerms:
-                description: Must be true, to accept the CA's terms of service.
+                description: Must be true, to accept the CA's terms of service. Required.
                 type: boolean
               caRef:
                 description: >-
@@ -53,7 +53,7 @@ spec:
                   the system's CAs.
                 properties:
                   name:
-                    description: Its name.
+                    description: Its name. Required.
                     type: string
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
@@ -63,7 +63,7 @@ spec:
                   `letsencrypt-staging`.
                 type: string
               dnsNames:
-                description: The hostnames, without wildcards.
+                description: The hostnames, without wildcards. Required.
                 items:
                   type: string
                 type: array
@@ -71,16 +71,16 @@ spec:
                 description: The account at the CA, if it requires one.
                 properties:
                   keyId:
-                    description: The key identifier from the CA.
+                    description: The key identifier from the CA. Required.
                     type: string
                   secretRef:
-                    description: The Secret with the MAC key, in base64url as the CA shows it.
+                    description: The Secret with the MAC key, in base64url as the CA shows it. Required.
                     properties:
                       key:
                         description: Key of the entry. May be omitted if there is only one.
                         type: string
                       name:
-                        description: Name of the Secret or ConfigMap.
+                        description: Name of the Secret or ConfigMap. Required.
                         type: string
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
@@ -95,7 +95,7 @@ spec:
               secretName:
                 description: >-
                   The TLS Secret to write, in the same namespace. A Secret that Torii did not
-                  create is never changed.
+                  create is never changed. Required.
                 type: string
             type: object
             x-kubernetes-preserve-unknown-fields: true
@@ -283,10 +283,10 @@ spec:
                       x-kubernetes-preserve-unknown-fields: true
                     type: array
                   secretRef:
-                    description: "A Secret with one entry per client: its name and its key."
+                    description: "A Secret with one entry per client: its name and its key. Required."
                     properties:
                       name:
-                        description: Its name.
+                        description: Its name. Required.
                         type: string
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
@@ -301,13 +301,13 @@ spec:
                       `Restricted`.
                     type: string
                   secretRef:
-                    description: The Secret with a file that `htpasswd -B` wrote.
+                    description: The Secret with a file that `htpasswd -B` wrote. Required.
                     properties:
                       key:
                         description: Key of the entry. May be omitted if there is only one.
                         type: string
                       name:
-                        description: Name of the Secret or ConfigMap.
+                        description: Name of the Secret or ConfigMap. Required.
                         type: string
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
@@ -325,18 +325,18 @@ spec:
                       description: A claim that backends receive as a header.
                       properties:
                         claim:
-                          description: The path of the claim, such as `[sub]` or `[realm_access, roles]`.
+                          description: The path of the claim, such as `[sub]` or `[realm_access, roles]`. Required.
                           items:
                             type: string
                           type: array
                         header:
-                          description: Name of the header. A client cannot set it.
+                          description: Name of the header. A client cannot set it. Required.
                           type: string
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
                     type: array
                   providers:
-                    description: A token must be valid for one of these, and have an expiry.
+                    description: A token must be valid for one of these, and have an expiry. Required.
                     items:
                       description: An issuer of tokens.
                       properties:
@@ -353,12 +353,12 @@ spec:
                             to the system's CAs.
                           properties:
                             name:
-                              description: Its name.
+                              description: Its name. Required.
                               type: string
                           type: object
                           x-kubernetes-preserve-unknown-fields: true
                         issuer:
-                          description: The claim `iss`, which must match exactly, including a trailing slash.
+                          description: The claim `iss`, which must match exactly, including a trailing slash. Required.
                           type: string
                         jwks:
                           description: >-
@@ -372,7 +372,7 @@ spec:
                                   description: Key of the entry. May be omitted if there is only one.
                                   type: string
                                 name:
-                                  description: Name of the Secret or ConfigMap.
+                                  description: Name of the Secret or ConfigMap. Required.
                                   type: string
                               type: object
                               x-kubernetes-preserve-unknown-fields: true
@@ -402,7 +402,7 @@ spec:
                       system's CAs.
                     properties:
                       name:
-                        description: Its name.
+                        description: Its name. Required.
                         type: string
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
@@ -417,27 +417,27 @@ spec:
                       description: A claim that backends receive as a header.
                       properties:
                         claim:
-                          description: The path of the claim, such as `[sub]` or `[realm_access, roles]`.
+                          description: The path of the claim, such as `[sub]` or `[realm_access, roles]`. Required.
                           items:
                             type: string
                           type: array
                         header:
-                          description: Name of the header. A client cannot set it.
+                          description: Name of the header. A client cannot set it. Required.
                           type: string
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
                     type: array
                   clientId:
-                    description: The client ID that the provider has for the gateway.
+                    description: The client ID that the provider has for the gateway. Required.
                     type: string
                   clientSecretRef:
-                    description: The Secret with the client secret.
+                    description: The Secret with the client secret. Required.
                     properties:
                       key:
                         description: Key of the entry. May be omitted if there is only one.
                         type: string
                       name:
-                        description: Name of the Secret or ConfigMap.
+                        description: Name of the Secret or ConfigMap. Required.
                         type: string
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
@@ -445,7 +445,9 @@ spec:
                     description: "Whether backends receive the access token as `Authorization: Bearer`. Defaults to false."
                     type: boolean
                   issuer:
-                    description: The URL of the provider, from which its endpoints and keys are discovered.
+                    description: >-
+                      The URL of the provider, from which its endpoints and keys are discovered.
+                      Required.
                     type: string
                   logoutPath:
                     description: The path that ends the session. Defaults to `/oauth2/logout`.
@@ -478,13 +480,13 @@ spec:
                       description: "`gateway.networking.k8s.io`, or `kuma.io` for Kuma's kinds. By default that of the kind."
                       type: string
                     kind:
-                      description: "`Gateway`, `ListenerSet`, `HTTPRoute`, `GRPCRoute`, `TLSRoute` or `TCPRoute` in the policy's namespace, or `MeshGateway`, `MeshGatewayRoute` or `MeshHTTPRoute`."
+                      description: "`Gateway`, `ListenerSet`, `HTTPRoute`, `GRPCRoute`, `TLSRoute` or `TCPRoute` in the policy's namespace, or `MeshGateway`, `MeshGatewayRoute` or `MeshHTTPRoute`. Required."
                       type: string
                     mesh:
                       description: The mesh of a Kuma target. Defaults to `default`.
                       type: string
                     name:
-                      description: Name of the target.
+                      description: Name of the target. Required.
                       type: string
                     sectionName:
                       description: >-
@@ -674,12 +676,12 @@ spec:
                           anyOf:
                             description: >-
                               The claim must be one of these strings, or a list that has one. `scope` counts
-                              as a list. `"true"` and `"false"` also match booleans.
+                              as a list. `"true"` and `"false"` also match booleans. Required.
                             items:
                               type: string
                             type: array
                           claim:
-                            description: The path of the claim, such as `[groups]` or `[realm_access, roles]`.
+                            description: The path of the claim, such as `[groups]` or `[realm_access, roles]`. Required.
                             items:
                               type: string
                             type: array
@@ -708,7 +710,9 @@ spec:
                 description: A service that must allow each request.
                 properties:
                   backendRef:
-                    description: A Service, or a service of the mesh, as in the `backendRefs` of an HTTPRoute.
+                    description: >-
+                      A Service, or a service of the mesh, as in the `backendRefs` of an HTTPRoute.
+                      Required.
                     properties:
                       group:
                         description: Empty for a Service, or `kuma.io`.
@@ -717,7 +721,7 @@ spec:
                         description: "`Service` (the default), or `MeshService` or `ExternalService` in the group `kuma.io`."
                         type: string
                       name:
-                        description: Name of the Service, or the `kuma.io/service` tag of a mesh service.
+                        description: Name of the Service, or the `kuma.io/service` tag of a mesh service. Required.
                         type: string
                       namespace:
                         description: Defaults to the namespace of the route. Another one needs a ReferenceGrant.
@@ -821,13 +825,13 @@ spec:
                       description: "`gateway.networking.k8s.io`, or `kuma.io` for Kuma's kinds. By default that of the kind."
                       type: string
                     kind:
-                      description: "`Gateway`, `ListenerSet`, `HTTPRoute`, `GRPCRoute`, `TLSRoute` or `TCPRoute` in the policy's namespace, or `MeshGateway`, `MeshGatewayRoute` or `MeshHTTPRoute`."
+                      description: "`Gateway`, `ListenerSet`, `HTTPRoute`, `GRPCRoute`, `TLSRoute` or `TCPRoute` in the policy's namespace, or `MeshGateway`, `MeshGatewayRoute` or `MeshHTTPRoute`. Required."
                       type: string
                     mesh:
                       description: The mesh of a Kuma target. Defaults to `default`.
                       type: string
                     name:
-                      description: Name of the target.
+                      description: Name of the target. Required.
                       type: string
                     sectionName:
                       description: >-
@@ -1003,7 +1007,7 @@ spec:
               GRPCRoutes are exempt.
             properties:
               maxRequestSize:
-                description: A size such as `10Mi`. A larger request gets 413.
+                description: A size such as `10Mi`. A larger request gets 413. Required.
                 x-kubernetes-int-or-string: true
               targetRefs:
                 description: >-
@@ -1016,13 +1020,13 @@ spec:
                       description: "`gateway.networking.k8s.io`, or `kuma.io` for Kuma's kinds. By default that of the kind."
                       type: string
                     kind:
-                      description: "`Gateway`, `ListenerSet`, `HTTPRoute`, `GRPCRoute`, `TLSRoute` or `TCPRoute` in the policy's namespace, or `MeshGateway`, `MeshGatewayRoute` or `MeshHTTPRoute`."
+                      description: "`Gateway`, `ListenerSet`, `HTTPRoute`, `GRPCRoute`, `TLSRoute` or `TCPRoute` in the policy's namespace, or `MeshGateway`, `MeshGatewayRoute` or `MeshHTTPRoute`. Required."
                       type: string
                     mesh:
                       description: The mesh of a Kuma target. Defaults to `default`.
                       type: string
                     name:
-                      description: Name of the target.
+                      description: Name of the target. Required.
                       type: string
                     sectionName:
                       description: >-
@@ -1194,6 +1198,146 @@ spec:
             description: Name of the mesh that this resource belongs to. Defaults to `default`.
             type: string
           spec:
+            description: >-
+              Limits the load on a service and ejects its failing endpoints. An omitted field
+              comes from a more general CircuitBreaker, or else has its default.
+            properties:
+              conf:
+                description: The settings, with at least one detector or threshold. Required.
+                nullable: true
+                properties:
+                  baseEjectionTime:
+                    description: "Duration of the first ejection. The second lasts twice as long, and so on. Defaults to 30s with `detectors`, and to 5s without. Type: duration."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  detectors:
+                    description: >-
+                      What ejects an endpoint. Write `{}` to turn on a detector with its defaults.
+                      Without detectors, three connection failures in a row do.
+                    nullable: true
+                    properties:
+                      failure:
+                        description: Ejects an endpoint whose failure rate reaches a threshold.
+                        nullable: true
+                        properties:
+                          minimumHosts:
+                            description: "Endpoints with enough requests that the service needs. Defaults to 5. Type: integer."
+                            nullable: true
+                            x-kubernetes-preserve-unknown-fields: true
+                          requestVolume:
+                            description: "Requests per interval that an endpoint needs to be considered. Defaults to 50. Type: integer."
+                            nullable: true
+                            x-kubernetes-preserve-unknown-fields: true
+                          threshold:
+                            description: "The failure rate, in percent. Defaults to 85. Type: integer."
+                            nullable: true
+                            x-kubernetes-preserve-unknown-fields: true
+                        x-kubernetes-preserve-unknown-fields: true
+                      gatewayErrors:
+                        description: Ejects after 502, 503 and 504 responses in a row.
+                        nullable: true
+                        properties:
+                          consecutive:
+                            description: "The number of errors in a row that ejects an endpoint. Defaults to 5. Type: integer."
+                            nullable: true
+                            x-kubernetes-preserve-unknown-fields: true
+                        x-kubernetes-preserve-unknown-fields: true
+                      localErrors:
+                        description: >-
+                          Ejects after connection failures and timeouts in a row. Needs
+                          `splitExternalAndLocalErrors`.
+                        nullable: true
+                        properties:
+                          consecutive:
+                            description: "The number of errors in a row that ejects an endpoint. Defaults to 5. Type: integer."
+                            nullable: true
+                            x-kubernetes-preserve-unknown-fields: true
+                        x-kubernetes-preserve-unknown-fields: true
+                      standardDeviation:
+                        description: Ejects an endpoint whose success rate is far below that of the others.
+                        nullable: true
+                        properties:
+                          factor:
+                            description: "The distance below the mean success rate, in standard deviations. Defaults to 1.9. Type: number."
+                            nullable: true
+                            x-kubernetes-preserve-unknown-fields: true
+                          minimumHosts:
+                            description: "Endpoints with enough requests that the service needs. Defaults to 5. Type: integer."
+                            nullable: true
+                            x-kubernetes-preserve-unknown-fields: true
+                          requestVolume:
+                            description: "Requests per interval that an endpoint needs to be considered. Defaults to 100. Type: integer."
+                            nullable: true
+                            x-kubernetes-preserve-unknown-fields: true
+                        x-kubernetes-preserve-unknown-fields: true
+                      totalErrors:
+                        description: Ejects after 5xx responses in a row.
+                        nullable: true
+                        properties:
+                          consecutive:
+                            description: "The number of errors in a row that ejects an endpoint. Defaults to 5. Type: integer."
+                            nullable: true
+                            x-kubernetes-preserve-unknown-fields: true
+                        x-kubernetes-preserve-unknown-fields: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  interval:
+                    description: "Time between checks for outliers and for expired ejections. Defaults to 10s with `detectors`, and to 5s without. Type: duration."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  maxEjectionPercent:
+                    description: "The share of endpoints that may be ejected, from 0 to 100. One endpoint always may. Defaults to 10 with `detectors`, and to 100 without. Type: integer."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  splitExternalAndLocalErrors:
+                    description: "Whether the detectors count connection failures apart from error responses. Defaults to false. Type: boolean."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  thresholds:
+                    description: The limits of each proxy for each service.
+                    nullable: true
+                    properties:
+                      maxConnections:
+                        description: "Open connections. Defaults to 50,000. Type: integer."
+                        nullable: true
+                        x-kubernetes-preserve-unknown-fields: true
+                      maxPendingRequests:
+                        description: "Requests that wait for a connection. Defaults to 50,000. Type: integer."
+                        nullable: true
+                        x-kubernetes-preserve-unknown-fields: true
+                      maxRequests:
+                        description: "Active requests. Defaults to 50,000. Type: integer."
+                        nullable: true
+                        x-kubernetes-preserve-unknown-fields: true
+                      maxRetries:
+                        description: "Active retries. Defaults to 1,024. Type: integer."
+                        nullable: true
+                        x-kubernetes-preserve-unknown-fields: true
+                    x-kubernetes-preserve-unknown-fields: true
+                x-kubernetes-preserve-unknown-fields: true
+              destinations:
+                description: "The services that the policy applies to, by their tags. Required. Type: list of object."
+                items:
+                  nullable: true
+                  properties:
+                    match:
+                      description: "Tags that must all be present, usually with `kuma.io/service`. The value `*` matches any value. Required. Type: map of string."
+                      nullable: true
+                      x-kubernetes-preserve-unknown-fields: true
+                  x-kubernetes-preserve-unknown-fields: true
+                nullable: true
+                x-kubernetes-preserve-unknown-fields: true
+              sources:
+                description: "The clients that the policy applies to, by their tags. A gateway has the tags of its Dataplane, MeshGateway and listener. Required. Type: list of object."
+                items:
+                  nullable: true
+                  properties:
+                    match:
+                      description: "Tags that must all be present, usually with `kuma.io/service`. The value `*` matches any value. Required. Type: map of string."
+                      nullable: true
+                      x-kubernetes-preserve-unknown-fields: true
+                  x-kubernetes-preserve-unknown-fields: true
+                nullable: true
+                x-kubernetes-preserve-unknown-fields: true
             type: object
             x-kubernetes-preserve-unknown-fields: true
           status:
@@ -1313,7 +1457,7 @@ spec:
                   trustedSources:
                     description: >-
                       The addresses or ranges from which they connect. No other client can state an
-                      address.
+                      address. Required.
                     items:
                       type: string
                     type: array
@@ -1328,7 +1472,7 @@ spec:
                       `spec.tls.frontend` of a Gateway.
                     properties:
                       name:
-                        description: Its name.
+                        description: Its name. Required.
                         type: string
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
@@ -1380,7 +1524,7 @@ spec:
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               targetRefs:
-                description: The Gateways or MeshGateways, or single listeners of them.
+                description: The Gateways or MeshGateways, or single listeners of them. Required.
                 items:
                   description: A gateway or route that a policy applies to.
                   properties:
@@ -1388,13 +1532,13 @@ spec:
                       description: "`gateway.networking.k8s.io`, or `kuma.io` for Kuma's kinds. By default that of the kind."
                       type: string
                     kind:
-                      description: "`Gateway`, `ListenerSet`, `HTTPRoute`, `GRPCRoute`, `TLSRoute` or `TCPRoute` in the policy's namespace, or `MeshGateway`, `MeshGatewayRoute` or `MeshHTTPRoute`."
+                      description: "`Gateway`, `ListenerSet`, `HTTPRoute`, `GRPCRoute`, `TLSRoute` or `TCPRoute` in the policy's namespace, or `MeshGateway`, `MeshGatewayRoute` or `MeshHTTPRoute`. Required."
                       type: string
                     mesh:
                       description: The mesh of a Kuma target. Defaults to `default`.
                       type: string
                     name:
-                      description: Name of the target.
+                      description: Name of the target. Required.
                       type: string
                     sectionName:
                       description: >-
@@ -1413,13 +1557,13 @@ spec:
                 description: The TLS versions.
                 properties:
                   maxVersion:
-                    description: Defaults to `"1.3"`.
+                    description: The highest version. Defaults to `"1.3"`.
                     enum:
                     - "1.2"
                     - "1.3"
                     type: string
                   minVersion:
-                    description: Defaults to `"1.2"`.
+                    description: The lowest version. Defaults to `"1.2"`.
                     enum:
                     - "1.2"
                     - "1.3"
@@ -1619,13 +1763,13 @@ spec:
                       description: "`gateway.networking.k8s.io`, or `kuma.io` for Kuma's kinds. By default that of the kind."
                       type: string
                     kind:
-                      description: "`Gateway`, `ListenerSet`, `HTTPRoute`, `GRPCRoute`, `TLSRoute` or `TCPRoute` in the policy's namespace, or `MeshGateway`, `MeshGatewayRoute` or `MeshHTTPRoute`."
+                      description: "`Gateway`, `ListenerSet`, `HTTPRoute`, `GRPCRoute`, `TLSRoute` or `TCPRoute` in the policy's namespace, or `MeshGateway`, `MeshGatewayRoute` or `MeshHTTPRoute`. Required."
                       type: string
                     mesh:
                       description: The mesh of a Kuma target. Defaults to `default`.
                       type: string
                     name:
-                      description: Name of the target.
+                      description: Name of the target. Required.
                       type: string
                     sectionName:
                       description: >-
@@ -1814,7 +1958,9 @@ spec:
                   type: string
                 type: array
               allowOrigins:
-                description: Origins such as `https://app.example.com`, `https://*.example.com` or `*`.
+                description: >-
+                  Origins such as `https://app.example.com`, `https://*.example.com` or `*`.
+                  Required.
                 items:
                   type: string
                 type: array
@@ -1837,13 +1983,13 @@ spec:
                       description: "`gateway.networking.k8s.io`, or `kuma.io` for Kuma's kinds. By default that of the kind."
                       type: string
                     kind:
-                      description: "`Gateway`, `ListenerSet`, `HTTPRoute`, `GRPCRoute`, `TLSRoute` or `TCPRoute` in the policy's namespace, or `MeshGateway`, `MeshGatewayRoute` or `MeshHTTPRoute`."
+                      description: "`Gateway`, `ListenerSet`, `HTTPRoute`, `GRPCRoute`, `TLSRoute` or `TCPRoute` in the policy's namespace, or `MeshGateway`, `MeshGatewayRoute` or `MeshHTTPRoute`. Required."
                       type: string
                     mesh:
                       description: The mesh of a Kuma target. Defaults to `default`.
                       type: string
                     name:
-                      description: Name of the target.
+                      description: Name of the target. Required.
                       type: string
                     sectionName:
                       description: >-
@@ -2015,6 +2161,296 @@ spec:
             description: Name of the mesh that this resource belongs to. Defaults to `default`.
             type: string
           spec:
+            description: "One proxy: a gateway, or the sidecar of an application."
+            properties:
+              metrics:
+                description: "Overrides the Mesh's metrics backend in a Kuma zone. This field has no effect in Torii zones: use a MeshMetric to open a metrics port."
+                nullable: true
+                properties:
+                  conf:
+                    description: The settings, such as `port` (5670 by default) and `path` (`/metrics`).
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  name:
+                    description: "The name that `enabledBackend` refers to. Type: string."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  type:
+                    description: "Must be `prometheus`. Type: string."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                x-kubernetes-preserve-unknown-fields: true
+              networking:
+                description: The addresses, ports and role of the proxy. Required.
+                nullable: true
+                properties:
+                  address:
+                    description: "The IP address or DNS name of the proxy. Required. Type: string."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  admin:
+                    description: Envoy's admin interface.
+                    nullable: true
+                    properties:
+                      port:
+                        description: "The port on 127.0.0.1, for `kuma-dp`. Defaults to 9901. `torii dp run` uses a Unix socket. Type: integer."
+                        nullable: true
+                        x-kubernetes-preserve-unknown-fields: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  advertisedAddress:
+                    description: "The address that other proxies connect to, for example outside a container. Defaults to `address`. Type: string."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  gateway:
+                    description: Makes the proxy a gateway.
+                    nullable: true
+                    properties:
+                      tags:
+                        description: "Tags by which MeshGateways and policies select the proxy. Must include `kuma.io/service`. The zone sets `kuma.io/zone`. Required. Type: map of string."
+                        nullable: true
+                        x-kubernetes-preserve-unknown-fields: true
+                      type:
+                        description: "`BUILTIN` serves the listeners of a MeshGateway or Gateway. `DELEGATED`, the default, is the sidecar of another gateway, and handles only its outbound traffic. Type: DELEGATED | BUILTIN."
+                        nullable: true
+                        x-kubernetes-preserve-unknown-fields: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  inbound:
+                    description: "The ports on which the application serves the mesh. Not allowed with `gateway`. Type: list of object."
+                    items:
+                      nullable: true
+                      properties:
+                        address:
+                          description: "The IP address on which the sidecar accepts clients. Defaults to `networking.address`. Type: string."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        health:
+                          description: The readiness of the application. Without it, only `state` decides.
+                          nullable: true
+                          properties:
+                            ready:
+                              description: "Whether the inbound may get traffic. Defaults to false. Type: boolean."
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        name:
+                          description: "The name by which a `sectionName` or the `targetPort` of a MeshService refers to the inbound. Type: string."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        port:
+                          description: "The port on which the sidecar accepts clients. Required. Type: integer."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        protocol:
+                          description: "The application's protocol if there is no tag `kuma.io/protocol`: `tcp`, `http`, `http2`, `grpc` or `kafka`. Defaults to `tcp`. Type: string."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        serviceAddress:
+                          description: "The IP address of the application. Defaults to the inbound's `address`. Type: string."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        servicePort:
+                          description: "The port of the application. Defaults to `port`. Type: integer."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        serviceProbe:
+                          description: >-
+                            Makes the sidecar check the application, so that the inbound gets traffic only
+                            while the check passes. Restart the proxy after you add the first one.
+                          nullable: true
+                          properties:
+                            healthyThreshold:
+                              description: "Passed checks that make it ready again. Defaults to 1. Type: integer."
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
+                            interval:
+                              description: "Time between checks. Defaults to 1s. Type: duration."
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
+                            tcp:
+                              description: "Checks by opening a connection, which is the only kind of check. Write `tcp: {}`."
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
+                            timeout:
+                              description: "Timeout of a check. Defaults to 2s. Type: duration."
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
+                            unhealthyThreshold:
+                              description: "Failed checks that make the inbound unready. Defaults to 1. Type: integer."
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        state:
+                          description: "Only a `Ready` inbound gets traffic. Defaults to `Ready`. Type: Ready | NotReady | Ignored."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        tags:
+                          description: "Tags by which routes and policies select the inbound. Must include `kuma.io/service`. The zone sets `kuma.io/zone`. Required. Type: map of string."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                      x-kubernetes-preserve-unknown-fields: true
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  listeners:
+                    description: "Zone ingress and egress listeners of a proxy in a Kuma zone. This field has no effect in Torii zones: run a ZoneIngress or a ZoneEgress instead. Type: list of object."
+                    items:
+                      nullable: true
+                      properties:
+                        address:
+                          description: "The IP address to listen on. Type: string."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        name:
+                          description: "The name by which policies refer to the listener. Type: string."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        port:
+                          description: "The port to listen on. Type: integer."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        state:
+                          description: "Whether the listener may get traffic. Defaults to `Ready`. Type: Ready | NotReady."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        type:
+                          description: "The role that the listener has. Type: Unspecified | ZoneIngress | ZoneEgress."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                      x-kubernetes-preserve-unknown-fields: true
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  outbound:
+                    description: "Local ports that lead to other services, for use without transparent proxying. Not allowed on a builtin gateway. Type: list of object."
+                    items:
+                      nullable: true
+                      properties:
+                        address:
+                          description: "The IP address that the application connects to. Defaults to 127.0.0.1. Type: string."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        backendRef:
+                          description: The destination as a service resource, instead of `tags`.
+                          nullable: true
+                          properties:
+                            kind:
+                              description: "`MeshService`, `MeshExternalService` or `MeshMultiZoneService`. Required. Type: string."
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
+                            labels:
+                              description: "Labels that the service must have. Type: map of string."
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
+                            name:
+                              description: "The name of the service. Set this or `labels`. Type: string."
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
+                            port:
+                              description: "The port of the service. Only a MeshExternalService needs none. Type: integer."
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        port:
+                          description: "The port that the application connects to. Required. Type: integer."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        tags:
+                          description: "The tags of the destination, including `kuma.io/service`. Set either this or `backendRef`. Type: map of string."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                      x-kubernetes-preserve-unknown-fields: true
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  transparentProxying:
+                    description: Set if the host redirects the application's connections to the sidecar.
+                    nullable: true
+                    properties:
+                      directAccessServices:
+                        description: "Services whose single instances the application may address in a Kuma zone. This field has no effect in Torii zones: use the service's hostname, or a headless Service to reach single pods. Type: list of string."
+                        nullable: true
+                        x-kubernetes-preserve-unknown-fields: true
+                      ipFamilyMode:
+                        description: "`IPv4` leaves IPv6 out, and `DualStack` and `IPv6` include it. By default, IPv6 is included if the host has it. Type: UnSpecified | DualStack | IPv4 | IPv6."
+                        nullable: true
+                        x-kubernetes-preserve-unknown-fields: true
+                      reachableBackends:
+                        description: "The service resources that the application may reach. By default all, or none with `reachableServices` or the Mesh's `meshServices.mode: ReachableBackends`."
+                        nullable: true
+                        properties:
+                          refs:
+                            description: "The services. Type: list of object."
+                            items:
+                              nullable: true
+                              properties:
+                                kind:
+                                  description: "`MeshService`, `MeshExternalService` or `MeshMultiZoneService`. Required. Type: string."
+                                  nullable: true
+                                  x-kubernetes-preserve-unknown-fields: true
+                                labels:
+                                  description: "Labels that the services must have. Type: map of string."
+                                  nullable: true
+                                  x-kubernetes-preserve-unknown-fields: true
+                                name:
+                                  description: "The name of the service. Set either this or `labels`. Type: string."
+                                  nullable: true
+                                  x-kubernetes-preserve-unknown-fields: true
+                                namespace:
+                                  description: "The Kubernetes namespace of the service. Needs `name`. Type: string."
+                                  nullable: true
+                                  x-kubernetes-preserve-unknown-fields: true
+                                port:
+                                  description: "One port of the service. Defaults to all. Type: integer."
+                                  nullable: true
+                                  x-kubernetes-preserve-unknown-fields: true
+                              x-kubernetes-preserve-unknown-fields: true
+                            nullable: true
+                            x-kubernetes-preserve-unknown-fields: true
+                        x-kubernetes-preserve-unknown-fields: true
+                      reachableServices:
+                        description: "The `kuma.io/service` tags that the application may reach. By default all, unless the Mesh has `meshServices.mode: Exclusive`. Type: list of string."
+                        nullable: true
+                        x-kubernetes-preserve-unknown-fields: true
+                      redirectPortInbound:
+                        description: "The port to which the host redirects inbound connections, usually 15006. By default, none is opened. Type: integer."
+                        nullable: true
+                        x-kubernetes-preserve-unknown-fields: true
+                      redirectPortInboundV6:
+                        description: "A separate port for inbound IPv6 connections. Defaults to `redirectPortInbound`. Type: integer."
+                        nullable: true
+                        x-kubernetes-preserve-unknown-fields: true
+                      redirectPortOutbound:
+                        description: "The port to which the host redirects outbound connections, usually 15001. By default, none is opened. Type: integer."
+                        nullable: true
+                        x-kubernetes-preserve-unknown-fields: true
+                    x-kubernetes-preserve-unknown-fields: true
+                x-kubernetes-preserve-unknown-fields: true
+              probes:
+                description: "HTTP probes that a sidecar in a Kuma zone forwards without mTLS. This field has no effect in Torii zones, whose sidecars serve no virtual probes: probe a port that is not redirected, or use the serviceProbe of an inbound."
+                nullable: true
+                properties:
+                  endpoints:
+                    description: "The probes to forward. Type: list of object."
+                    items:
+                      nullable: true
+                      properties:
+                        inboundPath:
+                          description: "The application's path for the probe. Required. Type: string."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        inboundPort:
+                          description: "The application's port for the probe. Required. Type: integer."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        path:
+                          description: "The path that the prober requests. Required. Type: string."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                      x-kubernetes-preserve-unknown-fields: true
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  port:
+                    description: "The port that serves the probes. Required. Type: integer."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                x-kubernetes-preserve-unknown-fields: true
             type: object
             x-kubernetes-preserve-unknown-fields: true
           status:
@@ -2135,7 +2571,7 @@ spec:
                     type get it.
                   properties:
                     body:
-                      description: At most 64 KiB.
+                      description: The page, at most 64 KiB. Required.
                       properties:
                         configMapRef:
                           description: An entry of a ConfigMap.
@@ -2144,7 +2580,7 @@ spec:
                               description: Key of the entry. May be omitted if there is only one.
                               type: string
                             name:
-                              description: Name of the Secret or ConfigMap.
+                              description: Name of the Secret or ConfigMap. Required.
                               type: string
                           type: object
                           x-kubernetes-preserve-unknown-fields: true
@@ -2154,7 +2590,7 @@ spec:
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
                     contentType:
-                      description: Defaults to `text/html`.
+                      description: The media type of the page. Defaults to `text/html`.
                       type: string
                     from:
                       description: "`Gateway` (the default) replaces only the gateway's own responses, and `Any` also a backend's."
@@ -2163,7 +2599,7 @@ spec:
                       - Any
                       type: string
                     statuses:
-                      description: From 400 to 599.
+                      description: The statuses to replace, from 400 to 599. Required.
                       items:
                         type: integer
                       type: array
@@ -2181,13 +2617,13 @@ spec:
                       description: "`gateway.networking.k8s.io`, or `kuma.io` for Kuma's kinds. By default that of the kind."
                       type: string
                     kind:
-                      description: "`Gateway`, `ListenerSet`, `HTTPRoute`, `GRPCRoute`, `TLSRoute` or `TCPRoute` in the policy's namespace, or `MeshGateway`, `MeshGatewayRoute` or `MeshHTTPRoute`."
+                      description: "`Gateway`, `ListenerSet`, `HTTPRoute`, `GRPCRoute`, `TLSRoute` or `TCPRoute` in the policy's namespace, or `MeshGateway`, `MeshGatewayRoute` or `MeshHTTPRoute`. Required."
                       type: string
                     mesh:
                       description: The mesh of a Kuma target. Defaults to `default`.
                       type: string
                     name:
-                      description: Name of the target.
+                      description: Name of the target. Required.
                       type: string
                     sectionName:
                       description: >-
@@ -2359,6 +2795,111 @@ spec:
             description: Name of the mesh that this resource belongs to. Defaults to `default`.
             type: string
           spec:
+            description: A service outside the mesh. Routes and outbounds refer to it by its tags.
+            properties:
+              networking:
+                description: How proxies reach the service. Required.
+                nullable: true
+                properties:
+                  address:
+                    description: "`HOST:PORT`, where the host is an IP address or a DNS name. A name is looked up every 5s. Required. Type: string."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  disableHostDNSEntry:
+                    description: "If true, sidecars do not route the host in `address`, so applications must use `NAME.mesh`. Defaults to false. Type: boolean."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  tls:
+                    description: TLS to the service. By default, traffic is sent as it is.
+                    nullable: true
+                    properties:
+                      allowRenegotiation:
+                        description: "Whether the server may renegotiate the session. Defaults to false. Type: boolean."
+                        nullable: true
+                        x-kubernetes-preserve-unknown-fields: true
+                      caCert:
+                        description: >-
+                          The CA certificates that verify the server, in PEM format. Defaults to the
+                          trust store of the proxy's host.
+                        nullable: true
+                        properties:
+                          file:
+                            description: "A path on the host of a Kuma control plane. Torii rejects it. Alternative to `secret`, `inline`, `inlineString`. Type: string."
+                            nullable: true
+                            x-kubernetes-preserve-unknown-fields: true
+                          inline:
+                            description: "The data in Base64. Alternative to `secret`, `file`, `inlineString`. Type: Base64 string."
+                            nullable: true
+                            x-kubernetes-preserve-unknown-fields: true
+                          inlineString:
+                            description: "The data as text. Alternative to `secret`, `file`, `inline`. Type: string."
+                            nullable: true
+                            x-kubernetes-preserve-unknown-fields: true
+                          secret:
+                            description: "The name of a Secret in the same mesh. Alternative to `file`, `inline`, `inlineString`. Type: string."
+                            nullable: true
+                            x-kubernetes-preserve-unknown-fields: true
+                        x-kubernetes-preserve-unknown-fields: true
+                      clientCert:
+                        description: The certificate that the proxy presents, in PEM format. Needs `clientKey`.
+                        nullable: true
+                        properties:
+                          file:
+                            description: "A path on the host of a Kuma control plane. Torii rejects it. Alternative to `secret`, `inline`, `inlineString`. Type: string."
+                            nullable: true
+                            x-kubernetes-preserve-unknown-fields: true
+                          inline:
+                            description: "The data in Base64. Alternative to `secret`, `file`, `inlineString`. Type: Base64 string."
+                            nullable: true
+                            x-kubernetes-preserve-unknown-fields: true
+                          inlineString:
+                            description: "The data as text. Alternative to `secret`, `file`, `inline`. Type: string."
+                            nullable: true
+                            x-kubernetes-preserve-unknown-fields: true
+                          secret:
+                            description: "The name of a Secret in the same mesh. Alternative to `file`, `inline`, `inlineString`. Type: string."
+                            nullable: true
+                            x-kubernetes-preserve-unknown-fields: true
+                        x-kubernetes-preserve-unknown-fields: true
+                      clientKey:
+                        description: The private key of `clientCert`, in PEM format.
+                        nullable: true
+                        properties:
+                          file:
+                            description: "A path on the host of a Kuma control plane. Torii rejects it. Alternative to `secret`, `inline`, `inlineString`. Type: string."
+                            nullable: true
+                            x-kubernetes-preserve-unknown-fields: true
+                          inline:
+                            description: "The data in Base64. Alternative to `secret`, `file`, `inlineString`. Type: Base64 string."
+                            nullable: true
+                            x-kubernetes-preserve-unknown-fields: true
+                          inlineString:
+                            description: "The data as text. Alternative to `secret`, `file`, `inline`. Type: string."
+                            nullable: true
+                            x-kubernetes-preserve-unknown-fields: true
+                          secret:
+                            description: "The name of a Secret in the same mesh. Alternative to `file`, `inline`, `inlineString`. Type: string."
+                            nullable: true
+                            x-kubernetes-preserve-unknown-fields: true
+                        x-kubernetes-preserve-unknown-fields: true
+                      enabled:
+                        description: "Whether the proxy connects with TLS. Defaults to false. Type: boolean."
+                        nullable: true
+                        x-kubernetes-preserve-unknown-fields: true
+                      serverName:
+                        description: "The SNI, and the name that the server's certificate must have. Defaults to the host in `address`. Type: string."
+                        nullable: true
+                        x-kubernetes-preserve-unknown-fields: true
+                      skipHostnameVerification:
+                        description: "Whether a certificate for any name is accepted. Its CA is still verified. Defaults to false. Type: boolean."
+                        nullable: true
+                        x-kubernetes-preserve-unknown-fields: true
+                    x-kubernetes-preserve-unknown-fields: true
+                x-kubernetes-preserve-unknown-fields: true
+              tags:
+                description: "Must include `kuma.io/service`. `kuma.io/protocol` gives the protocol, and `kuma.io/zone` the only zone that connects to it. Required. Type: map of string."
+                nullable: true
+                x-kubernetes-preserve-unknown-fields: true
             type: object
             x-kubernetes-preserve-unknown-fields: true
           status:
@@ -2459,6 +3000,76 @@ spec:
             description: Name of the mesh that this resource belongs to. Defaults to `default`.
             type: string
           spec:
+            description: Injects faults into HTTP requests, to test how applications handle them.
+            properties:
+              conf:
+                description: The faults, at least one. Required.
+                nullable: true
+                properties:
+                  abort:
+                    description: Responds without forwarding the request.
+                    nullable: true
+                    properties:
+                      httpStatus:
+                        description: "The status of the response. Required. Type: integer."
+                        nullable: true
+                        x-kubernetes-preserve-unknown-fields: true
+                      percentage:
+                        description: "The share of requests, from 0 to 100. Required. Type: number."
+                        nullable: true
+                        x-kubernetes-preserve-unknown-fields: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  delay:
+                    description: Delays the request.
+                    nullable: true
+                    properties:
+                      percentage:
+                        description: "The share of requests, from 0 to 100. Required. Type: number."
+                        nullable: true
+                        x-kubernetes-preserve-unknown-fields: true
+                      value:
+                        description: "The length of the delay. Required. Type: duration."
+                        nullable: true
+                        x-kubernetes-preserve-unknown-fields: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  responseBandwidth:
+                    description: Slows down the response.
+                    nullable: true
+                    properties:
+                      limit:
+                        description: "A number followed by `kbps`, `mbps` or `gbps`, such as `50 mbps`. Required. Type: string."
+                        nullable: true
+                        x-kubernetes-preserve-unknown-fields: true
+                      percentage:
+                        description: "The share of requests, from 0 to 100. Required. Type: number."
+                        nullable: true
+                        x-kubernetes-preserve-unknown-fields: true
+                    x-kubernetes-preserve-unknown-fields: true
+                x-kubernetes-preserve-unknown-fields: true
+              destinations:
+                description: "The services that the policy applies to, by their tags, including `kuma.io/protocol`. Required. Type: list of object."
+                items:
+                  nullable: true
+                  properties:
+                    match:
+                      description: "Tags that must all be present, usually with `kuma.io/service`. The value `*` matches any value. Required. Type: map of string."
+                      nullable: true
+                      x-kubernetes-preserve-unknown-fields: true
+                  x-kubernetes-preserve-unknown-fields: true
+                nullable: true
+                x-kubernetes-preserve-unknown-fields: true
+              sources:
+                description: "The clients that the policy applies to, by their tags. A gateway has the tags of its Dataplane, MeshGateway and listener. Required. Type: list of object."
+                items:
+                  nullable: true
+                  properties:
+                    match:
+                      description: "Tags that must all be present, usually with `kuma.io/service`. The value `*` matches any value. Required. Type: map of string."
+                      nullable: true
+                      x-kubernetes-preserve-unknown-fields: true
+                  x-kubernetes-preserve-unknown-fields: true
+                nullable: true
+                x-kubernetes-preserve-unknown-fields: true
             type: object
             x-kubernetes-preserve-unknown-fields: true
           status:
@@ -2547,10 +3158,12 @@ spec:
                       annotations:
                         additionalProperties:
                           type: string
+                        description: Annotations to add.
                         type: object
                       labels:
                         additionalProperties:
                           type: string
+                        description: Labels to add.
                         type: object
                     type: object
                   spec:
@@ -2950,6 +3563,7 @@ spec:
                             description: Security context of the container.
                             properties:
                               readOnlyRootFilesystem:
+                                description: Whether the root filesystem is read-only. Defaults to true.
                                 type: boolean
                             type: object
                         type: object
@@ -2981,10 +3595,12 @@ spec:
                         description: Security context of the pod.
                         properties:
                           fsGroup:
+                            description: ID of the group that owns the pod's volumes.
                             format: int64
                             type: integer
                         type: object
                       serviceAccountName:
+                        description: ServiceAccount of the pods. Its token is not mounted.
                         type: string
                       tolerations:
                         description: Tolerations, as in a pod's spec.
@@ -3102,10 +3718,12 @@ spec:
                       annotations:
                         additionalProperties:
                           type: string
+                        description: Annotations to add.
                         type: object
                       labels:
                         additionalProperties:
                           type: string
+                        description: Labels to add.
                         type: object
                     type: object
                   spec:
@@ -3211,6 +3829,144 @@ spec:
             description: Name of the mesh that this resource belongs to. Defaults to `default`.
             type: string
           spec:
+            description: >-
+              Active health checks, which each client proxy sends to each endpoint of a
+              service.
+            properties:
+              conf:
+                description: The check. Required.
+                nullable: true
+                properties:
+                  alwaysLogHealthCheckFailures:
+                    description: "Whether every failure is logged, not only the first. Defaults to false. Type: boolean."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  eventLogPath:
+                    description: "A file on the proxy's host that receives health check events. Defaults to none. Type: string."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  failTrafficOnPanic:
+                    description: "Whether requests fail below that threshold instead. Defaults to false. Type: boolean."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  healthyPanicThreshold:
+                    description: "The percentage of healthy endpoints below which all endpoints get traffic. By default, they do only if none is healthy. Type: number."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  healthyThreshold:
+                    description: "Passed checks that make it healthy again. Required. Type: integer."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  http:
+                    description: Checks with an HTTP request. Not allowed with `tcp`.
+                    nullable: true
+                    properties:
+                      expectedStatuses:
+                        description: "The statuses of a healthy endpoint. Defaults to 200. Type: list of integer."
+                        nullable: true
+                        x-kubernetes-preserve-unknown-fields: true
+                      path:
+                        description: "The path of the request. Required. Type: string."
+                        nullable: true
+                        x-kubernetes-preserve-unknown-fields: true
+                      requestHeadersToAdd:
+                        description: "The headers of the request. Host defaults to the hostname of an ExternalService, or else to the name of the Envoy cluster. Type: list of object."
+                        items:
+                          nullable: true
+                          properties:
+                            append:
+                              description: "Whether the value is added to existing ones instead of replacing them. Defaults to true. Type: boolean."
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
+                            header:
+                              description: The name and the value. Required.
+                              nullable: true
+                              properties:
+                                key:
+                                  description: "The name of the header. `host` sets the Host header. Required. Type: string."
+                                  nullable: true
+                                  x-kubernetes-preserve-unknown-fields: true
+                                value:
+                                  description: "The value. Type: string."
+                                  nullable: true
+                                  x-kubernetes-preserve-unknown-fields: true
+                              x-kubernetes-preserve-unknown-fields: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        nullable: true
+                        x-kubernetes-preserve-unknown-fields: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  initialJitter:
+                    description: "Maximum random delay of the first check. Defaults to none. Type: duration."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  interval:
+                    description: "Time between checks. Required. Type: duration."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  intervalJitter:
+                    description: "Maximum random addition to each interval. Defaults to none. Type: duration."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  intervalJitterPercent:
+                    description: "A further random addition, in percent of the interval. Defaults to 0. Type: integer."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  noTrafficInterval:
+                    description: "Time between checks until the service has had traffic. Defaults to 1m. Type: duration."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  reuseConnection:
+                    description: "Whether checks share a connection. Defaults to true. Type: boolean."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  tcp:
+                    description: >-
+                      Checks by exchanging bytes. With neither this nor `http`, a check only opens a
+                      connection.
+                    nullable: true
+                    properties:
+                      receive:
+                        description: "The byte sequences to expect, in this order. Type: list of Base64 string."
+                        nullable: true
+                        x-kubernetes-preserve-unknown-fields: true
+                      send:
+                        description: "The bytes to send. By default, none. Type: Base64 string."
+                        nullable: true
+                        x-kubernetes-preserve-unknown-fields: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  timeout:
+                    description: "Timeout of a check. Required. Type: duration."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  unhealthyThreshold:
+                    description: "Failed checks that make an endpoint unhealthy. Required. Type: integer."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                x-kubernetes-preserve-unknown-fields: true
+              destinations:
+                description: "The services that the policy applies to, by their tags. Required. Type: list of object."
+                items:
+                  nullable: true
+                  properties:
+                    match:
+                      description: "Tags that must all be present, usually with `kuma.io/service`. The value `*` matches any value. Required. Type: map of string."
+                      nullable: true
+                      x-kubernetes-preserve-unknown-fields: true
+                  x-kubernetes-preserve-unknown-fields: true
+                nullable: true
+                x-kubernetes-preserve-unknown-fields: true
+              sources:
+                description: "The clients that the policy applies to, by their tags. A gateway has the tags of its Dataplane, MeshGateway and listener. Required. Type: list of object."
+                items:
+                  nullable: true
+                  properties:
+                    match:
+                      description: "Tags that must all be present, usually with `kuma.io/service`. The value `*` matches any value. Required. Type: map of string."
+                      nullable: true
+                      x-kubernetes-preserve-unknown-fields: true
+                  x-kubernetes-preserve-unknown-fields: true
+                nullable: true
+                x-kubernetes-preserve-unknown-fields: true
             type: object
             x-kubernetes-preserve-unknown-fields: true
           status:
@@ -3299,6 +4055,59 @@ spec:
         description: HostnameGenerator resource of the Torii control plane, compatible with Kuma.
         properties:
           spec:
+            description: Gives hostnames to MeshServices, MeshExternalServices or MeshMultiZoneServices.
+            properties:
+              extension:
+                description: >-
+                  Settings for an extension of Kuma. This field has no effect in Torii zones,
+                  which use only spec.template.
+                nullable: true
+                properties:
+                  config:
+                    description: "Any configuration. Type: any."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  type:
+                    description: "Name of the extension. Type: string."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                x-kubernetes-preserve-unknown-fields: true
+              selector:
+                description: The services that get a hostname, in all meshes. Required.
+                nullable: true
+                properties:
+                  meshExternalService:
+                    description: Selects MeshExternalServices.
+                    nullable: true
+                    properties:
+                      matchLabels:
+                        description: "Labels that a resource must all have, with exactly these values. Type: map of string."
+                        nullable: true
+                        x-kubernetes-preserve-unknown-fields: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  meshMultiZoneService:
+                    description: Selects MeshMultiZoneServices.
+                    nullable: true
+                    properties:
+                      matchLabels:
+                        description: "Labels that a resource must all have, with exactly these values. Type: map of string."
+                        nullable: true
+                        x-kubernetes-preserve-unknown-fields: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  meshService:
+                    description: Selects MeshServices.
+                    nullable: true
+                    properties:
+                      matchLabels:
+                        description: "Labels that a resource must all have, with exactly these values. Type: map of string."
+                        nullable: true
+                        x-kubernetes-preserve-unknown-fields: true
+                    x-kubernetes-preserve-unknown-fields: true
+                x-kubernetes-preserve-unknown-fields: true
+              template:
+                description: "The hostname. Can contain `{{ .DisplayName }}`, `{{ .Name }}`, `{{ .Namespace }}`, `{{ .Mesh }}`, `{{ .Zone }}` and `{{ label \"KEY\" }}`. Required. Type: string."
+                nullable: true
+                x-kubernetes-preserve-unknown-fields: true
             type: object
             x-kubernetes-preserve-unknown-fields: true
           status:
@@ -3404,7 +4213,7 @@ spec:
                 description: Answers at the gateway. The rule then needs no backend.
                 properties:
                   body:
-                    description: At most 4,096 bytes.
+                    description: The body, at most 4,096 bytes.
                     properties:
                       configMapRef:
                         description: An entry of a ConfigMap.
@@ -3413,7 +4222,7 @@ spec:
                             description: Key of the entry. May be omitted if there is only one.
                             type: string
                           name:
-                            description: Name of the Secret or ConfigMap.
+                            description: Name of the Secret or ConfigMap. Required.
                             type: string
                         type: object
                         x-kubernetes-preserve-unknown-fields: true
@@ -3423,10 +4232,10 @@ spec:
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                   contentType:
-                    description: Defaults to `text/plain`.
+                    description: The media type of the body. Defaults to `text/plain`.
                     type: string
                   statusCode:
-                    description: From 200 to 599. Defaults to 200.
+                    description: The status, from 200 to 599. Defaults to 200.
                     type: integer
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
@@ -3436,7 +4245,7 @@ spec:
                   rewrite.
                 properties:
                   pattern:
-                    description: An RE2 expression. Every match is replaced.
+                    description: An RE2 expression. Every match is replaced. Required.
                     type: string
                   substitution:
                     description: The replacement, in which `\1` to `\9` are the groups.
@@ -3454,13 +4263,13 @@ spec:
                       description: "`gateway.networking.k8s.io`, or `kuma.io` for Kuma's kinds. By default that of the kind."
                       type: string
                     kind:
-                      description: "`Gateway`, `ListenerSet`, `HTTPRoute`, `GRPCRoute`, `TLSRoute` or `TCPRoute` in the policy's namespace, or `MeshGateway`, `MeshGatewayRoute` or `MeshHTTPRoute`."
+                      description: "`Gateway`, `ListenerSet`, `HTTPRoute`, `GRPCRoute`, `TLSRoute` or `TCPRoute` in the policy's namespace, or `MeshGateway`, `MeshGatewayRoute` or `MeshHTTPRoute`. Required."
                       type: string
                     mesh:
                       description: The mesh of a Kuma target. Defaults to `default`.
                       type: string
                     name:
-                      description: Name of the target.
+                      description: Name of the target. Required.
                       type: string
                     sectionName:
                       description: >-
@@ -3629,6 +4438,622 @@ spec:
         description: MeshAccessLog resource of the Torii control plane, compatible with Kuma.
         properties:
           spec:
+            description: Access logs of proxies.
+            properties:
+              from:
+                description: "The logs of inbound traffic. Deprecated in favor of `rules`. Type: list of object."
+                items:
+                  description: The configuration for the traffic to or from a target.
+                  nullable: true
+                  properties:
+                    default:
+                      description: The configuration.
+                      nullable: true
+                      properties:
+                        backends:
+                          description: "Each backend gets every entry. An empty list in `to` turns off the logs of a broader item. Type: list of object."
+                          items:
+                            description: A destination of access logs.
+                            nullable: true
+                            properties:
+                              file:
+                                description: A file.
+                                nullable: true
+                                properties:
+                                  format:
+                                    description: Defaults to Kuma's text format for the protocol.
+                                    nullable: true
+                                    properties:
+                                      json:
+                                        description: "The fields of a JSON object. Type: list of object."
+                                        items:
+                                          description: A field of an entry.
+                                          nullable: true
+                                          properties:
+                                            key:
+                                              description: "The name. Type: string."
+                                              nullable: true
+                                              x-kubernetes-preserve-unknown-fields: true
+                                            value:
+                                              description: "Text with Envoy's operators and Kuma's placeholders. Type: string."
+                                              nullable: true
+                                              x-kubernetes-preserve-unknown-fields: true
+                                          x-kubernetes-preserve-unknown-fields: true
+                                        nullable: true
+                                        x-kubernetes-preserve-unknown-fields: true
+                                      omitEmptyValues:
+                                        description: "Whether a value that is not available is left out. Type: boolean."
+                                        nullable: true
+                                        x-kubernetes-preserve-unknown-fields: true
+                                      plain:
+                                        description: "Text with Envoy's operators and Kuma's placeholders. Type: string."
+                                        nullable: true
+                                        x-kubernetes-preserve-unknown-fields: true
+                                      type:
+                                        description: "Which of `plain` and `json` applies. Type: Plain | Json."
+                                        nullable: true
+                                        x-kubernetes-preserve-unknown-fields: true
+                                    x-kubernetes-preserve-unknown-fields: true
+                                  path:
+                                    description: "The path, such as `/dev/stdout`. Type: string."
+                                    nullable: true
+                                    x-kubernetes-preserve-unknown-fields: true
+                                x-kubernetes-preserve-unknown-fields: true
+                              openTelemetry:
+                                description: An OpenTelemetry collector.
+                                nullable: true
+                                properties:
+                                  attributes:
+                                    description: "The attributes of a log record. Type: list of object."
+                                    items:
+                                      description: A field of an entry.
+                                      nullable: true
+                                      properties:
+                                        key:
+                                          description: "The name. Type: string."
+                                          nullable: true
+                                          x-kubernetes-preserve-unknown-fields: true
+                                        value:
+                                          description: "Text with Envoy's operators and Kuma's placeholders. Type: string."
+                                          nullable: true
+                                          x-kubernetes-preserve-unknown-fields: true
+                                      x-kubernetes-preserve-unknown-fields: true
+                                    nullable: true
+                                    x-kubernetes-preserve-unknown-fields: true
+                                  backendRef:
+                                    description: A MeshOpenTelemetryBackend.
+                                    nullable: true
+                                    properties:
+                                      kind:
+                                        description: "The kind of the resource. Type: string."
+                                        nullable: true
+                                        x-kubernetes-preserve-unknown-fields: true
+                                      labels:
+                                        description: "Labels that the resource must have, such as `kuma.io/display-name`. The oldest match is used. Type: map of string."
+                                        nullable: true
+                                        x-kubernetes-preserve-unknown-fields: true
+                                    x-kubernetes-preserve-unknown-fields: true
+                                  body:
+                                    description: "The body of a log record: a format string or an OTLP `AnyValue`. Defaults to Kuma's text format for the protocol. Type: any."
+                                    nullable: true
+                                    x-kubernetes-preserve-unknown-fields: true
+                                  endpoint:
+                                    description: "`HOST:PORT` of a collector that accepts gRPC. The port defaults to 4317. Deprecated in favor of `backendRef`. Type: string."
+                                    nullable: true
+                                    x-kubernetes-preserve-unknown-fields: true
+                                x-kubernetes-preserve-unknown-fields: true
+                              tcp:
+                                description: A TCP server.
+                                nullable: true
+                                properties:
+                                  address:
+                                    description: "`HOST:PORT`. Type: string."
+                                    nullable: true
+                                    x-kubernetes-preserve-unknown-fields: true
+                                  format:
+                                    description: Defaults to Kuma's text format for the protocol.
+                                    nullable: true
+                                    properties:
+                                      json:
+                                        description: "The fields of a JSON object. Type: list of object."
+                                        items:
+                                          description: A field of an entry.
+                                          nullable: true
+                                          properties:
+                                            key:
+                                              description: "The name. Type: string."
+                                              nullable: true
+                                              x-kubernetes-preserve-unknown-fields: true
+                                            value:
+                                              description: "Text with Envoy's operators and Kuma's placeholders. Type: string."
+                                              nullable: true
+                                              x-kubernetes-preserve-unknown-fields: true
+                                          x-kubernetes-preserve-unknown-fields: true
+                                        nullable: true
+                                        x-kubernetes-preserve-unknown-fields: true
+                                      omitEmptyValues:
+                                        description: "Whether a value that is not available is left out. Type: boolean."
+                                        nullable: true
+                                        x-kubernetes-preserve-unknown-fields: true
+                                      plain:
+                                        description: "Text with Envoy's operators and Kuma's placeholders. Type: string."
+                                        nullable: true
+                                        x-kubernetes-preserve-unknown-fields: true
+                                      type:
+                                        description: "Which of `plain` and `json` applies. Type: Plain | Json."
+                                        nullable: true
+                                        x-kubernetes-preserve-unknown-fields: true
+                                    x-kubernetes-preserve-unknown-fields: true
+                                x-kubernetes-preserve-unknown-fields: true
+                              type:
+                                description: "Which of the other fields applies. Type: Tcp | File | OpenTelemetry."
+                                nullable: true
+                                x-kubernetes-preserve-unknown-fields: true
+                            x-kubernetes-preserve-unknown-fields: true
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                      x-kubernetes-preserve-unknown-fields: true
+                    targetRef:
+                      description: The destination in `to`, or the clients in `from`.
+                      nullable: true
+                      properties:
+                        kind:
+                          description: "The kind of the target. Type: Mesh | Dataplane | MeshSubset | MeshGateway | Gateway | MeshService | Service | MeshExternalService | MeshMultiZoneService | MeshServiceSubset | MeshHTTPRoute | HTTPRoute | GRPCRoute."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        labels:
+                          description: "Labels that the targets must have, instead of a name. Type: map of string."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        mesh:
+                          description: "Reserved. Type: string."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        name:
+                          description: "The name of the target. Type: string."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        namespace:
+                          description: "The target's Kubernetes namespace. Defaults to that of the policy. Type: string."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        proxyTypes:
+                          description: "The types of proxy that a Mesh or MeshSubset selects. Defaults to all. This field has no effect here: to select proxies by type, set it in spec.targetRef. Type: list of Sidecar | Gateway."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        sectionName:
+                          description: "The name of one port of a service, inbound of a Dataplane, listener of a Gateway or rule of a route. For a Service, the number of a port. Type: string."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        tags:
+                          description: "Tags that the targets must have. `*` matches any value. Type: map of string."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                      x-kubernetes-preserve-unknown-fields: true
+                  x-kubernetes-preserve-unknown-fields: true
+                nullable: true
+                x-kubernetes-preserve-unknown-fields: true
+              rules:
+                description: "The logs of inbound traffic. Every rule that matches a connection logs it. Type: list of object."
+                items:
+                  description: The configuration for inbound traffic.
+                  nullable: true
+                  properties:
+                    default:
+                      description: The configuration.
+                      nullable: true
+                      properties:
+                        backends:
+                          description: "Each backend gets every entry. An empty list in `to` turns off the logs of a broader item. Type: list of object."
+                          items:
+                            description: A destination of access logs.
+                            nullable: true
+                            properties:
+                              file:
+                                description: A file.
+                                nullable: true
+                                properties:
+                                  format:
+                                    description: Defaults to Kuma's text format for the protocol.
+                                    nullable: true
+                                    properties:
+                                      json:
+                                        description: "The fields of a JSON object. Type: list of object."
+                                        items:
+                                          description: A field of an entry.
+                                          nullable: true
+                                          properties:
+                                            key:
+                                              description: "The name. Type: string."
+                                              nullable: true
+                                              x-kubernetes-preserve-unknown-fields: true
+                                            value:
+                                              description: "Text with Envoy's operators and Kuma's placeholders. Type: string."
+                                              nullable: true
+                                              x-kubernetes-preserve-unknown-fields: true
+                                          x-kubernetes-preserve-unknown-fields: true
+                                        nullable: true
+                                        x-kubernetes-preserve-unknown-fields: true
+                                      omitEmptyValues:
+                                        description: "Whether a value that is not available is left out. Type: boolean."
+                                        nullable: true
+                                        x-kubernetes-preserve-unknown-fields: true
+                                      plain:
+                                        description: "Text with Envoy's operators and Kuma's placeholders. Type: string."
+                                        nullable: true
+                                        x-kubernetes-preserve-unknown-fields: true
+                                      type:
+                                        description: "Which of `plain` and `json` applies. Type: Plain | Json."
+                                        nullable: true
+                                        x-kubernetes-preserve-unknown-fields: true
+                                    x-kubernetes-preserve-unknown-fields: true
+                                  path:
+                                    description: "The path, such as `/dev/stdout`. Type: string."
+                                    nullable: true
+                                    x-kubernetes-preserve-unknown-fields: true
+                                x-kubernetes-preserve-unknown-fields: true
+                              openTelemetry:
+                                description: An OpenTelemetry collector.
+                                nullable: true
+                                properties:
+                                  attributes:
+                                    description: "The attributes of a log record. Type: list of object."
+                                    items:
+                                      description: A field of an entry.
+                                      nullable: true
+                                      properties:
+                                        key:
+                                          description: "The name. Type: string."
+                                          nullable: true
+                                          x-kubernetes-preserve-unknown-fields: true
+                                        value:
+                                          description: "Text with Envoy's operators and Kuma's placeholders. Type: string."
+                                          nullable: true
+                                          x-kubernetes-preserve-unknown-fields: true
+                                      x-kubernetes-preserve-unknown-fields: true
+                                    nullable: true
+                                    x-kubernetes-preserve-unknown-fields: true
+                                  backendRef:
+                                    description: A MeshOpenTelemetryBackend.
+                                    nullable: true
+                                    properties:
+                                      kind:
+                                        description: "The kind of the resource. Type: string."
+                                        nullable: true
+                                        x-kubernetes-preserve-unknown-fields: true
+                                      labels:
+                                        description: "Labels that the resource must have, such as `kuma.io/display-name`. The oldest match is used. Type: map of string."
+                                        nullable: true
+                                        x-kubernetes-preserve-unknown-fields: true
+                                    x-kubernetes-preserve-unknown-fields: true
+                                  body:
+                                    description: "The body of a log record: a format string or an OTLP `AnyValue`. Defaults to Kuma's text format for the protocol. Type: any."
+                                    nullable: true
+                                    x-kubernetes-preserve-unknown-fields: true
+                                  endpoint:
+                                    description: "`HOST:PORT` of a collector that accepts gRPC. The port defaults to 4317. Deprecated in favor of `backendRef`. Type: string."
+                                    nullable: true
+                                    x-kubernetes-preserve-unknown-fields: true
+                                x-kubernetes-preserve-unknown-fields: true
+                              tcp:
+                                description: A TCP server.
+                                nullable: true
+                                properties:
+                                  address:
+                                    description: "`HOST:PORT`. Type: string."
+                                    nullable: true
+                                    x-kubernetes-preserve-unknown-fields: true
+                                  format:
+                                    description: Defaults to Kuma's text format for the protocol.
+                                    nullable: true
+                                    properties:
+                                      json:
+                                        description: "The fields of a JSON object. Type: list of object."
+                                        items:
+                                          description: A field of an entry.
+                                          nullable: true
+                                          properties:
+                                            key:
+                                              description: "The name. Type: string."
+                                              nullable: true
+                                              x-kubernetes-preserve-unknown-fields: true
+                                            value:
+                                              description: "Text with Envoy's operators and Kuma's placeholders. Type: string."
+                                              nullable: true
+                                              x-kubernetes-preserve-unknown-fields: true
+                                          x-kubernetes-preserve-unknown-fields: true
+                                        nullable: true
+                                        x-kubernetes-preserve-unknown-fields: true
+                                      omitEmptyValues:
+                                        description: "Whether a value that is not available is left out. Type: boolean."
+                                        nullable: true
+                                        x-kubernetes-preserve-unknown-fields: true
+                                      plain:
+                                        description: "Text with Envoy's operators and Kuma's placeholders. Type: string."
+                                        nullable: true
+                                        x-kubernetes-preserve-unknown-fields: true
+                                      type:
+                                        description: "Which of `plain` and `json` applies. Type: Plain | Json."
+                                        nullable: true
+                                        x-kubernetes-preserve-unknown-fields: true
+                                    x-kubernetes-preserve-unknown-fields: true
+                                x-kubernetes-preserve-unknown-fields: true
+                              type:
+                                description: "Which of the other fields applies. Type: Tcp | File | OpenTelemetry."
+                                nullable: true
+                                x-kubernetes-preserve-unknown-fields: true
+                            x-kubernetes-preserve-unknown-fields: true
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                      x-kubernetes-preserve-unknown-fields: true
+                    matches:
+                      description: "The clients, any of which may match. Defaults to all. Type: list of object."
+                      items:
+                        description: Conditions on an inbound connection, all of which must hold.
+                        nullable: true
+                        properties:
+                          sni:
+                            description: The server name that the client requested.
+                            nullable: true
+                            properties:
+                              type:
+                                description: "How the value is compared. Type: string."
+                                nullable: true
+                                x-kubernetes-preserve-unknown-fields: true
+                              value:
+                                description: "A DNS name. Type: string."
+                                nullable: true
+                                x-kubernetes-preserve-unknown-fields: true
+                            x-kubernetes-preserve-unknown-fields: true
+                          spiffeID:
+                            description: The identity of the client.
+                            nullable: true
+                            properties:
+                              type:
+                                description: "How the value is compared. Type: Exact | Prefix."
+                                nullable: true
+                                x-kubernetes-preserve-unknown-fields: true
+                              value:
+                                description: "A SPIFFE ID, such as `spiffe://default/web`. Type: string."
+                                nullable: true
+                                x-kubernetes-preserve-unknown-fields: true
+                            x-kubernetes-preserve-unknown-fields: true
+                        x-kubernetes-preserve-unknown-fields: true
+                      nullable: true
+                      x-kubernetes-preserve-unknown-fields: true
+                  x-kubernetes-preserve-unknown-fields: true
+                nullable: true
+                x-kubernetes-preserve-unknown-fields: true
+              targetRef:
+                description: The proxies that log. Defaults to all.
+                nullable: true
+                properties:
+                  kind:
+                    description: "The kind of the target. Type: Mesh | Dataplane | MeshSubset | MeshGateway | Gateway | MeshService | Service | MeshExternalService | MeshMultiZoneService | MeshServiceSubset | MeshHTTPRoute | HTTPRoute | GRPCRoute."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  labels:
+                    description: "Labels that the targets must have, instead of a name. Type: map of string."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  mesh:
+                    description: "Reserved. Type: string."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  name:
+                    description: "The name of the target. Type: string."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  namespace:
+                    description: "The target's Kubernetes namespace. Defaults to that of the policy. Type: string."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  proxyTypes:
+                    description: "The types of proxy that a Mesh or MeshSubset selects. Defaults to all. Type: list of Sidecar | Gateway."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  sectionName:
+                    description: "The name of one port of a service, inbound of a Dataplane, listener of a Gateway or rule of a route. For a Service, the number of a port. Type: string."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  tags:
+                    description: "Tags that the targets must have. `*` matches any value. Type: map of string."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                x-kubernetes-preserve-unknown-fields: true
+              to:
+                description: "The logs of outbound traffic, by destination. Type: list of object."
+                items:
+                  description: The configuration for the traffic to or from a target.
+                  nullable: true
+                  properties:
+                    default:
+                      description: The configuration.
+                      nullable: true
+                      properties:
+                        backends:
+                          description: "Each backend gets every entry. An empty list in `to` turns off the logs of a broader item. Type: list of object."
+                          items:
+                            description: A destination of access logs.
+                            nullable: true
+                            properties:
+                              file:
+                                description: A file.
+                                nullable: true
+                                properties:
+                                  format:
+                                    description: Defaults to Kuma's text format for the protocol.
+                                    nullable: true
+                                    properties:
+                                      json:
+                                        description: "The fields of a JSON object. Type: list of object."
+                                        items:
+                                          description: A field of an entry.
+                                          nullable: true
+                                          properties:
+                                            key:
+                                              description: "The name. Type: string."
+                                              nullable: true
+                                              x-kubernetes-preserve-unknown-fields: true
+                                            value:
+                                              description: "Text with Envoy's operators and Kuma's placeholders. Type: string."
+                                              nullable: true
+                                              x-kubernetes-preserve-unknown-fields: true
+                                          x-kubernetes-preserve-unknown-fields: true
+                                        nullable: true
+                                        x-kubernetes-preserve-unknown-fields: true
+                                      omitEmptyValues:
+                                        description: "Whether a value that is not available is left out. Type: boolean."
+                                        nullable: true
+                                        x-kubernetes-preserve-unknown-fields: true
+                                      plain:
+                                        description: "Text with Envoy's operators and Kuma's placeholders. Type: string."
+                                        nullable: true
+                                        x-kubernetes-preserve-unknown-fields: true
+                                      type:
+                                        description: "Which of `plain` and `json` applies. Type: Plain | Json."
+                                        nullable: true
+                                        x-kubernetes-preserve-unknown-fields: true
+                                    x-kubernetes-preserve-unknown-fields: true
+                                  path:
+                                    description: "The path, such as `/dev/stdout`. Type: string."
+                                    nullable: true
+                                    x-kubernetes-preserve-unknown-fields: true
+                                x-kubernetes-preserve-unknown-fields: true
+                              openTelemetry:
+                                description: An OpenTelemetry collector.
+                                nullable: true
+                                properties:
+                                  attributes:
+                                    description: "The attributes of a log record. Type: list of object."
+                                    items:
+                                      description: A field of an entry.
+                                      nullable: true
+                                      properties:
+                                        key:
+                                          description: "The name. Type: string."
+                                          nullable: true
+                                          x-kubernetes-preserve-unknown-fields: true
+                                        value:
+                                          description: "Text with Envoy's operators and Kuma's placeholders. Type: string."
+                                          nullable: true
+                                          x-kubernetes-preserve-unknown-fields: true
+                                      x-kubernetes-preserve-unknown-fields: true
+                                    nullable: true
+                                    x-kubernetes-preserve-unknown-fields: true
+                                  backendRef:
+                                    description: A MeshOpenTelemetryBackend.
+                                    nullable: true
+                                    properties:
+                                      kind:
+                                        description: "The kind of the resource. Type: string."
+                                        nullable: true
+                                        x-kubernetes-preserve-unknown-fields: true
+                                      labels:
+                                        description: "Labels that the resource must have, such as `kuma.io/display-name`. The oldest match is used. Type: map of string."
+                                        nullable: true
+                                        x-kubernetes-preserve-unknown-fields: true
+                                    x-kubernetes-preserve-unknown-fields: true
+                                  body:
+                                    description: "The body of a log record: a format string or an OTLP `AnyValue`. Defaults to Kuma's text format for the protocol. Type: any."
+                                    nullable: true
+                                    x-kubernetes-preserve-unknown-fields: true
+                                  endpoint:
+                                    description: "`HOST:PORT` of a collector that accepts gRPC. The port defaults to 4317. Deprecated in favor of `backendRef`. Type: string."
+                                    nullable: true
+                                    x-kubernetes-preserve-unknown-fields: true
+                                x-kubernetes-preserve-unknown-fields: true
+                              tcp:
+                                description: A TCP server.
+                                nullable: true
+                                properties:
+                                  address:
+                                    description: "`HOST:PORT`. Type: string."
+                                    nullable: true
+                                    x-kubernetes-preserve-unknown-fields: true
+                                  format:
+                                    description: Defaults to Kuma's text format for the protocol.
+                                    nullable: true
+                                    properties:
+                                      json:
+                                        description: "The fields of a JSON object. Type: list of object."
+                                        items:
+                                          description: A field of an entry.
+                                          nullable: true
+                                          properties:
+                                            key:
+                                              description: "The name. Type: string."
+                                              nullable: true
+                                              x-kubernetes-preserve-unknown-fields: true
+                                            value:
+                                              description: "Text with Envoy's operators and Kuma's placeholders. Type: string."
+                                              nullable: true
+                                              x-kubernetes-preserve-unknown-fields: true
+                                          x-kubernetes-preserve-unknown-fields: true
+                                        nullable: true
+                                        x-kubernetes-preserve-unknown-fields: true
+                                      omitEmptyValues:
+                                        description: "Whether a value that is not available is left out. Type: boolean."
+                                        nullable: true
+                                        x-kubernetes-preserve-unknown-fields: true
+                                      plain:
+                                        description: "Text with Envoy's operators and Kuma's placeholders. Type: string."
+                                        nullable: true
+                                        x-kubernetes-preserve-unknown-fields: true
+                                      type:
+                                        description: "Which of `plain` and `json` applies. Type: Plain | Json."
+                                        nullable: true
+                                        x-kubernetes-preserve-unknown-fields: true
+                                    x-kubernetes-preserve-unknown-fields: true
+                                x-kubernetes-preserve-unknown-fields: true
+                              type:
+                                description: "Which of the other fields applies. Type: Tcp | File | OpenTelemetry."
+                                nullable: true
+                                x-kubernetes-preserve-unknown-fields: true
+                            x-kubernetes-preserve-unknown-fields: true
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                      x-kubernetes-preserve-unknown-fields: true
+                    targetRef:
+                      description: The destination in `to`, or the clients in `from`.
+                      nullable: true
+                      properties:
+                        kind:
+                          description: "The kind of the target. Type: Mesh | Dataplane | MeshSubset | MeshGateway | Gateway | MeshService | Service | MeshExternalService | MeshMultiZoneService | MeshServiceSubset | MeshHTTPRoute | HTTPRoute | GRPCRoute."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        labels:
+                          description: "Labels that the targets must have, instead of a name. Type: map of string."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        mesh:
+                          description: "Reserved. Type: string."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        name:
+                          description: "The name of the target. Type: string."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        namespace:
+                          description: "The target's Kubernetes namespace. Defaults to that of the policy. Type: string."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        proxyTypes:
+                          description: "The types of proxy that a Mesh or MeshSubset selects. Defaults to all. This field has no effect here: to select proxies by type, set it in spec.targetRef. Type: list of Sidecar | Gateway."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        sectionName:
+                          description: "The name of one port of a service, inbound of a Dataplane, listener of a Gateway or rule of a route. For a Service, the number of a port. Type: string."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        tags:
+                          description: "Tags that the targets must have. `*` matches any value. Type: map of string."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                      x-kubernetes-preserve-unknown-fields: true
+                  x-kubernetes-preserve-unknown-fields: true
+                nullable: true
+                x-kubernetes-preserve-unknown-fields: true
             type: object
             x-kubernetes-preserve-unknown-fields: true
           status:
@@ -3724,6 +5149,521 @@ spec:
         description: MeshCircuitBreaker resource of the Torii control plane, compatible with Kuma.
         properties:
           spec:
+            description: Connection limits and ejection of failing endpoints.
+            properties:
+              from:
+                description: "The settings between a sidecar and its application. Deprecated: use `rules`. Type: list of object."
+                items:
+                  description: The configuration for the traffic to or from a target.
+                  nullable: true
+                  properties:
+                    default:
+                      description: The configuration.
+                      nullable: true
+                      properties:
+                        connectionLimits:
+                          description: The limits of each proxy for each service.
+                          nullable: true
+                          properties:
+                            maxConnectionPools:
+                              description: "Connection pools. Unlimited by default. Type: integer."
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
+                            maxConnections:
+                              description: "Open connections. Defaults to 50,000. Type: integer."
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
+                            maxPendingRequests:
+                              description: "Requests that wait for a connection. Defaults to 50,000. Type: integer."
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
+                            maxRequests:
+                              description: "Active requests. Defaults to 50,000. Type: integer."
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
+                            maxRetries:
+                              description: "Active retries. Defaults to 1,024. Type: integer."
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        outlierDetection:
+                          description: Ejection of failing endpoints.
+                          nullable: true
+                          properties:
+                            baseEjectionTime:
+                              description: "Duration of the first ejection. The second lasts twice as long, and so on. Defaults to 30s. Type: duration."
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
+                            detectors:
+                              description: What counts as an outlier. Required.
+                              nullable: true
+                              properties:
+                                failurePercentage:
+                                  description: A failure rate above a fixed threshold.
+                                  nullable: true
+                                  properties:
+                                    minimumHosts:
+                                      description: "Endpoints with enough requests that the service needs. Defaults to 5. Type: integer."
+                                      nullable: true
+                                      x-kubernetes-preserve-unknown-fields: true
+                                    requestVolume:
+                                      description: "Requests per interval that an endpoint needs to be considered. Defaults to 50. Type: integer."
+                                      nullable: true
+                                      x-kubernetes-preserve-unknown-fields: true
+                                    threshold:
+                                      description: "The failure rate in percent. Defaults to 85. Type: integer."
+                                      nullable: true
+                                      x-kubernetes-preserve-unknown-fields: true
+                                  x-kubernetes-preserve-unknown-fields: true
+                                gatewayFailures:
+                                  description: 502, 503 and 504 responses.
+                                  nullable: true
+                                  properties:
+                                    consecutive:
+                                      description: "The number of errors that ejects the endpoint. Defaults to 5. Type: integer."
+                                      nullable: true
+                                      x-kubernetes-preserve-unknown-fields: true
+                                  x-kubernetes-preserve-unknown-fields: true
+                                localOriginFailures:
+                                  description: Connection failures and timeouts. Needs `splitExternalAndLocalErrors`.
+                                  nullable: true
+                                  properties:
+                                    consecutive:
+                                      description: "The number of errors that ejects the endpoint. Defaults to 5. Type: integer."
+                                      nullable: true
+                                      x-kubernetes-preserve-unknown-fields: true
+                                  x-kubernetes-preserve-unknown-fields: true
+                                successRate:
+                                  description: A success rate far below that of the other endpoints.
+                                  nullable: true
+                                  properties:
+                                    minimumHosts:
+                                      description: "Endpoints with enough requests that the service needs. Defaults to 5. Type: integer."
+                                      nullable: true
+                                      x-kubernetes-preserve-unknown-fields: true
+                                    requestVolume:
+                                      description: "Requests per interval that an endpoint needs to be considered. Defaults to 100. Type: integer."
+                                      nullable: true
+                                      x-kubernetes-preserve-unknown-fields: true
+                                    standardDeviationFactor:
+                                      description: "The distance from the mean, in standard deviations. Defaults to \"1.9\". Type: integer or string."
+                                      nullable: true
+                                      x-kubernetes-preserve-unknown-fields: true
+                                  x-kubernetes-preserve-unknown-fields: true
+                                totalFailures:
+                                  description: Any 5xx response.
+                                  nullable: true
+                                  properties:
+                                    consecutive:
+                                      description: "The number of errors that ejects the endpoint. Defaults to 5. Type: integer."
+                                      nullable: true
+                                      x-kubernetes-preserve-unknown-fields: true
+                                  x-kubernetes-preserve-unknown-fields: true
+                              x-kubernetes-preserve-unknown-fields: true
+                            disabled:
+                              description: "Whether no endpoint is ejected. Type: boolean."
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
+                            healthyPanicThreshold:
+                              description: "The percentage of healthy endpoints below which all endpoints get traffic. 0 disables this. Type: integer or string."
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
+                            interval:
+                              description: "Time between checks for outliers and for expired ejections. Defaults to 10s. Type: duration."
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
+                            maxEjectionPercent:
+                              description: "The share of endpoints that may be ejected. Defaults to 10, which ejects none of fewer than ten endpoints. Type: integer."
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
+                            splitExternalAndLocalErrors:
+                              description: "Whether connection failures are counted apart from error responses. Type: boolean."
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
+                          x-kubernetes-preserve-unknown-fields: true
+                      x-kubernetes-preserve-unknown-fields: true
+                    targetRef:
+                      description: The destination in `to`, or the clients in `from`.
+                      nullable: true
+                      properties:
+                        kind:
+                          description: "The kind of the target. Type: Mesh | Dataplane | MeshSubset | MeshGateway | Gateway | MeshService | Service | MeshExternalService | MeshMultiZoneService | MeshServiceSubset | MeshHTTPRoute | HTTPRoute | GRPCRoute."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        labels:
+                          description: "Labels that the targets must have, instead of a name. Type: map of string."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        mesh:
+                          description: "Reserved. Type: string."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        name:
+                          description: "The name of the target. Type: string."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        namespace:
+                          description: "The target's Kubernetes namespace. Defaults to that of the policy. Type: string."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        proxyTypes:
+                          description: "The types of proxy that a Mesh or MeshSubset selects. Defaults to all. This field has no effect here: to select proxies by type, set it in spec.targetRef. Type: list of Sidecar | Gateway."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        sectionName:
+                          description: "The name of one port of a service, inbound of a Dataplane, listener of a Gateway or rule of a route. For a Service, the number of a port. Type: string."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        tags:
+                          description: "Tags that the targets must have. `*` matches any value. Type: map of string."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                      x-kubernetes-preserve-unknown-fields: true
+                  x-kubernetes-preserve-unknown-fields: true
+                nullable: true
+                x-kubernetes-preserve-unknown-fields: true
+              rules:
+                description: "The settings between a sidecar and its application. Type: list of object."
+                items:
+                  description: The settings between a sidecar and its application.
+                  nullable: true
+                  properties:
+                    default:
+                      description: The configuration.
+                      nullable: true
+                      properties:
+                        connectionLimits:
+                          description: The limits of each proxy for each service.
+                          nullable: true
+                          properties:
+                            maxConnectionPools:
+                              description: "Connection pools. Unlimited by default. Type: integer."
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
+                            maxConnections:
+                              description: "Open connections. Defaults to 50,000. Type: integer."
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
+                            maxPendingRequests:
+                              description: "Requests that wait for a connection. Defaults to 50,000. Type: integer."
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
+                            maxRequests:
+                              description: "Active requests. Defaults to 50,000. Type: integer."
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
+                            maxRetries:
+                              description: "Active retries. Defaults to 1,024. Type: integer."
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        outlierDetection:
+                          description: Ejection of failing endpoints.
+                          nullable: true
+                          properties:
+                            baseEjectionTime:
+                              description: "Duration of the first ejection. The second lasts twice as long, and so on. Defaults to 30s. Type: duration."
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
+                            detectors:
+                              description: What counts as an outlier. Required.
+                              nullable: true
+                              properties:
+                                failurePercentage:
+                                  description: A failure rate above a fixed threshold.
+                                  nullable: true
+                                  properties:
+                                    minimumHosts:
+                                      description: "Endpoints with enough requests that the service needs. Defaults to 5. Type: integer."
+                                      nullable: true
+                                      x-kubernetes-preserve-unknown-fields: true
+                                    requestVolume:
+                                      description: "Requests per interval that an endpoint needs to be considered. Defaults to 50. Type: integer."
+                                      nullable: true
+                                      x-kubernetes-preserve-unknown-fields: true
+                                    threshold:
+                                      description: "The failure rate in percent. Defaults to 85. Type: integer."
+                                      nullable: true
+                                      x-kubernetes-preserve-unknown-fields: true
+                                  x-kubernetes-preserve-unknown-fields: true
+                                gatewayFailures:
+                                  description: 502, 503 and 504 responses.
+                                  nullable: true
+                                  properties:
+                                    consecutive:
+                                      description: "The number of errors that ejects the endpoint. Defaults to 5. Type: integer."
+                                      nullable: true
+                                      x-kubernetes-preserve-unknown-fields: true
+                                  x-kubernetes-preserve-unknown-fields: true
+                                localOriginFailures:
+                                  description: Connection failures and timeouts. Needs `splitExternalAndLocalErrors`.
+                                  nullable: true
+                                  properties:
+                                    consecutive:
+                                      description: "The number of errors that ejects the endpoint. Defaults to 5. Type: integer."
+                                      nullable: true
+                                      x-kubernetes-preserve-unknown-fields: true
+                                  x-kubernetes-preserve-unknown-fields: true
+                                successRate:
+                                  description: A success rate far below that of the other endpoints.
+                                  nullable: true
+                                  properties:
+                                    minimumHosts:
+                                      description: "Endpoints with enough requests that the service needs. Defaults to 5. Type: integer."
+                                      nullable: true
+                                      x-kubernetes-preserve-unknown-fields: true
+                                    requestVolume:
+                                      description: "Requests per interval that an endpoint needs to be considered. Defaults to 100. Type: integer."
+                                      nullable: true
+                                      x-kubernetes-preserve-unknown-fields: true
+                                    standardDeviationFactor:
+                                      description: "The distance from the mean, in standard deviations. Defaults to \"1.9\". Type: integer or string."
+                                      nullable: true
+                                      x-kubernetes-preserve-unknown-fields: true
+                                  x-kubernetes-preserve-unknown-fields: true
+                                totalFailures:
+                                  description: Any 5xx response.
+                                  nullable: true
+                                  properties:
+                                    consecutive:
+                                      description: "The number of errors that ejects the endpoint. Defaults to 5. Type: integer."
+                                      nullable: true
+                                      x-kubernetes-preserve-unknown-fields: true
+                                  x-kubernetes-preserve-unknown-fields: true
+                              x-kubernetes-preserve-unknown-fields: true
+                            disabled:
+                              description: "Whether no endpoint is ejected. Type: boolean."
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
+                            healthyPanicThreshold:
+                              description: "The percentage of healthy endpoints below which all endpoints get traffic. 0 disables this. Type: integer or string."
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
+                            interval:
+                              description: "Time between checks for outliers and for expired ejections. Defaults to 10s. Type: duration."
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
+                            maxEjectionPercent:
+                              description: "The share of endpoints that may be ejected. Defaults to 10, which ejects none of fewer than ten endpoints. Type: integer."
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
+                            splitExternalAndLocalErrors:
+                              description: "Whether connection failures are counted apart from error responses. Type: boolean."
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
+                          x-kubernetes-preserve-unknown-fields: true
+                      x-kubernetes-preserve-unknown-fields: true
+                  x-kubernetes-preserve-unknown-fields: true
+                nullable: true
+                x-kubernetes-preserve-unknown-fields: true
+              targetRef:
+                description: The proxies to configure. Defaults to the whole mesh.
+                nullable: true
+                properties:
+                  kind:
+                    description: "The kind of the target. Type: Mesh | Dataplane | MeshSubset | MeshGateway | Gateway | MeshService | Service | MeshExternalService | MeshMultiZoneService | MeshServiceSubset | MeshHTTPRoute | HTTPRoute | GRPCRoute."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  labels:
+                    description: "Labels that the targets must have, instead of a name. Type: map of string."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  mesh:
+                    description: "Reserved. Type: string."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  name:
+                    description: "The name of the target. Type: string."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  namespace:
+                    description: "The target's Kubernetes namespace. Defaults to that of the policy. Type: string."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  proxyTypes:
+                    description: "The types of proxy that a Mesh or MeshSubset selects. Defaults to all. Type: list of Sidecar | Gateway."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  sectionName:
+                    description: "The name of one port of a service, inbound of a Dataplane, listener of a Gateway or rule of a route. For a Service, the number of a port. Type: string."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  tags:
+                    description: "Tags that the targets must have. `*` matches any value. Type: map of string."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                x-kubernetes-preserve-unknown-fields: true
+              to:
+                description: "The settings for outbound traffic, by destination. Type: list of object."
+                items:
+                  description: The configuration for the traffic to or from a target.
+                  nullable: true
+                  properties:
+                    default:
+                      description: The configuration.
+                      nullable: true
+                      properties:
+                        connectionLimits:
+                          description: The limits of each proxy for each service.
+                          nullable: true
+                          properties:
+                            maxConnectionPools:
+                              description: "Connection pools. Unlimited by default. Type: integer."
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
+                            maxConnections:
+                              description: "Open connections. Defaults to 50,000. Type: integer."
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
+                            maxPendingRequests:
+                              description: "Requests that wait for a connection. Defaults to 50,000. Type: integer."
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
+                            maxRequests:
+                              description: "Active requests. Defaults to 50,000. Type: integer."
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
+                            maxRetries:
+                              description: "Active retries. Defaults to 1,024. Type: integer."
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        outlierDetection:
+                          description: Ejection of failing endpoints.
+                          nullable: true
+                          properties:
+                            baseEjectionTime:
+                              description: "Duration of the first ejection. The second lasts twice as long, and so on. Defaults to 30s. Type: duration."
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
+                            detectors:
+                              description: What counts as an outlier. Required.
+                              nullable: true
+                              properties:
+                                failurePercentage:
+                                  description: A failure rate above a fixed threshold.
+                                  nullable: true
+                                  properties:
+                                    minimumHosts:
+                                      description: "Endpoints with enough requests that the service needs. Defaults to 5. Type: integer."
+                                      nullable: true
+                                      x-kubernetes-preserve-unknown-fields: true
+                                    requestVolume:
+                                      description: "Requests per interval that an endpoint needs to be considered. Defaults to 50. Type: integer."
+                                      nullable: true
+                                      x-kubernetes-preserve-unknown-fields: true
+                                    threshold:
+                                      description: "The failure rate in percent. Defaults to 85. Type: integer."
+                                      nullable: true
+                                      x-kubernetes-preserve-unknown-fields: true
+                                  x-kubernetes-preserve-unknown-fields: true
+                                gatewayFailures:
+                                  description: 502, 503 and 504 responses.
+                                  nullable: true
+                                  properties:
+                                    consecutive:
+                                      description: "The number of errors that ejects the endpoint. Defaults to 5. Type: integer."
+                                      nullable: true
+                                      x-kubernetes-preserve-unknown-fields: true
+                                  x-kubernetes-preserve-unknown-fields: true
+                                localOriginFailures:
+                                  description: Connection failures and timeouts. Needs `splitExternalAndLocalErrors`.
+                                  nullable: true
+                                  properties:
+                                    consecutive:
+                                      description: "The number of errors that ejects the endpoint. Defaults to 5. Type: integer."
+                                      nullable: true
+                                      x-kubernetes-preserve-unknown-fields: true
+                                  x-kubernetes-preserve-unknown-fields: true
+                                successRate:
+                                  description: A success rate far below that of the other endpoints.
+                                  nullable: true
+                                  properties:
+                                    minimumHosts:
+                                      description: "Endpoints with enough requests that the service needs. Defaults to 5. Type: integer."
+                                      nullable: true
+                                      x-kubernetes-preserve-unknown-fields: true
+                                    requestVolume:
+                                      description: "Requests per interval that an endpoint needs to be considered. Defaults to 100. Type: integer."
+                                      nullable: true
+                                      x-kubernetes-preserve-unknown-fields: true
+                                    standardDeviationFactor:
+                                      description: "The distance from the mean, in standard deviations. Defaults to \"1.9\". Type: integer or string."
+                                      nullable: true
+                                      x-kubernetes-preserve-unknown-fields: true
+                                  x-kubernetes-preserve-unknown-fields: true
+                                totalFailures:
+                                  description: Any 5xx response.
+                                  nullable: true
+                                  properties:
+                                    consecutive:
+                                      description: "The number of errors that ejects the endpoint. Defaults to 5. Type: integer."
+                                      nullable: true
+                                      x-kubernetes-preserve-unknown-fields: true
+                                  x-kubernetes-preserve-unknown-fields: true
+                              x-kubernetes-preserve-unknown-fields: true
+                            disabled:
+                              description: "Whether no endpoint is ejected. Type: boolean."
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
+                            healthyPanicThreshold:
+                              description: "The percentage of healthy endpoints below which all endpoints get traffic. 0 disables this. Type: integer or string."
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
+                            interval:
+                              description: "Time between checks for outliers and for expired ejections. Defaults to 10s. Type: duration."
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
+                            maxEjectionPercent:
+                              description: "The share of endpoints that may be ejected. Defaults to 10, which ejects none of fewer than ten endpoints. Type: integer."
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
+                            splitExternalAndLocalErrors:
+                              description: "Whether connection failures are counted apart from error responses. Type: boolean."
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
+                          x-kubernetes-preserve-unknown-fields: true
+                      x-kubernetes-preserve-unknown-fields: true
+                    targetRef:
+                      description: The destination in `to`, or the clients in `from`.
+                      nullable: true
+                      properties:
+                        kind:
+                          description: "The kind of the target. Type: Mesh | Dataplane | MeshSubset | MeshGateway | Gateway | MeshService | Service | MeshExternalService | MeshMultiZoneService | MeshServiceSubset | MeshHTTPRoute | HTTPRoute | GRPCRoute."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        labels:
+                          description: "Labels that the targets must have, instead of a name. Type: map of string."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        mesh:
+                          description: "Reserved. Type: string."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        name:
+                          description: "The name of the target. Type: string."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        namespace:
+                          description: "The target's Kubernetes namespace. Defaults to that of the policy. Type: string."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        proxyTypes:
+                          description: "The types of proxy that a Mesh or MeshSubset selects. Defaults to all. This field has no effect here: to select proxies by type, set it in spec.targetRef. Type: list of Sidecar | Gateway."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        sectionName:
+                          description: "The name of one port of a service, inbound of a Dataplane, listener of a Gateway or rule of a route. For a Service, the number of a port. Type: string."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        tags:
+                          description: "Tags that the targets must have. `*` matches any value. Type: map of string."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                      x-kubernetes-preserve-unknown-fields: true
+                  x-kubernetes-preserve-unknown-fields: true
+                nullable: true
+                x-kubernetes-preserve-unknown-fields: true
             type: object
             x-kubernetes-preserve-unknown-fields: true
           status:
@@ -3814,6 +5754,245 @@ spec:
         description: Mesh resource of the Torii control plane, compatible with Kuma.
         properties:
           spec:
+            description: A set of services with their own policies and certificate authority.
+            properties:
+              constraints:
+                description: Which proxies may join the mesh. By default, all may.
+                nullable: true
+                properties:
+                  dataplaneProxy:
+                    description: Conditions on the tags of each inbound and gateway of a Dataplane.
+                    nullable: true
+                    properties:
+                      requirements:
+                        description: "A proxy must match one of these. By default, any proxy does. Type: list of object."
+                        items:
+                          nullable: true
+                          properties:
+                            tags:
+                              description: "Tags that must all be present. The value `*` matches any value that is not empty. Required. Type: map of string."
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        nullable: true
+                        x-kubernetes-preserve-unknown-fields: true
+                      restrictions:
+                        description: "A proxy must match none of these. Type: list of object."
+                        items:
+                          nullable: true
+                          properties:
+                            tags:
+                              description: "Tags that must all be present. The value `*` matches any value that is not empty. Required. Type: map of string."
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        nullable: true
+                        x-kubernetes-preserve-unknown-fields: true
+                    x-kubernetes-preserve-unknown-fields: true
+                x-kubernetes-preserve-unknown-fields: true
+              logging:
+                description: The access logs that TrafficLogs refer to.
+                nullable: true
+                properties:
+                  backends:
+                    description: "The destinations of log entries. Type: list of object."
+                    items:
+                      nullable: true
+                      properties:
+                        conf:
+                          description: "For `file`: the `path` on the proxy's host. For `tcp`: the `address`, as `HOST:PORT`. Required."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        format:
+                          description: "Text with Envoy's operators and Kuma's placeholders. Defaults to Kuma's text format for the protocol. Type: string."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        name:
+                          description: "The name that a TrafficLog refers to. Required. Type: string."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        type:
+                          description: "`file` or `tcp`. Required. Type: string."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                      x-kubernetes-preserve-unknown-fields: true
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  defaultBackend:
+                    description: "The name of the backend for TrafficLogs that name none. Type: string."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                x-kubernetes-preserve-unknown-fields: true
+              meshServices:
+                description: The use of MeshServices in place of `kuma.io/service` tags.
+                nullable: true
+                properties:
+                  mode:
+                    description: "Any mode except `Disabled`, the default, generates MeshServices. With `ReachableBackends`, sidecars reach only the service resources that they list. With `Exclusive`, service tags do not cross zones, and only those in `reachableServices` get hostnames. Type: Disabled | Everywhere | ReachableBackends | Exclusive."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                x-kubernetes-preserve-unknown-fields: true
+              metrics:
+                description: "How proxies in Kuma zones serve metrics. This field has no effect in Torii zones: use a MeshMetric to open a metrics port."
+                nullable: true
+                properties:
+                  backends:
+                    description: "The ways to serve metrics. Type: list of object."
+                    items:
+                      nullable: true
+                      properties:
+                        conf:
+                          description: The settings, such as `port` (5670 by default) and `path` (`/metrics`).
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        name:
+                          description: "The name that `enabledBackend` refers to. Type: string."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        type:
+                          description: "Must be `prometheus`. Type: string."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                      x-kubernetes-preserve-unknown-fields: true
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  enabledBackend:
+                    description: "The name of the backend in use. Without it, none is. Type: string."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                x-kubernetes-preserve-unknown-fields: true
+              mtls:
+                description: Mutual TLS between proxies. Off by default.
+                nullable: true
+                properties:
+                  backends:
+                    description: "The certificate authorities, at most one. Type: list of object."
+                    items:
+                      nullable: true
+                      properties:
+                        conf:
+                          description: "For `builtin`: `caCert.RSAbits` (2048 by default, 3072 or 4096) and `caCert.expiration` (`10y` by default). For `provided`: `cert` and `key`, each with a `secret`, `inline` or `inlineString`."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        dpCert:
+                          description: The certificates of proxies. By default, they are valid for 24h.
+                          nullable: true
+                          properties:
+                            requestTimeout:
+                              description: "How long a Kuma zone waits for a certificate. This field has no effect in Torii zones, which sign certificates themselves and call no other CA: remove it. Type: duration."
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
+                            rotation:
+                              description: How long a certificate is valid. Required.
+                              nullable: true
+                              properties:
+                                expiration:
+                                  description: "The lifetime, as a number followed by `y`, `w`, `d`, `h`, `m`, `s` or `ms`. Required. Type: string."
+                                  nullable: true
+                                  x-kubernetes-preserve-unknown-fields: true
+                              x-kubernetes-preserve-unknown-fields: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        mode:
+                          description: "`STRICT`, the default, makes inbounds accept only mTLS. `PERMISSIVE` also accepts plaintext. Type: STRICT | PERMISSIVE."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        name:
+                          description: "The name that `enabledBackend` refers to. Type: string."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        rootChain:
+                          description: "How a Kuma zone fetches the CA's certificates. This field has no effect in Torii zones, which sign certificates themselves and call no other CA: remove it."
+                          nullable: true
+                          properties:
+                            requestTimeout:
+                              description: "How long a Kuma zone waits for them. Type: duration."
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        type:
+                          description: "`builtin` makes Torii generate the CA. `provided` uses the one in `conf`. Type: string."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                      x-kubernetes-preserve-unknown-fields: true
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  enabledBackend:
+                    description: "The name of the backend that signs the certificates of proxies. Without it, mTLS is off. To change it, turn mTLS off first. Type: string."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  skipValidation:
+                    description: "Whether the backend's type, `conf` and certificates are accepted unchecked. Defaults to false. Type: boolean."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                x-kubernetes-preserve-unknown-fields: true
+              networking:
+                description: Traffic that leaves the mesh.
+                nullable: true
+                properties:
+                  outbound:
+                    description: The connections that applications open.
+                    nullable: true
+                    properties:
+                      passthrough:
+                        description: "Whether applications with transparent proxying may connect to addresses that the mesh does not know. Defaults to true. Type: boolean."
+                        nullable: true
+                        x-kubernetes-preserve-unknown-fields: true
+                    x-kubernetes-preserve-unknown-fields: true
+                x-kubernetes-preserve-unknown-fields: true
+              routing:
+                description: How traffic crosses zones and reaches external services.
+                nullable: true
+                properties:
+                  defaultForbidMeshExternalServiceAccess:
+                    description: "Whether proxies are denied access to MeshExternalServices. Defaults to false. Type: boolean."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  localityAwareLoadBalancing:
+                    description: "Whether proxies prefer the endpoints in their own zone. By default, each zone gets a share in proportion to its instances. Type: boolean."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  zoneEgress:
+                    description: "Whether traffic to other zones and to external services goes through a ZoneEgress. Needs mTLS. Defaults to false. Type: boolean."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                x-kubernetes-preserve-unknown-fields: true
+              skipCreatingInitialPolicies:
+                description: "Kinds whose default policy a new mesh does not get, such as `Retry`, or `*` for all. Type: list of string."
+                nullable: true
+                x-kubernetes-preserve-unknown-fields: true
+              tracing:
+                description: The collectors that TrafficTraces refer to.
+                nullable: true
+                properties:
+                  backends:
+                    description: "The collectors. Type: list of object."
+                    items:
+                      nullable: true
+                      properties:
+                        conf:
+                          description: "For `zipkin`: `url` with a port, and optionally `apiVersion` (`httpJson` by default, or `httpProto`), `traceId128bit` (false) and `sharedSpanContext` (true). For `datadog`: `address`, `port`, and optionally `splitService` (false). Required."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        name:
+                          description: "The name that a TrafficTrace refers to. Required. Type: string."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        sampling:
+                          description: "The share of requests to trace, from 0 to 100. Defaults to 100. Type: number."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        type:
+                          description: "`zipkin` or `datadog`. Required. Type: string."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                      x-kubernetes-preserve-unknown-fields: true
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  defaultBackend:
+                    description: "The name of the backend for TrafficTraces that name none. Type: string."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                x-kubernetes-preserve-unknown-fields: true
             type: object
             x-kubernetes-preserve-unknown-fields: true
           status:
@@ -3903,6 +6082,168 @@ spec:
         description: MeshExternalService resource of the Torii control plane, compatible with Kuma.
         properties:
           spec:
+            description: A service outside the mesh, with its endpoints and TLS settings.
+            properties:
+              endpoints:
+                description: "The addresses that receive the traffic. Type: list of object."
+                items:
+                  description: An endpoint of a MeshExternalService.
+                  nullable: true
+                  properties:
+                    address:
+                      description: "An IP address or a DNS name. Type: string."
+                      nullable: true
+                      x-kubernetes-preserve-unknown-fields: true
+                    port:
+                      description: "From 1 to 65535. Type: integer."
+                      nullable: true
+                      x-kubernetes-preserve-unknown-fields: true
+                    priority:
+                      description: "From 0, the default, to 128. An endpoint gets traffic when those with lower values are unhealthy. Type: integer."
+                      nullable: true
+                      x-kubernetes-preserve-unknown-fields: true
+                  x-kubernetes-preserve-unknown-fields: true
+                nullable: true
+                x-kubernetes-preserve-unknown-fields: true
+              extension:
+                description: >-
+                  A plugin that provides the endpoints. Torii has no such plugins. This field has
+                  no effect in Torii zones, which use only spec.endpoints.
+                nullable: true
+                properties:
+                  config:
+                    description: "The plugin's configuration. Type: any."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  type:
+                    description: "Name of the plugin. Type: string."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                x-kubernetes-preserve-unknown-fields: true
+              match:
+                description: How clients address the service. Required.
+                nullable: true
+                properties:
+                  port:
+                    description: "The port that clients use, from 1 to 65535. Type: integer."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  protocol:
+                    description: "The protocol of the traffic. Defaults to `tcp`. Type: tcp | grpc | http | http2."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  type:
+                    description: "Where the service's hostnames come from. Defaults to `HostnameGenerator`. Type: string."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                x-kubernetes-preserve-unknown-fields: true
+              tls:
+                description: TLS origination.
+                nullable: true
+                properties:
+                  allowRenegotiation:
+                    description: "Whether the server may renegotiate the session. Type: boolean."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  enabled:
+                    description: "Whether the proxy originates TLS. Type: boolean."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  verification:
+                    description: How the server is verified, and the client's certificate.
+                    nullable: true
+                    properties:
+                      caCert:
+                        description: The trusted CA certificates. Defaults to the trust store of the proxy's host.
+                        nullable: true
+                        properties:
+                          inline:
+                            description: "The data in base64. Type: string."
+                            nullable: true
+                            x-kubernetes-preserve-unknown-fields: true
+                          inlineString:
+                            description: "The data as text. Type: string."
+                            nullable: true
+                            x-kubernetes-preserve-unknown-fields: true
+                          secret:
+                            description: "The name of a Secret in the same mesh. Type: string."
+                            nullable: true
+                            x-kubernetes-preserve-unknown-fields: true
+                        x-kubernetes-preserve-unknown-fields: true
+                      clientCert:
+                        description: The certificate that the proxy presents. Requires `clientKey`.
+                        nullable: true
+                        properties:
+                          inline:
+                            description: "The data in base64. Type: string."
+                            nullable: true
+                            x-kubernetes-preserve-unknown-fields: true
+                          inlineString:
+                            description: "The data as text. Type: string."
+                            nullable: true
+                            x-kubernetes-preserve-unknown-fields: true
+                          secret:
+                            description: "The name of a Secret in the same mesh. Type: string."
+                            nullable: true
+                            x-kubernetes-preserve-unknown-fields: true
+                        x-kubernetes-preserve-unknown-fields: true
+                      clientKey:
+                        description: The private key of `clientCert`.
+                        nullable: true
+                        properties:
+                          inline:
+                            description: "The data in base64. Type: string."
+                            nullable: true
+                            x-kubernetes-preserve-unknown-fields: true
+                          inlineString:
+                            description: "The data as text. Type: string."
+                            nullable: true
+                            x-kubernetes-preserve-unknown-fields: true
+                          secret:
+                            description: "The name of a Secret in the same mesh. Type: string."
+                            nullable: true
+                            x-kubernetes-preserve-unknown-fields: true
+                        x-kubernetes-preserve-unknown-fields: true
+                      mode:
+                        description: "Which checks are skipped. Defaults to `Secured`. Type: Secured | SkipSAN | SkipCA | SkipAll."
+                        nullable: true
+                        x-kubernetes-preserve-unknown-fields: true
+                      serverName:
+                        description: "The SNI, and a name that the server's certificate may have. Defaults to the address of the first endpoint. Type: string."
+                        nullable: true
+                        x-kubernetes-preserve-unknown-fields: true
+                      subjectAltNames:
+                        description: "Further names that the server's certificate may have. Type: list of object."
+                        items:
+                          description: A DNS name or IP address that a server's certificate may have.
+                          nullable: true
+                          properties:
+                            type:
+                              description: "How the value is compared. Defaults to `Exact`. Type: Exact | Prefix."
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
+                            value:
+                              description: "The name, or its prefix. Type: string."
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        nullable: true
+                        x-kubernetes-preserve-unknown-fields: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  version:
+                    description: The allowed protocol versions. `TLSAuto` means 1.2 for `min` and 1.3 for `max`.
+                    nullable: true
+                    properties:
+                      max:
+                        description: "The highest version. Defaults to `TLSAuto`. Type: TLSAuto | TLS10 | TLS11 | TLS12 | TLS13."
+                        nullable: true
+                        x-kubernetes-preserve-unknown-fields: true
+                      min:
+                        description: "The lowest version. Defaults to `TLSAuto`. Type: TLSAuto | TLS10 | TLS11 | TLS12 | TLS13."
+                        nullable: true
+                        x-kubernetes-preserve-unknown-fields: true
+                    x-kubernetes-preserve-unknown-fields: true
+                x-kubernetes-preserve-unknown-fields: true
             type: object
             x-kubernetes-preserve-unknown-fields: true
           status:
@@ -3998,6 +6339,340 @@ spec:
         description: MeshFaultInjection resource of the Torii control plane, compatible with Kuma.
         properties:
           spec:
+            description: Injects faults into HTTP requests, to test how applications handle them.
+            properties:
+              from:
+                description: "The faults of inbounds, by the tags of the client. The last item that matches applies. Type: list of object."
+                items:
+                  description: The configuration for the traffic to or from a target.
+                  nullable: true
+                  properties:
+                    default:
+                      description: The configuration.
+                      nullable: true
+                      properties:
+                        http:
+                          description: "The faults, which apply in order. An empty list turns off those of a less specific policy. Type: list of object."
+                          items:
+                            description: Faults that each affect their own share of the requests.
+                            nullable: true
+                            properties:
+                              abort:
+                                description: Responds without forwarding the request.
+                                nullable: true
+                                properties:
+                                  httpStatus:
+                                    description: "The status, from 200 to 599. Type: integer."
+                                    nullable: true
+                                    x-kubernetes-preserve-unknown-fields: true
+                                  percentage:
+                                    description: "The share of requests, from 0 to 100. Type: integer or string."
+                                    nullable: true
+                                    x-kubernetes-preserve-unknown-fields: true
+                                x-kubernetes-preserve-unknown-fields: true
+                              delay:
+                                description: Delays the request.
+                                nullable: true
+                                properties:
+                                  percentage:
+                                    description: "The share of requests, from 0 to 100. Type: integer or string."
+                                    nullable: true
+                                    x-kubernetes-preserve-unknown-fields: true
+                                  value:
+                                    description: "The length of the delay. Type: duration."
+                                    nullable: true
+                                    x-kubernetes-preserve-unknown-fields: true
+                                x-kubernetes-preserve-unknown-fields: true
+                              responseBandwidth:
+                                description: Slows down the response.
+                                nullable: true
+                                properties:
+                                  limit:
+                                    description: "An integer followed by kbps, Mbps or Gbps, such as `50Mbps`. Type: string."
+                                    nullable: true
+                                    x-kubernetes-preserve-unknown-fields: true
+                                  percentage:
+                                    description: "The share of requests, from 0 to 100. Type: integer or string."
+                                    nullable: true
+                                    x-kubernetes-preserve-unknown-fields: true
+                                x-kubernetes-preserve-unknown-fields: true
+                            x-kubernetes-preserve-unknown-fields: true
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                      x-kubernetes-preserve-unknown-fields: true
+                    targetRef:
+                      description: The destination in `to`, or the clients in `from`.
+                      nullable: true
+                      properties:
+                        kind:
+                          description: "The kind of the target. Type: Mesh | Dataplane | MeshSubset | MeshGateway | Gateway | MeshService | Service | MeshExternalService | MeshMultiZoneService | MeshServiceSubset | MeshHTTPRoute | HTTPRoute | GRPCRoute."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        labels:
+                          description: "Labels that the targets must have, instead of a name. This field matches no client, because certificates have tags and not labels: use MeshSubset with tags. Type: map of string."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        mesh:
+                          description: "Reserved. Type: string."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        name:
+                          description: "The name of the target. Type: string."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        namespace:
+                          description: "The target's Kubernetes namespace. Defaults to that of the policy. This field has no effect, because a client is matched by its kuma.io/service tag: put that tag's value in name. Type: string."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        proxyTypes:
+                          description: "The types of proxy that a Mesh or MeshSubset selects. Defaults to all. This field has no effect here: to select proxies by type, set it in spec.targetRef. Type: list of Sidecar | Gateway."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        sectionName:
+                          description: "The name of one port of a service, inbound of a Dataplane, listener of a Gateway or rule of a route. For a Service, the number of a port. This field has no effect, because a client is matched by its kuma.io/service tag: put that tag's value in name. Type: string."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        tags:
+                          description: "Tags that the targets must have. `*` matches any value. Type: map of string."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                      x-kubernetes-preserve-unknown-fields: true
+                  x-kubernetes-preserve-unknown-fields: true
+                nullable: true
+                x-kubernetes-preserve-unknown-fields: true
+              rules:
+                description: "The faults of inbounds, by the SPIFFE ID of the client. Every entry that matches applies. Type: list of object."
+                items:
+                  description: The configuration for inbound traffic.
+                  nullable: true
+                  properties:
+                    default:
+                      description: The configuration.
+                      nullable: true
+                      properties:
+                        http:
+                          description: "The faults, which apply in order. An empty list turns off those of a less specific policy. Type: list of object."
+                          items:
+                            description: Faults that each affect their own share of the requests.
+                            nullable: true
+                            properties:
+                              abort:
+                                description: Responds without forwarding the request.
+                                nullable: true
+                                properties:
+                                  httpStatus:
+                                    description: "The status, from 200 to 599. Type: integer."
+                                    nullable: true
+                                    x-kubernetes-preserve-unknown-fields: true
+                                  percentage:
+                                    description: "The share of requests, from 0 to 100. Type: integer or string."
+                                    nullable: true
+                                    x-kubernetes-preserve-unknown-fields: true
+                                x-kubernetes-preserve-unknown-fields: true
+                              delay:
+                                description: Delays the request.
+                                nullable: true
+                                properties:
+                                  percentage:
+                                    description: "The share of requests, from 0 to 100. Type: integer or string."
+                                    nullable: true
+                                    x-kubernetes-preserve-unknown-fields: true
+                                  value:
+                                    description: "The length of the delay. Type: duration."
+                                    nullable: true
+                                    x-kubernetes-preserve-unknown-fields: true
+                                x-kubernetes-preserve-unknown-fields: true
+                              responseBandwidth:
+                                description: Slows down the response.
+                                nullable: true
+                                properties:
+                                  limit:
+                                    description: "An integer followed by kbps, Mbps or Gbps, such as `50Mbps`. Type: string."
+                                    nullable: true
+                                    x-kubernetes-preserve-unknown-fields: true
+                                  percentage:
+                                    description: "The share of requests, from 0 to 100. Type: integer or string."
+                                    nullable: true
+                                    x-kubernetes-preserve-unknown-fields: true
+                                x-kubernetes-preserve-unknown-fields: true
+                            x-kubernetes-preserve-unknown-fields: true
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                      x-kubernetes-preserve-unknown-fields: true
+                    matches:
+                      description: "The clients, any of which may match. Defaults to all. Type: list of object."
+                      items:
+                        description: Conditions on an inbound connection, all of which must hold.
+                        nullable: true
+                        properties:
+                          sni:
+                            description: "The server name that the client requested. This field is not supported in Torii zones, so the entry matches no client: use spiffeID without sni."
+                            nullable: true
+                            properties:
+                              type:
+                                description: "How the value is compared. Type: string."
+                                nullable: true
+                                x-kubernetes-preserve-unknown-fields: true
+                              value:
+                                description: "A DNS name. Type: string."
+                                nullable: true
+                                x-kubernetes-preserve-unknown-fields: true
+                            x-kubernetes-preserve-unknown-fields: true
+                          spiffeID:
+                            description: The identity of the client.
+                            nullable: true
+                            properties:
+                              type:
+                                description: "How the value is compared. Type: Exact | Prefix."
+                                nullable: true
+                                x-kubernetes-preserve-unknown-fields: true
+                              value:
+                                description: "A SPIFFE ID, such as `spiffe://default/web`. Type: string."
+                                nullable: true
+                                x-kubernetes-preserve-unknown-fields: true
+                            x-kubernetes-preserve-unknown-fields: true
+                        x-kubernetes-preserve-unknown-fields: true
+                      nullable: true
+                      x-kubernetes-preserve-unknown-fields: true
+                  x-kubernetes-preserve-unknown-fields: true
+                nullable: true
+                x-kubernetes-preserve-unknown-fields: true
+              targetRef:
+                description: The inbounds or gateway listeners. Defaults to the whole mesh.
+                nullable: true
+                properties:
+                  kind:
+                    description: "The kind of the target. Type: Mesh | Dataplane | MeshSubset | MeshGateway | Gateway | MeshService | Service | MeshExternalService | MeshMultiZoneService | MeshServiceSubset | MeshHTTPRoute | HTTPRoute | GRPCRoute."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  labels:
+                    description: "Labels that the targets must have, instead of a name. Type: map of string."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  mesh:
+                    description: "Reserved. Type: string."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  name:
+                    description: "The name of the target. Type: string."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  namespace:
+                    description: "The target's Kubernetes namespace. Defaults to that of the policy. Type: string."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  proxyTypes:
+                    description: "The types of proxy that a Mesh or MeshSubset selects. Defaults to all. Type: list of Sidecar | Gateway."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  sectionName:
+                    description: "The name of one port of a service, inbound of a Dataplane, listener of a Gateway or rule of a route. For a Service, the number of a port. Type: string."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  tags:
+                    description: "Tags that the targets must have. `*` matches any value. Type: map of string."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                x-kubernetes-preserve-unknown-fields: true
+              to:
+                description: "The faults of builtin gateways, for destinations of kind Mesh. Type: list of object."
+                items:
+                  description: The configuration for the traffic to or from a target.
+                  nullable: true
+                  properties:
+                    default:
+                      description: The configuration.
+                      nullable: true
+                      properties:
+                        http:
+                          description: "The faults, which apply in order. An empty list turns off those of a less specific policy. Type: list of object."
+                          items:
+                            description: Faults that each affect their own share of the requests.
+                            nullable: true
+                            properties:
+                              abort:
+                                description: Responds without forwarding the request.
+                                nullable: true
+                                properties:
+                                  httpStatus:
+                                    description: "The status, from 200 to 599. Type: integer."
+                                    nullable: true
+                                    x-kubernetes-preserve-unknown-fields: true
+                                  percentage:
+                                    description: "The share of requests, from 0 to 100. Type: integer or string."
+                                    nullable: true
+                                    x-kubernetes-preserve-unknown-fields: true
+                                x-kubernetes-preserve-unknown-fields: true
+                              delay:
+                                description: Delays the request.
+                                nullable: true
+                                properties:
+                                  percentage:
+                                    description: "The share of requests, from 0 to 100. Type: integer or string."
+                                    nullable: true
+                                    x-kubernetes-preserve-unknown-fields: true
+                                  value:
+                                    description: "The length of the delay. Type: duration."
+                                    nullable: true
+                                    x-kubernetes-preserve-unknown-fields: true
+                                x-kubernetes-preserve-unknown-fields: true
+                              responseBandwidth:
+                                description: Slows down the response.
+                                nullable: true
+                                properties:
+                                  limit:
+                                    description: "An integer followed by kbps, Mbps or Gbps, such as `50Mbps`. Type: string."
+                                    nullable: true
+                                    x-kubernetes-preserve-unknown-fields: true
+                                  percentage:
+                                    description: "The share of requests, from 0 to 100. Type: integer or string."
+                                    nullable: true
+                                    x-kubernetes-preserve-unknown-fields: true
+                                x-kubernetes-preserve-unknown-fields: true
+                            x-kubernetes-preserve-unknown-fields: true
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                      x-kubernetes-preserve-unknown-fields: true
+                    targetRef:
+                      description: The destination in `to`, or the clients in `from`.
+                      nullable: true
+                      properties:
+                        kind:
+                          description: "The kind of the target. Type: Mesh | Dataplane | MeshSubset | MeshGateway | Gateway | MeshService | Service | MeshExternalService | MeshMultiZoneService | MeshServiceSubset | MeshHTTPRoute | HTTPRoute | GRPCRoute."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        labels:
+                          description: "Labels that the targets must have, instead of a name. Type: map of string."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        mesh:
+                          description: "Reserved. Type: string."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        name:
+                          description: "The name of the target. Type: string."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        namespace:
+                          description: "The target's Kubernetes namespace. Defaults to that of the policy. Type: string."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        proxyTypes:
+                          description: "The types of proxy that a Mesh or MeshSubset selects. Defaults to all. This field has no effect here: to select proxies by type, set it in spec.targetRef. Type: list of Sidecar | Gateway."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        sectionName:
+                          description: "The name of one port of a service, inbound of a Dataplane, listener of a Gateway or rule of a route. For a Service, the number of a port. Type: string."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        tags:
+                          description: "Tags that the targets must have. `*` matches any value. Type: map of string."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                      x-kubernetes-preserve-unknown-fields: true
+                  x-kubernetes-preserve-unknown-fields: true
+                nullable: true
+                x-kubernetes-preserve-unknown-fields: true
             type: object
             x-kubernetes-preserve-unknown-fields: true
           status:
@@ -4107,10 +6782,12 @@ spec:
                       annotations:
                         additionalProperties:
                           type: string
+                        description: Annotations to add.
                         type: object
                       labels:
                         additionalProperties:
                           type: string
+                        description: Labels to add.
                         type: object
                     type: object
                   spec:
@@ -4510,6 +7187,7 @@ spec:
                             description: Security context of the container.
                             properties:
                               readOnlyRootFilesystem:
+                                description: Whether the root filesystem is read-only. Defaults to true.
                                 type: boolean
                             type: object
                         type: object
@@ -4541,10 +7219,12 @@ spec:
                         description: Security context of the pod.
                         properties:
                           fsGroup:
+                            description: ID of the group that owns the pod's volumes.
                             format: int64
                             type: integer
                         type: object
                       serviceAccountName:
+                        description: ServiceAccount of the pods. Its token is not mounted.
                         type: string
                       tolerations:
                         description: Tolerations, as in a pod's spec.
@@ -4662,10 +7342,12 @@ spec:
                       annotations:
                         additionalProperties:
                           type: string
+                        description: Annotations to add.
                         type: object
                       labels:
                         additionalProperties:
                           type: string
+                        description: Labels to add.
                         type: object
                     type: object
                   spec:
@@ -4739,6 +7421,7 @@ spec:
                 description: Address at which clients reach the gateway.
                 type: string
               conditions:
+                description: Whether the instance is ready, and why not.
                 items:
                   properties:
                     lastTransitionTime:
@@ -4846,6 +7529,329 @@ spec:
             description: Name of the mesh that this resource belongs to. Defaults to `default`.
             type: string
           spec:
+            description: Routes the requests or connections that the listeners of a MeshGateway accept.
+            properties:
+              conf:
+                description: The rules, for one protocol. Required.
+                nullable: true
+                properties:
+                  http:
+                    description: Routes the requests of `HTTP` and `HTTPS` listeners. Alternative to `tcp`.
+                    nullable: true
+                    properties:
+                      hostnames:
+                        description: "The hosts that the rules apply to. May start with `*.`. Defaults to those of the listener. Type: list of string."
+                        nullable: true
+                        x-kubernetes-preserve-unknown-fields: true
+                      rules:
+                        description: "The rules. Exact paths are tried first, then prefixes, then regular expressions, each longest first. Required. Type: list of object."
+                        items:
+                          nullable: true
+                          properties:
+                            backends:
+                              description: "Share the requests by weight. Required unless the rule redirects. Type: list of object."
+                              items:
+                                nullable: true
+                                properties:
+                                  destination:
+                                    description: "The tags of the endpoints, including `kuma.io/service`. Required. Type: map of string."
+                                    nullable: true
+                                    x-kubernetes-preserve-unknown-fields: true
+                                  weight:
+                                    description: "The share of the traffic, relative to the other backends. Defaults to 0, which gets none. If no backend has a weight, all get equal shares. Type: integer."
+                                    nullable: true
+                                    x-kubernetes-preserve-unknown-fields: true
+                                x-kubernetes-preserve-unknown-fields: true
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
+                            filters:
+                              description: "Changes to the request and the response. Type: list of object."
+                              items:
+                                nullable: true
+                                properties:
+                                  mirror:
+                                    description: >-
+                                      Sends copies of requests to another service, and discards its responses.
+                                      Alternative to `requestHeader`, `redirect`, `rewrite`, `responseHeader`.
+                                    nullable: true
+                                    properties:
+                                      backend:
+                                        description: Where the copies go. Required.
+                                        nullable: true
+                                        properties:
+                                          destination:
+                                            description: "The tags of the endpoints, including `kuma.io/service`. Required. Type: map of string."
+                                            nullable: true
+                                            x-kubernetes-preserve-unknown-fields: true
+                                          weight:
+                                            description: "The share of the traffic, relative to the other backends. Defaults to 0, which gets none. If no backend has a weight, all get equal shares. This field has no effect, because a mirror has one backend: set its percentage instead. Type: integer."
+                                            nullable: true
+                                            x-kubernetes-preserve-unknown-fields: true
+                                        x-kubernetes-preserve-unknown-fields: true
+                                      percentage:
+                                        description: "The share of requests, from 0 to 100. Required. Type: number."
+                                        nullable: true
+                                        x-kubernetes-preserve-unknown-fields: true
+                                    x-kubernetes-preserve-unknown-fields: true
+                                  redirect:
+                                    description: >-
+                                      Responds with a redirect. The rule can then have no backend and no other
+                                      filter. Alternative to `requestHeader`, `mirror`, `rewrite`, `responseHeader`.
+                                    nullable: true
+                                    properties:
+                                      hostname:
+                                        description: "The new host. Defaults to that of the request. Type: string."
+                                        nullable: true
+                                        x-kubernetes-preserve-unknown-fields: true
+                                      path:
+                                        description: The change to the path. By default, the path is kept.
+                                        nullable: true
+                                        properties:
+                                          hostToBackendHostname:
+                                            description: "Whether the Host header becomes the hostname of the endpoint. Not allowed in a redirect. Defaults to false. Type: boolean."
+                                            nullable: true
+                                            x-kubernetes-preserve-unknown-fields: true
+                                          replaceFull:
+                                            description: "The new path. Alternative to `replacePrefixMatch`. Type: string."
+                                            nullable: true
+                                            x-kubernetes-preserve-unknown-fields: true
+                                          replacePrefixMatch:
+                                            description: "Replaces the matched prefix. The rule needs a `PREFIX` match. Alternative to `replaceFull`. Type: string."
+                                            nullable: true
+                                            x-kubernetes-preserve-unknown-fields: true
+                                        x-kubernetes-preserve-unknown-fields: true
+                                      port:
+                                        description: "The new port. Defaults to the port that the client used, or to the standard port if the scheme changes. Type: integer."
+                                        nullable: true
+                                        x-kubernetes-preserve-unknown-fields: true
+                                      scheme:
+                                        description: "`http` or `https`. Defaults to that of the request. Type: string."
+                                        nullable: true
+                                        x-kubernetes-preserve-unknown-fields: true
+                                      statusCode:
+                                        description: "301, 302, 303, 307 or 308. Required. Type: integer."
+                                        nullable: true
+                                        x-kubernetes-preserve-unknown-fields: true
+                                    x-kubernetes-preserve-unknown-fields: true
+                                  requestHeader:
+                                    description: >-
+                                      Edits the headers of the request. Alternative to `mirror`, `redirect`,
+                                      `rewrite`, `responseHeader`.
+                                    nullable: true
+                                    properties:
+                                      add:
+                                        description: "Headers that are added to existing values. Type: list of object."
+                                        items:
+                                          nullable: true
+                                          properties:
+                                            name:
+                                              description: "The name of the header. Required. Type: string."
+                                              nullable: true
+                                              x-kubernetes-preserve-unknown-fields: true
+                                            value:
+                                              description: "The value. A request header needs one. Type: string."
+                                              nullable: true
+                                              x-kubernetes-preserve-unknown-fields: true
+                                          x-kubernetes-preserve-unknown-fields: true
+                                        nullable: true
+                                        x-kubernetes-preserve-unknown-fields: true
+                                      remove:
+                                        description: "Names of the headers to remove. Type: list of string."
+                                        nullable: true
+                                        x-kubernetes-preserve-unknown-fields: true
+                                      set:
+                                        description: "Headers that replace existing values. Type: list of object."
+                                        items:
+                                          nullable: true
+                                          properties:
+                                            name:
+                                              description: "The name of the header. Required. Type: string."
+                                              nullable: true
+                                              x-kubernetes-preserve-unknown-fields: true
+                                            value:
+                                              description: "The value. A request header needs one. Type: string."
+                                              nullable: true
+                                              x-kubernetes-preserve-unknown-fields: true
+                                          x-kubernetes-preserve-unknown-fields: true
+                                        nullable: true
+                                        x-kubernetes-preserve-unknown-fields: true
+                                    x-kubernetes-preserve-unknown-fields: true
+                                  responseHeader:
+                                    description: >-
+                                      Edits the headers of the response. Alternative to `requestHeader`, `mirror`,
+                                      `redirect`, `rewrite`.
+                                    nullable: true
+                                    properties:
+                                      add:
+                                        description: "Headers that are added to existing values. Type: list of object."
+                                        items:
+                                          nullable: true
+                                          properties:
+                                            name:
+                                              description: "The name of the header. Required. Type: string."
+                                              nullable: true
+                                              x-kubernetes-preserve-unknown-fields: true
+                                            value:
+                                              description: "The value. A request header needs one. Type: string."
+                                              nullable: true
+                                              x-kubernetes-preserve-unknown-fields: true
+                                          x-kubernetes-preserve-unknown-fields: true
+                                        nullable: true
+                                        x-kubernetes-preserve-unknown-fields: true
+                                      remove:
+                                        description: "Names of the headers to remove. Type: list of string."
+                                        nullable: true
+                                        x-kubernetes-preserve-unknown-fields: true
+                                      set:
+                                        description: "Headers that replace existing values. Type: list of object."
+                                        items:
+                                          nullable: true
+                                          properties:
+                                            name:
+                                              description: "The name of the header. Required. Type: string."
+                                              nullable: true
+                                              x-kubernetes-preserve-unknown-fields: true
+                                            value:
+                                              description: "The value. A request header needs one. Type: string."
+                                              nullable: true
+                                              x-kubernetes-preserve-unknown-fields: true
+                                          x-kubernetes-preserve-unknown-fields: true
+                                        nullable: true
+                                        x-kubernetes-preserve-unknown-fields: true
+                                    x-kubernetes-preserve-unknown-fields: true
+                                  rewrite:
+                                    description: >-
+                                      Changes the path or host of the forwarded request. Alternative to
+                                      `requestHeader`, `mirror`, `redirect`, `responseHeader`.
+                                    nullable: true
+                                    properties:
+                                      hostToBackendHostname:
+                                        description: "Whether the Host header becomes the hostname of the endpoint. Not allowed in a redirect. Defaults to false. Type: boolean."
+                                        nullable: true
+                                        x-kubernetes-preserve-unknown-fields: true
+                                      replaceFull:
+                                        description: "The new path. Alternative to `replacePrefixMatch`. Type: string."
+                                        nullable: true
+                                        x-kubernetes-preserve-unknown-fields: true
+                                      replacePrefixMatch:
+                                        description: "Replaces the matched prefix. The rule needs a `PREFIX` match. Alternative to `replaceFull`. Type: string."
+                                        nullable: true
+                                        x-kubernetes-preserve-unknown-fields: true
+                                    x-kubernetes-preserve-unknown-fields: true
+                                x-kubernetes-preserve-unknown-fields: true
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
+                            matches:
+                              description: "A request must meet all conditions of one entry. Required. Type: list of object."
+                              items:
+                                nullable: true
+                                properties:
+                                  headers:
+                                    description: "Conditions on headers. Type: list of object."
+                                    items:
+                                      nullable: true
+                                      properties:
+                                        match:
+                                          description: "How the header is compared. Defaults to `EXACT`. Type: EXACT | REGEX | ABSENT | PRESENT."
+                                          nullable: true
+                                          x-kubernetes-preserve-unknown-fields: true
+                                        name:
+                                          description: "The name of the header. Required. Type: string."
+                                          nullable: true
+                                          x-kubernetes-preserve-unknown-fields: true
+                                        value:
+                                          description: "The text or an RE2 expression. Not allowed with `ABSENT` and `PRESENT`. Type: string."
+                                          nullable: true
+                                          x-kubernetes-preserve-unknown-fields: true
+                                      x-kubernetes-preserve-unknown-fields: true
+                                    nullable: true
+                                    x-kubernetes-preserve-unknown-fields: true
+                                  method:
+                                    description: "The method of the request. Defaults to any method. Type: NONE | CONNECT | DELETE | GET | HEAD | OPTIONS | PATCH | POST | PUT | TRACE."
+                                    nullable: true
+                                    x-kubernetes-preserve-unknown-fields: true
+                                  path:
+                                    description: A condition on the path. Defaults to any path.
+                                    nullable: true
+                                    properties:
+                                      match:
+                                        description: "How the path is compared. `PREFIX` compares whole segments, so `/a` matches `/a/b` but not `/ab`. Defaults to `EXACT`. Type: EXACT | PREFIX | REGEX."
+                                        nullable: true
+                                        x-kubernetes-preserve-unknown-fields: true
+                                      value:
+                                        description: "An absolute path, or an RE2 expression that matches the whole path. Required. Type: string."
+                                        nullable: true
+                                        x-kubernetes-preserve-unknown-fields: true
+                                    x-kubernetes-preserve-unknown-fields: true
+                                  queryParameters:
+                                    description: "Conditions on query parameters. Type: list of object."
+                                    items:
+                                      nullable: true
+                                      properties:
+                                        match:
+                                          description: "How the parameter is compared. Defaults to `EXACT`. Type: EXACT | REGEX."
+                                          nullable: true
+                                          x-kubernetes-preserve-unknown-fields: true
+                                        name:
+                                          description: "The name of the parameter. Required. Type: string."
+                                          nullable: true
+                                          x-kubernetes-preserve-unknown-fields: true
+                                        value:
+                                          description: "The text or an RE2 expression. Required. Type: string."
+                                          nullable: true
+                                          x-kubernetes-preserve-unknown-fields: true
+                                      x-kubernetes-preserve-unknown-fields: true
+                                    nullable: true
+                                    x-kubernetes-preserve-unknown-fields: true
+                                x-kubernetes-preserve-unknown-fields: true
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        nullable: true
+                        x-kubernetes-preserve-unknown-fields: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  tcp:
+                    description: Routes the connections of `TCP` and `TLS` listeners. Alternative to `http`.
+                    nullable: true
+                    properties:
+                      rules:
+                        description: "The rules, at least one. Required. Type: list of object."
+                        items:
+                          nullable: true
+                          properties:
+                            backends:
+                              description: "Share the connections by weight. Required. Type: list of object."
+                              items:
+                                nullable: true
+                                properties:
+                                  destination:
+                                    description: "The tags of the endpoints, including `kuma.io/service`. Required. Type: map of string."
+                                    nullable: true
+                                    x-kubernetes-preserve-unknown-fields: true
+                                  weight:
+                                    description: "The share of the traffic, relative to the other backends. Defaults to 0, which gets none. If no backend has a weight, all get equal shares. Type: integer."
+                                    nullable: true
+                                    x-kubernetes-preserve-unknown-fields: true
+                                x-kubernetes-preserve-unknown-fields: true
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        nullable: true
+                        x-kubernetes-preserve-unknown-fields: true
+                    x-kubernetes-preserve-unknown-fields: true
+                x-kubernetes-preserve-unknown-fields: true
+              selectors:
+                description: "The listeners to attach to, by the combined tags of the Dataplane, the MeshGateway and the listener. Required. Type: list of object."
+                items:
+                  nullable: true
+                  properties:
+                    match:
+                      description: "Tags that must all be present, usually with `kuma.io/service`. The value `*` matches any value. Required. Type: map of string."
+                      nullable: true
+                      x-kubernetes-preserve-unknown-fields: true
+                  x-kubernetes-preserve-unknown-fields: true
+                nullable: true
+                x-kubernetes-preserve-unknown-fields: true
             type: object
             x-kubernetes-preserve-unknown-fields: true
           status:
@@ -4918,7 +7924,6 @@ spec:
     plural: meshgateways
     shortNames:
     - mgw
-    - gateway
     singular: meshgateway
   scope: Cluster
   versions:
@@ -4947,6 +7952,103 @@ spec:
             description: Name of the mesh that this resource belongs to. Defaults to `default`.
             type: string
           spec:
+            description: The listeners of the builtin gateways that it selects.
+            properties:
+              conf:
+                description: What the gateways serve. Required.
+                nullable: true
+                properties:
+                  listeners:
+                    description: "The ports and hostnames to serve, at least one. Required. Type: list of object."
+                    items:
+                      nullable: true
+                      properties:
+                        crossMesh:
+                          description: "Whether the listener serves the proxies of other meshes, over mTLS. Needs the protocol `HTTP`. Defaults to false. Type: boolean."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        hostname:
+                          description: "A hostname or `*.DOMAIN`. Defaults to any. Type: string."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        port:
+                          description: "From 1 to 65535. Listeners can share a port if they have the same protocol and different hostnames. Required. Type: integer."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        protocol:
+                          description: "What clients speak. `NONE` is not allowed. Required. Type: NONE | TCP | TLS | HTTP | HTTPS."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        resources:
+                          description: Limits of the listener.
+                          nullable: true
+                          properties:
+                            connectionLimit:
+                              description: "The maximum number of client connections to the port, per proxy. Listeners on one port cannot have different limits. By default, only the proxy's total of 50,000 applies. Type: integer."
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        tags:
+                          description: "Further tags by which routes and policies select this listener. Type: map of string."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        tls:
+                          description: Required for `HTTPS` and `TLS`.
+                          nullable: true
+                          properties:
+                            certificates:
+                              description: "For `TERMINATE`: one certificate, or one RSA and one ECDSA certificate. Each is PEM text with the chain and its private key. Type: list of object."
+                              items:
+                                nullable: true
+                                properties:
+                                  file:
+                                    description: "A path on the host of a Kuma control plane. Torii rejects it. Alternative to `secret`, `inline`, `inlineString`. Type: string."
+                                    nullable: true
+                                    x-kubernetes-preserve-unknown-fields: true
+                                  inline:
+                                    description: "The data in Base64. Alternative to `secret`, `file`, `inlineString`. Type: Base64 string."
+                                    nullable: true
+                                    x-kubernetes-preserve-unknown-fields: true
+                                  inlineString:
+                                    description: "The data as text. Alternative to `secret`, `file`, `inline`. Type: string."
+                                    nullable: true
+                                    x-kubernetes-preserve-unknown-fields: true
+                                  secret:
+                                    description: "The name of a Secret in the same mesh. Alternative to `file`, `inline`, `inlineString`. Type: string."
+                                    nullable: true
+                                    x-kubernetes-preserve-unknown-fields: true
+                                x-kubernetes-preserve-unknown-fields: true
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
+                            mode:
+                              description: "`TERMINATE` decrypts the traffic. `PASSTHROUGH` forwards it encrypted, and needs the protocol `TLS`. Required unless the listener has `crossMesh`. Type: NONE | TERMINATE | PASSTHROUGH."
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
+                            options:
+                              description: Has no settings.
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
+                          x-kubernetes-preserve-unknown-fields: true
+                      x-kubernetes-preserve-unknown-fields: true
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                x-kubernetes-preserve-unknown-fields: true
+              selectors:
+                description: "The builtin gateways to configure, by the gateway tags of their Dataplanes. Required. Type: list of object."
+                items:
+                  nullable: true
+                  properties:
+                    match:
+                      description: "Tags that must all be present, usually with `kuma.io/service`. The value `*` matches any value. Required. Type: map of string."
+                      nullable: true
+                      x-kubernetes-preserve-unknown-fields: true
+                  x-kubernetes-preserve-unknown-fields: true
+                nullable: true
+                x-kubernetes-preserve-unknown-fields: true
+              tags:
+                description: "Further tags by which routes and policies select all of the listeners. Type: map of string."
+                nullable: true
+                x-kubernetes-preserve-unknown-fields: true
             type: object
             x-kubernetes-preserve-unknown-fields: true
           status:
@@ -5044,6 +8146,238 @@ spec:
         description: MeshHealthCheck resource of the Torii control plane, compatible with Kuma.
         properties:
           spec:
+            description: Active health checks, which each client proxy sends to each endpoint.
+            properties:
+              targetRef:
+                description: The proxies that send the checks. Defaults to the whole mesh.
+                nullable: true
+                properties:
+                  kind:
+                    description: "The kind of the target. Type: Mesh | Dataplane | MeshSubset | MeshGateway | Gateway | MeshService | Service | MeshExternalService | MeshMultiZoneService | MeshServiceSubset | MeshHTTPRoute | HTTPRoute | GRPCRoute."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  labels:
+                    description: "Labels that the targets must have, instead of a name. Type: map of string."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  mesh:
+                    description: "Reserved. Type: string."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  name:
+                    description: "The name of the target. Type: string."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  namespace:
+                    description: "The target's Kubernetes namespace. Defaults to that of the policy. Type: string."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  proxyTypes:
+                    description: "The types of proxy that a Mesh or MeshSubset selects. Defaults to all. Type: list of Sidecar | Gateway."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  sectionName:
+                    description: "The name of one port of a service, inbound of a Dataplane, listener of a Gateway or rule of a route. For a Service, the number of a port. Type: string."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  tags:
+                    description: "Tags that the targets must have. `*` matches any value. Type: map of string."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                x-kubernetes-preserve-unknown-fields: true
+              to:
+                description: "The checks by destination. Type: list of object."
+                items:
+                  description: The configuration for the traffic to or from a target.
+                  nullable: true
+                  properties:
+                    default:
+                      description: The configuration.
+                      nullable: true
+                      properties:
+                        alwaysLogHealthCheckFailures:
+                          description: "Whether every failure is logged, not only the first. Type: boolean."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        eventLogPath:
+                          description: "The absolute path of a file that receives health check events. Type: string."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        failTrafficOnPanic:
+                          description: "Whether requests fail below that threshold instead. Type: boolean."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        grpc:
+                          description: The check of gRPC services.
+                          nullable: true
+                          properties:
+                            authority:
+                              description: "The `:authority` header. Defaults to the name of the Envoy cluster. Type: string."
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
+                            disabled:
+                              description: "Whether the check is off. Type: boolean."
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
+                            serviceName:
+                              description: "The service to ask about. Defaults to the whole server. Type: string."
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        healthyPanicThreshold:
+                          description: "The percentage of healthy endpoints below which all endpoints get traffic. Deprecated: set it in a MeshCircuitBreaker. Type: integer or string."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        healthyThreshold:
+                          description: "Passed checks that make it healthy again. Defaults to 1. Type: integer."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        http:
+                          description: The check of HTTP services.
+                          nullable: true
+                          properties:
+                            disabled:
+                              description: "Whether the check is off. Type: boolean."
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
+                            expectedStatuses:
+                              description: "The statuses of a healthy endpoint. Defaults to 200. Type: list of integer."
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
+                            path:
+                              description: "The path of the request. Defaults to `/`. Type: string."
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
+                            requestHeadersToAdd:
+                              description: The headers of the request.
+                              nullable: true
+                              properties:
+                                add:
+                                  description: "Headers that are appended, at most 16. Type: list of object."
+                                  items:
+                                    description: A header of a health check.
+                                    nullable: true
+                                    properties:
+                                      name:
+                                        description: "The name, in lowercase. Type: string."
+                                        nullable: true
+                                        x-kubernetes-preserve-unknown-fields: true
+                                      value:
+                                        description: "The value. Type: string."
+                                        nullable: true
+                                        x-kubernetes-preserve-unknown-fields: true
+                                    x-kubernetes-preserve-unknown-fields: true
+                                  nullable: true
+                                  x-kubernetes-preserve-unknown-fields: true
+                                set:
+                                  description: "Headers that replace existing ones, at most 16. Type: list of object."
+                                  items:
+                                    description: A header of a health check.
+                                    nullable: true
+                                    properties:
+                                      name:
+                                        description: "The name, in lowercase. Type: string."
+                                        nullable: true
+                                        x-kubernetes-preserve-unknown-fields: true
+                                      value:
+                                        description: "The value. Type: string."
+                                        nullable: true
+                                        x-kubernetes-preserve-unknown-fields: true
+                                    x-kubernetes-preserve-unknown-fields: true
+                                  nullable: true
+                                  x-kubernetes-preserve-unknown-fields: true
+                              x-kubernetes-preserve-unknown-fields: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        initialJitter:
+                          description: "Maximum random delay of the first check. Type: duration."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        interval:
+                          description: "Time between checks. Defaults to 1m. Type: duration."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        intervalJitter:
+                          description: "Maximum random addition to each interval. Type: duration."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        intervalJitterPercent:
+                          description: "A further random addition, in percent of the interval. Type: integer."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        noTrafficInterval:
+                          description: "Time between checks until the service has had traffic. Defaults to 1m. Type: duration."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        reuseConnection:
+                          description: "Whether checks share a connection. Defaults to true. Type: boolean."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        tcp:
+                          description: The check of TCP services, and of others whose own check is disabled.
+                          nullable: true
+                          properties:
+                            disabled:
+                              description: "Whether the check is off. Type: boolean."
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
+                            receive:
+                              description: "The texts to expect, in this order. Type: list of string."
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
+                            send:
+                              description: "The text to send. Type: string."
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        timeout:
+                          description: "Timeout of a check. Defaults to 15s. Type: duration."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        unhealthyThreshold:
+                          description: "Failed checks that make an endpoint unhealthy. Defaults to 5. Type: integer."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                      x-kubernetes-preserve-unknown-fields: true
+                    targetRef:
+                      description: The destination in `to`, or the clients in `from`.
+                      nullable: true
+                      properties:
+                        kind:
+                          description: "The kind of the target. Type: Mesh | Dataplane | MeshSubset | MeshGateway | Gateway | MeshService | Service | MeshExternalService | MeshMultiZoneService | MeshServiceSubset | MeshHTTPRoute | HTTPRoute | GRPCRoute."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        labels:
+                          description: "Labels that the targets must have, instead of a name. Type: map of string."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        mesh:
+                          description: "Reserved. Type: string."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        name:
+                          description: "The name of the target. Type: string."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        namespace:
+                          description: "The target's Kubernetes namespace. Defaults to that of the policy. Type: string."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        proxyTypes:
+                          description: "The types of proxy that a Mesh or MeshSubset selects. Defaults to all. This field has no effect here: to select proxies by type, set it in spec.targetRef. Type: list of Sidecar | Gateway."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        sectionName:
+                          description: "The name of one port of a service, inbound of a Dataplane, listener of a Gateway or rule of a route. For a Service, the number of a port. Type: string."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        tags:
+                          description: "Tags that the targets must have. `*` matches any value. Type: map of string."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                      x-kubernetes-preserve-unknown-fields: true
+                  x-kubernetes-preserve-unknown-fields: true
+                nullable: true
+                x-kubernetes-preserve-unknown-fields: true
             type: object
             x-kubernetes-preserve-unknown-fields: true
           status:
@@ -5139,6 +8473,449 @@ spec:
         description: MeshHTTPRoute resource of the Torii control plane, compatible with Kuma.
         properties:
           spec:
+            description: Routes the HTTP requests of builtin gateways or sidecars.
+            properties:
+              targetRef:
+                description: >-
+                  The gateway listeners or sidecars that get the rules. Defaults to the whole
+                  mesh.
+                nullable: true
+                properties:
+                  kind:
+                    description: "The kind of the target. Type: Mesh | Dataplane | MeshSubset | MeshGateway | Gateway | MeshService | Service | MeshExternalService | MeshMultiZoneService | MeshServiceSubset | MeshHTTPRoute | HTTPRoute | GRPCRoute."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  labels:
+                    description: "Labels that the targets must have, instead of a name. Type: map of string."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  mesh:
+                    description: "Reserved. Type: string."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  name:
+                    description: "The name of the target. Type: string."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  namespace:
+                    description: "The target's Kubernetes namespace. Defaults to that of the policy. Type: string."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  proxyTypes:
+                    description: "The types of proxy that a Mesh or MeshSubset selects. Defaults to all. Type: list of Sidecar | Gateway."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  sectionName:
+                    description: "The name of one port of a service, inbound of a Dataplane, listener of a Gateway or rule of a route. For a Service, the number of a port. Type: string."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  tags:
+                    description: "Tags that the targets must have. `*` matches any value. Type: map of string."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                x-kubernetes-preserve-unknown-fields: true
+              to:
+                description: "The rules, by destination or hostname. Type: list of object."
+                items:
+                  description: The rules for one destination.
+                  nullable: true
+                  properties:
+                    hostnames:
+                      description: "For a gateway, the hosts that the rules apply to. May start with `*.`. Defaults to all. Type: list of string."
+                      nullable: true
+                      x-kubernetes-preserve-unknown-fields: true
+                    rules:
+                      description: "The rules. The one with the most specific match handles a request. Type: list of object."
+                      items:
+                        description: The handling of the requests that satisfy any of the matches.
+                        nullable: true
+                        properties:
+                          default:
+                            description: The filters and backends.
+                            nullable: true
+                            properties:
+                              backendRefs:
+                                description: "The destinations. On a sidecar, defaults to the service that the application called. Type: list of object."
+                                items:
+                                  description: A destination of a route (targetref §3.6).
+                                  nullable: true
+                                  properties:
+                                    kind:
+                                      description: "The kind of the target. Type: Mesh | Dataplane | MeshSubset | MeshGateway | Gateway | MeshService | Service | MeshExternalService | MeshMultiZoneService | MeshServiceSubset | MeshHTTPRoute | HTTPRoute | GRPCRoute."
+                                      nullable: true
+                                      x-kubernetes-preserve-unknown-fields: true
+                                    labels:
+                                      description: "Labels that the targets must have, instead of a name. Type: map of string."
+                                      nullable: true
+                                      x-kubernetes-preserve-unknown-fields: true
+                                    mesh:
+                                      description: "Reserved. Type: string."
+                                      nullable: true
+                                      x-kubernetes-preserve-unknown-fields: true
+                                    name:
+                                      description: "The name of the target. Type: string."
+                                      nullable: true
+                                      x-kubernetes-preserve-unknown-fields: true
+                                    namespace:
+                                      description: "The target's Kubernetes namespace. Defaults to that of the policy. Type: string."
+                                      nullable: true
+                                      x-kubernetes-preserve-unknown-fields: true
+                                    port:
+                                      description: "The port of a MeshService or MeshMultiZoneService. Type: integer."
+                                      nullable: true
+                                      x-kubernetes-preserve-unknown-fields: true
+                                    proxyTypes:
+                                      description: "The types of proxy that a Mesh or MeshSubset selects. Defaults to all. Type: list of Sidecar | Gateway."
+                                      nullable: true
+                                      x-kubernetes-preserve-unknown-fields: true
+                                    sectionName:
+                                      description: "The name of one port of a service, inbound of a Dataplane, listener of a Gateway or rule of a route. For a Service, the number of a port. Type: string."
+                                      nullable: true
+                                      x-kubernetes-preserve-unknown-fields: true
+                                    tags:
+                                      description: "Tags that the targets must have. `*` matches any value. Type: map of string."
+                                      nullable: true
+                                      x-kubernetes-preserve-unknown-fields: true
+                                    weight:
+                                      description: "The share of the traffic, relative to the other backends. Defaults to 1. Type: integer."
+                                      nullable: true
+                                      x-kubernetes-preserve-unknown-fields: true
+                                  x-kubernetes-preserve-unknown-fields: true
+                                nullable: true
+                                x-kubernetes-preserve-unknown-fields: true
+                              filters:
+                                description: "Changes to the request and the response. Type: list of object."
+                                items:
+                                  description: A change to a request or its response. Only the field that `type` names is used.
+                                  nullable: true
+                                  properties:
+                                    requestHeaderModifier:
+                                      description: Edits the headers of the request.
+                                      nullable: true
+                                      properties:
+                                        add:
+                                          description: "Headers that are added to existing values. Type: list of object."
+                                          items:
+                                            description: A header to set or add.
+                                            nullable: true
+                                            properties:
+                                              name:
+                                                description: "The name, in lowercase. Type: string."
+                                                nullable: true
+                                                x-kubernetes-preserve-unknown-fields: true
+                                              value:
+                                                description: "The value. Type: string."
+                                                nullable: true
+                                                x-kubernetes-preserve-unknown-fields: true
+                                            x-kubernetes-preserve-unknown-fields: true
+                                          nullable: true
+                                          x-kubernetes-preserve-unknown-fields: true
+                                        remove:
+                                          description: "Names of the headers to remove. Type: list of string."
+                                          nullable: true
+                                          x-kubernetes-preserve-unknown-fields: true
+                                        set:
+                                          description: "Headers that replace existing values. Type: list of object."
+                                          items:
+                                            description: A header to set or add.
+                                            nullable: true
+                                            properties:
+                                              name:
+                                                description: "The name, in lowercase. Type: string."
+                                                nullable: true
+                                                x-kubernetes-preserve-unknown-fields: true
+                                              value:
+                                                description: "The value. Type: string."
+                                                nullable: true
+                                                x-kubernetes-preserve-unknown-fields: true
+                                            x-kubernetes-preserve-unknown-fields: true
+                                          nullable: true
+                                          x-kubernetes-preserve-unknown-fields: true
+                                      x-kubernetes-preserve-unknown-fields: true
+                                    requestMirror:
+                                      description: Sends copies of requests to another service.
+                                      nullable: true
+                                      properties:
+                                        backendRef:
+                                          description: A MeshService or MeshServiceSubset.
+                                          nullable: true
+                                          properties:
+                                            kind:
+                                              description: "The kind of the target. Type: Mesh | Dataplane | MeshSubset | MeshGateway | Gateway | MeshService | Service | MeshExternalService | MeshMultiZoneService | MeshServiceSubset | MeshHTTPRoute | HTTPRoute | GRPCRoute."
+                                              nullable: true
+                                              x-kubernetes-preserve-unknown-fields: true
+                                            labels:
+                                              description: "Labels that the targets must have, instead of a name. Type: map of string."
+                                              nullable: true
+                                              x-kubernetes-preserve-unknown-fields: true
+                                            mesh:
+                                              description: "Reserved. Type: string."
+                                              nullable: true
+                                              x-kubernetes-preserve-unknown-fields: true
+                                            name:
+                                              description: "The name of the target. Type: string."
+                                              nullable: true
+                                              x-kubernetes-preserve-unknown-fields: true
+                                            namespace:
+                                              description: "The target's Kubernetes namespace. Defaults to that of the policy. Type: string."
+                                              nullable: true
+                                              x-kubernetes-preserve-unknown-fields: true
+                                            port:
+                                              description: "The port of a MeshService or MeshMultiZoneService. Type: integer."
+                                              nullable: true
+                                              x-kubernetes-preserve-unknown-fields: true
+                                            proxyTypes:
+                                              description: "The types of proxy that a Mesh or MeshSubset selects. Defaults to all. Type: list of Sidecar | Gateway."
+                                              nullable: true
+                                              x-kubernetes-preserve-unknown-fields: true
+                                            sectionName:
+                                              description: "The name of one port of a service, inbound of a Dataplane, listener of a Gateway or rule of a route. For a Service, the number of a port. Type: string."
+                                              nullable: true
+                                              x-kubernetes-preserve-unknown-fields: true
+                                            tags:
+                                              description: "Tags that the targets must have. `*` matches any value. Type: map of string."
+                                              nullable: true
+                                              x-kubernetes-preserve-unknown-fields: true
+                                            weight:
+                                              description: "The share of the traffic, relative to the other backends. Defaults to 1. This field has no effect, because a mirror has one backend: set its percentage instead. Type: integer."
+                                              nullable: true
+                                              x-kubernetes-preserve-unknown-fields: true
+                                          x-kubernetes-preserve-unknown-fields: true
+                                        percentage:
+                                          description: "The share of requests, from 0 to 100. Quote a fraction. Defaults to 100. Type: integer or string."
+                                          nullable: true
+                                          x-kubernetes-preserve-unknown-fields: true
+                                      x-kubernetes-preserve-unknown-fields: true
+                                    requestRedirect:
+                                      description: Responds with a redirect.
+                                      nullable: true
+                                      properties:
+                                        hostname:
+                                          description: "A lowercase DNS name. Type: string."
+                                          nullable: true
+                                          x-kubernetes-preserve-unknown-fields: true
+                                        path:
+                                          description: The change to the path.
+                                          nullable: true
+                                          properties:
+                                            replaceFullPath:
+                                              description: "The new path. Type: string."
+                                              nullable: true
+                                              x-kubernetes-preserve-unknown-fields: true
+                                            replacePrefixMatch:
+                                              description: "Replaces the matched prefix. All matches of the rule must be of type PathPrefix. Type: string."
+                                              nullable: true
+                                              x-kubernetes-preserve-unknown-fields: true
+                                            type:
+                                              description: "Which of the other fields is used. Type: ReplaceFullPath | ReplacePrefixMatch."
+                                              nullable: true
+                                              x-kubernetes-preserve-unknown-fields: true
+                                          x-kubernetes-preserve-unknown-fields: true
+                                        port:
+                                          description: "From 1 to 65535. On a gateway, defaults to the listener's port unless the scheme changes. Type: integer."
+                                          nullable: true
+                                          x-kubernetes-preserve-unknown-fields: true
+                                        scheme:
+                                          description: "`http` or `https`. Type: string."
+                                          nullable: true
+                                          x-kubernetes-preserve-unknown-fields: true
+                                        statusCode:
+                                          description: "301, 302, 303, 307 or 308. Defaults to 302. Type: integer."
+                                          nullable: true
+                                          x-kubernetes-preserve-unknown-fields: true
+                                      x-kubernetes-preserve-unknown-fields: true
+                                    responseHeaderModifier:
+                                      description: Edits the headers of the response.
+                                      nullable: true
+                                      properties:
+                                        add:
+                                          description: "Headers that are added to existing values. Type: list of object."
+                                          items:
+                                            description: A header to set or add.
+                                            nullable: true
+                                            properties:
+                                              name:
+                                                description: "The name, in lowercase. Type: string."
+                                                nullable: true
+                                                x-kubernetes-preserve-unknown-fields: true
+                                              value:
+                                                description: "The value. Type: string."
+                                                nullable: true
+                                                x-kubernetes-preserve-unknown-fields: true
+                                            x-kubernetes-preserve-unknown-fields: true
+                                          nullable: true
+                                          x-kubernetes-preserve-unknown-fields: true
+                                        remove:
+                                          description: "Names of the headers to remove. Type: list of string."
+                                          nullable: true
+                                          x-kubernetes-preserve-unknown-fields: true
+                                        set:
+                                          description: "Headers that replace existing values. Type: list of object."
+                                          items:
+                                            description: A header to set or add.
+                                            nullable: true
+                                            properties:
+                                              name:
+                                                description: "The name, in lowercase. Type: string."
+                                                nullable: true
+                                                x-kubernetes-preserve-unknown-fields: true
+                                              value:
+                                                description: "The value. Type: string."
+                                                nullable: true
+                                                x-kubernetes-preserve-unknown-fields: true
+                                            x-kubernetes-preserve-unknown-fields: true
+                                          nullable: true
+                                          x-kubernetes-preserve-unknown-fields: true
+                                      x-kubernetes-preserve-unknown-fields: true
+                                    type:
+                                      description: "The kind of filter. Type: RequestHeaderModifier | ResponseHeaderModifier | RequestRedirect | URLRewrite | RequestMirror."
+                                      nullable: true
+                                      x-kubernetes-preserve-unknown-fields: true
+                                    urlRewrite:
+                                      description: Changes the host or path of the forwarded request.
+                                      nullable: true
+                                      properties:
+                                        hostToBackendHostname:
+                                          description: "Sets the Host header to the hostname of the endpoint. Only for gateways. Type: boolean."
+                                          nullable: true
+                                          x-kubernetes-preserve-unknown-fields: true
+                                        hostname:
+                                          description: "The new Host header, a lowercase DNS name. Type: string."
+                                          nullable: true
+                                          x-kubernetes-preserve-unknown-fields: true
+                                        path:
+                                          description: The change to the path.
+                                          nullable: true
+                                          properties:
+                                            replaceFullPath:
+                                              description: "The new path. Type: string."
+                                              nullable: true
+                                              x-kubernetes-preserve-unknown-fields: true
+                                            replacePrefixMatch:
+                                              description: "Replaces the matched prefix. All matches of the rule must be of type PathPrefix. Type: string."
+                                              nullable: true
+                                              x-kubernetes-preserve-unknown-fields: true
+                                            type:
+                                              description: "Which of the other fields is used. Type: ReplaceFullPath | ReplacePrefixMatch."
+                                              nullable: true
+                                              x-kubernetes-preserve-unknown-fields: true
+                                          x-kubernetes-preserve-unknown-fields: true
+                                      x-kubernetes-preserve-unknown-fields: true
+                                  x-kubernetes-preserve-unknown-fields: true
+                                nullable: true
+                                x-kubernetes-preserve-unknown-fields: true
+                            x-kubernetes-preserve-unknown-fields: true
+                          matches:
+                            description: "At least one. Rules of different routes with equal matches are merged. Type: list of object."
+                            items:
+                              description: Conditions on a request, all of which must hold.
+                              nullable: true
+                              properties:
+                                headers:
+                                  description: "Conditions on headers. Type: list of object."
+                                  items:
+                                    description: A condition on a header.
+                                    nullable: true
+                                    properties:
+                                      name:
+                                        description: "The name of the header, in lowercase. Type: string."
+                                        nullable: true
+                                        x-kubernetes-preserve-unknown-fields: true
+                                      type:
+                                        description: "How the value is compared. Defaults to `Exact`. Type: Exact | Present | RegularExpression | Absent | Prefix."
+                                        nullable: true
+                                        x-kubernetes-preserve-unknown-fields: true
+                                      value:
+                                        description: "The text or an RE2 expression. Not allowed with Present and Absent. Type: string."
+                                        nullable: true
+                                        x-kubernetes-preserve-unknown-fields: true
+                                    x-kubernetes-preserve-unknown-fields: true
+                                  nullable: true
+                                  x-kubernetes-preserve-unknown-fields: true
+                                method:
+                                  description: "Defaults to any method. Type: CONNECT | DELETE | GET | HEAD | OPTIONS | PATCH | POST | PUT | TRACE."
+                                  nullable: true
+                                  x-kubernetes-preserve-unknown-fields: true
+                                path:
+                                  description: Defaults to any path.
+                                  nullable: true
+                                  properties:
+                                    type:
+                                      description: "How the value is compared. Type: Exact | PathPrefix | RegularExpression."
+                                      nullable: true
+                                      x-kubernetes-preserve-unknown-fields: true
+                                    value:
+                                      description: "An absolute path or an RE2 expression. Type: string."
+                                      nullable: true
+                                      x-kubernetes-preserve-unknown-fields: true
+                                  x-kubernetes-preserve-unknown-fields: true
+                                queryParams:
+                                  description: "Conditions on query parameters. Type: list of object."
+                                  items:
+                                    description: A condition on a query parameter.
+                                    nullable: true
+                                    properties:
+                                      name:
+                                        description: "The name of the parameter. Type: string."
+                                        nullable: true
+                                        x-kubernetes-preserve-unknown-fields: true
+                                      type:
+                                        description: "How the value is compared. Type: Exact | RegularExpression."
+                                        nullable: true
+                                        x-kubernetes-preserve-unknown-fields: true
+                                      value:
+                                        description: "The text or an RE2 expression. Type: string."
+                                        nullable: true
+                                        x-kubernetes-preserve-unknown-fields: true
+                                    x-kubernetes-preserve-unknown-fields: true
+                                  nullable: true
+                                  x-kubernetes-preserve-unknown-fields: true
+                              x-kubernetes-preserve-unknown-fields: true
+                            nullable: true
+                            x-kubernetes-preserve-unknown-fields: true
+                        x-kubernetes-preserve-unknown-fields: true
+                      nullable: true
+                      x-kubernetes-preserve-unknown-fields: true
+                    targetRef:
+                      description: Mesh for a gateway. For sidecars, the service that the application calls.
+                      nullable: true
+                      properties:
+                        kind:
+                          description: "The kind of the target. Type: Mesh | Dataplane | MeshSubset | MeshGateway | Gateway | MeshService | Service | MeshExternalService | MeshMultiZoneService | MeshServiceSubset | MeshHTTPRoute | HTTPRoute | GRPCRoute."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        labels:
+                          description: "Labels that the targets must have, instead of a name. Type: map of string."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        mesh:
+                          description: "Reserved. Type: string."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        name:
+                          description: "The name of the target. Type: string."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        namespace:
+                          description: "The target's Kubernetes namespace. Defaults to that of the policy. Type: string."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        proxyTypes:
+                          description: "The types of proxy that a Mesh or MeshSubset selects. Defaults to all. This field has no effect here: to select proxies by type, set it in spec.targetRef. Type: list of Sidecar | Gateway."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        sectionName:
+                          description: "The name of one port of a service, inbound of a Dataplane, listener of a Gateway or rule of a route. For a Service, the number of a port. Type: string."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        tags:
+                          description: "Tags that the targets must have. `*` matches any value. Type: map of string."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                      x-kubernetes-preserve-unknown-fields: true
+                  x-kubernetes-preserve-unknown-fields: true
+                nullable: true
+                x-kubernetes-preserve-unknown-fields: true
             type: object
             x-kubernetes-preserve-unknown-fields: true
           status:
@@ -5228,6 +9005,20 @@ spec:
         description: MeshIdentity resource of the Torii control plane, compatible with Kuma.
         properties:
           spec:
+            description: How Kuma zones issue the identities of proxies. Torii only stores and syncs it.
+            properties:
+              provider:
+                description: The issuer of the certificates.
+                nullable: true
+                x-kubernetes-preserve-unknown-fields: true
+              selector:
+                description: The Dataplanes that get the identity.
+                nullable: true
+                x-kubernetes-preserve-unknown-fields: true
+              spiffeID:
+                description: The templates of the SPIFFE ID.
+                nullable: true
+                x-kubernetes-preserve-unknown-fields: true
             type: object
             x-kubernetes-preserve-unknown-fields: true
           status:
@@ -5325,6 +9116,438 @@ spec:
           Kuma.
         properties:
           spec:
+            description: How a proxy chooses between the endpoints of a service.
+            properties:
+              targetRef:
+                description: The proxies to configure. Defaults to the whole mesh.
+                nullable: true
+                properties:
+                  kind:
+                    description: "The kind of the target. Type: Mesh | Dataplane | MeshSubset | MeshGateway | Gateway | MeshService | Service | MeshExternalService | MeshMultiZoneService | MeshServiceSubset | MeshHTTPRoute | HTTPRoute | GRPCRoute."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  labels:
+                    description: "Labels that the targets must have, instead of a name. Type: map of string."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  mesh:
+                    description: "Reserved. Type: string."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  name:
+                    description: "The name of the target. Type: string."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  namespace:
+                    description: "The target's Kubernetes namespace. Defaults to that of the policy. Type: string."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  proxyTypes:
+                    description: "The types of proxy that a Mesh or MeshSubset selects. Defaults to all. Type: list of Sidecar | Gateway."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  sectionName:
+                    description: "The name of one port of a service, inbound of a Dataplane, listener of a Gateway or rule of a route. For a Service, the number of a port. Type: string."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  tags:
+                    description: "Tags that the targets must have. `*` matches any value. Type: map of string."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                x-kubernetes-preserve-unknown-fields: true
+              to:
+                description: "The strategy by destination. Type: list of object."
+                items:
+                  description: The configuration for the traffic to or from a target.
+                  nullable: true
+                  properties:
+                    default:
+                      description: The configuration.
+                      nullable: true
+                      properties:
+                        hashPolicies:
+                          description: "The parts of a request that `RingHash` and `Maglev` hash. Type: list of object."
+                          items:
+                            description: A part of a request that is hashed.
+                            nullable: true
+                            properties:
+                              connection:
+                                description: The properties of the connection to hash.
+                                nullable: true
+                                properties:
+                                  sourceIP:
+                                    description: "Whether the client's IP address is hashed. Type: boolean."
+                                    nullable: true
+                                    x-kubernetes-preserve-unknown-fields: true
+                                x-kubernetes-preserve-unknown-fields: true
+                              cookie:
+                                description: The cookie to hash.
+                                nullable: true
+                                properties:
+                                  name:
+                                    description: "Its name. Type: string."
+                                    nullable: true
+                                    x-kubernetes-preserve-unknown-fields: true
+                                  path:
+                                    description: "The absolute path of a created cookie. Type: string."
+                                    nullable: true
+                                    x-kubernetes-preserve-unknown-fields: true
+                                  ttl:
+                                    description: "If set, the proxy creates a missing cookie with this lifetime. `0s` creates a session cookie. Type: duration."
+                                    nullable: true
+                                    x-kubernetes-preserve-unknown-fields: true
+                                x-kubernetes-preserve-unknown-fields: true
+                              filterState:
+                                description: The object in Envoy's filter state to hash.
+                                nullable: true
+                                properties:
+                                  key:
+                                    description: "Its key. Type: string."
+                                    nullable: true
+                                    x-kubernetes-preserve-unknown-fields: true
+                                x-kubernetes-preserve-unknown-fields: true
+                              header:
+                                description: The header to hash.
+                                nullable: true
+                                properties:
+                                  name:
+                                    description: "Its name. Type: string."
+                                    nullable: true
+                                    x-kubernetes-preserve-unknown-fields: true
+                                x-kubernetes-preserve-unknown-fields: true
+                              queryParameter:
+                                description: The query parameter to hash.
+                                nullable: true
+                                properties:
+                                  name:
+                                    description: "Its name. Type: string."
+                                    nullable: true
+                                    x-kubernetes-preserve-unknown-fields: true
+                                x-kubernetes-preserve-unknown-fields: true
+                              terminal:
+                                description: "Whether later entries are skipped if the request has this part. Type: boolean."
+                                nullable: true
+                                x-kubernetes-preserve-unknown-fields: true
+                              type:
+                                description: "Which of the other fields applies. Type: Header | Cookie | Connection | SourceIP | QueryParameter | FilterState."
+                                nullable: true
+                                x-kubernetes-preserve-unknown-fields: true
+                            x-kubernetes-preserve-unknown-fields: true
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        loadBalancer:
+                          description: The algorithm. Defaults to round robin.
+                          nullable: true
+                          properties:
+                            leastRequest:
+                              description: The settings of `LeastRequest`.
+                              nullable: true
+                              properties:
+                                activeRequestBias:
+                                  description: "How much active requests reduce an endpoint's weight if the weights differ. Defaults to 1. Type: integer or string."
+                                  nullable: true
+                                  x-kubernetes-preserve-unknown-fields: true
+                                choiceCount:
+                                  description: "The number of endpoints to compare, at least 2. Defaults to 2. Type: integer."
+                                  nullable: true
+                                  x-kubernetes-preserve-unknown-fields: true
+                              x-kubernetes-preserve-unknown-fields: true
+                            maglev:
+                              description: The settings of `Maglev`.
+                              nullable: true
+                              properties:
+                                hashPolicies:
+                                  description: "Deprecated: use `hashPolicies` next to `loadBalancer`. Type: list of object."
+                                  items:
+                                    description: A part of a request that is hashed.
+                                    nullable: true
+                                    properties:
+                                      connection:
+                                        description: The properties of the connection to hash.
+                                        nullable: true
+                                        properties:
+                                          sourceIP:
+                                            description: "Whether the client's IP address is hashed. Type: boolean."
+                                            nullable: true
+                                            x-kubernetes-preserve-unknown-fields: true
+                                        x-kubernetes-preserve-unknown-fields: true
+                                      cookie:
+                                        description: The cookie to hash.
+                                        nullable: true
+                                        properties:
+                                          name:
+                                            description: "Its name. Type: string."
+                                            nullable: true
+                                            x-kubernetes-preserve-unknown-fields: true
+                                          path:
+                                            description: "The absolute path of a created cookie. Type: string."
+                                            nullable: true
+                                            x-kubernetes-preserve-unknown-fields: true
+                                          ttl:
+                                            description: "If set, the proxy creates a missing cookie with this lifetime. `0s` creates a session cookie. Type: duration."
+                                            nullable: true
+                                            x-kubernetes-preserve-unknown-fields: true
+                                        x-kubernetes-preserve-unknown-fields: true
+                                      filterState:
+                                        description: The object in Envoy's filter state to hash.
+                                        nullable: true
+                                        properties:
+                                          key:
+                                            description: "Its key. Type: string."
+                                            nullable: true
+                                            x-kubernetes-preserve-unknown-fields: true
+                                        x-kubernetes-preserve-unknown-fields: true
+                                      header:
+                                        description: The header to hash.
+                                        nullable: true
+                                        properties:
+                                          name:
+                                            description: "Its name. Type: string."
+                                            nullable: true
+                                            x-kubernetes-preserve-unknown-fields: true
+                                        x-kubernetes-preserve-unknown-fields: true
+                                      queryParameter:
+                                        description: The query parameter to hash.
+                                        nullable: true
+                                        properties:
+                                          name:
+                                            description: "Its name. Type: string."
+                                            nullable: true
+                                            x-kubernetes-preserve-unknown-fields: true
+                                        x-kubernetes-preserve-unknown-fields: true
+                                      terminal:
+                                        description: "Whether later entries are skipped if the request has this part. Type: boolean."
+                                        nullable: true
+                                        x-kubernetes-preserve-unknown-fields: true
+                                      type:
+                                        description: "Which of the other fields applies. Type: Header | Cookie | Connection | SourceIP | QueryParameter | FilterState."
+                                        nullable: true
+                                        x-kubernetes-preserve-unknown-fields: true
+                                    x-kubernetes-preserve-unknown-fields: true
+                                  nullable: true
+                                  x-kubernetes-preserve-unknown-fields: true
+                                tableSize:
+                                  description: "A prime number up to 5,000,011. Defaults to 65,537. Type: integer."
+                                  nullable: true
+                                  x-kubernetes-preserve-unknown-fields: true
+                              x-kubernetes-preserve-unknown-fields: true
+                            random:
+                              description: Has no settings.
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
+                            ringHash:
+                              description: The settings of `RingHash`.
+                              nullable: true
+                              properties:
+                                hashFunction:
+                                  description: "Defaults to `XXHash`. Type: XXHash | MurmurHash2."
+                                  nullable: true
+                                  x-kubernetes-preserve-unknown-fields: true
+                                hashPolicies:
+                                  description: "Deprecated: use `hashPolicies` next to `loadBalancer`. Type: list of object."
+                                  items:
+                                    description: A part of a request that is hashed.
+                                    nullable: true
+                                    properties:
+                                      connection:
+                                        description: The properties of the connection to hash.
+                                        nullable: true
+                                        properties:
+                                          sourceIP:
+                                            description: "Whether the client's IP address is hashed. Type: boolean."
+                                            nullable: true
+                                            x-kubernetes-preserve-unknown-fields: true
+                                        x-kubernetes-preserve-unknown-fields: true
+                                      cookie:
+                                        description: The cookie to hash.
+                                        nullable: true
+                                        properties:
+                                          name:
+                                            description: "Its name. Type: string."
+                                            nullable: true
+                                            x-kubernetes-preserve-unknown-fields: true
+                                          path:
+                                            description: "The absolute path of a created cookie. Type: string."
+                                            nullable: true
+                                            x-kubernetes-preserve-unknown-fields: true
+                                          ttl:
+                                            description: "If set, the proxy creates a missing cookie with this lifetime. `0s` creates a session cookie. Type: duration."
+                                            nullable: true
+                                            x-kubernetes-preserve-unknown-fields: true
+                                        x-kubernetes-preserve-unknown-fields: true
+                                      filterState:
+                                        description: The object in Envoy's filter state to hash.
+                                        nullable: true
+                                        properties:
+                                          key:
+                                            description: "Its key. Type: string."
+                                            nullable: true
+                                            x-kubernetes-preserve-unknown-fields: true
+                                        x-kubernetes-preserve-unknown-fields: true
+                                      header:
+                                        description: The header to hash.
+                                        nullable: true
+                                        properties:
+                                          name:
+                                            description: "Its name. Type: string."
+                                            nullable: true
+                                            x-kubernetes-preserve-unknown-fields: true
+                                        x-kubernetes-preserve-unknown-fields: true
+                                      queryParameter:
+                                        description: The query parameter to hash.
+                                        nullable: true
+                                        properties:
+                                          name:
+                                            description: "Its name. Type: string."
+                                            nullable: true
+                                            x-kubernetes-preserve-unknown-fields: true
+                                        x-kubernetes-preserve-unknown-fields: true
+                                      terminal:
+                                        description: "Whether later entries are skipped if the request has this part. Type: boolean."
+                                        nullable: true
+                                        x-kubernetes-preserve-unknown-fields: true
+                                      type:
+                                        description: "Which of the other fields applies. Type: Header | Cookie | Connection | SourceIP | QueryParameter | FilterState."
+                                        nullable: true
+                                        x-kubernetes-preserve-unknown-fields: true
+                                    x-kubernetes-preserve-unknown-fields: true
+                                  nullable: true
+                                  x-kubernetes-preserve-unknown-fields: true
+                                maxRingSize:
+                                  description: "From 1 to 8,000,000. Type: integer."
+                                  nullable: true
+                                  x-kubernetes-preserve-unknown-fields: true
+                                minRingSize:
+                                  description: "From 1 to 8,000,000. Defaults to 1,024. Type: integer."
+                                  nullable: true
+                                  x-kubernetes-preserve-unknown-fields: true
+                              x-kubernetes-preserve-unknown-fields: true
+                            roundRobin:
+                              description: Has no settings.
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
+                            type:
+                              description: "The algorithm. Type: RoundRobin | LeastRequest | RingHash | Random | Maglev."
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        localityAwareness:
+                          description: Which endpoints are preferred. By default, those in the proxy's zone.
+                          nullable: true
+                          properties:
+                            crossZone:
+                              description: The use of other zones.
+                              nullable: true
+                              properties:
+                                failover:
+                                  description: "The zones to use, in order of preference. Type: list of object."
+                                  items:
+                                    description: Zones of equal preference.
+                                    nullable: true
+                                    properties:
+                                      from:
+                                        description: The zones whose proxies use this rule. Defaults to all.
+                                        nullable: true
+                                        properties:
+                                          zones:
+                                            description: "The names of the zones. Type: list of string."
+                                            nullable: true
+                                            x-kubernetes-preserve-unknown-fields: true
+                                        x-kubernetes-preserve-unknown-fields: true
+                                      to:
+                                        description: The zones that get the traffic.
+                                        nullable: true
+                                        properties:
+                                          type:
+                                            description: "How `zones` is read. Type: None | Only | Any | AnyExcept."
+                                            nullable: true
+                                            x-kubernetes-preserve-unknown-fields: true
+                                          zones:
+                                            description: "The names for `Only` and `AnyExcept`. Type: list of string."
+                                            nullable: true
+                                            x-kubernetes-preserve-unknown-fields: true
+                                        x-kubernetes-preserve-unknown-fields: true
+                                    x-kubernetes-preserve-unknown-fields: true
+                                  nullable: true
+                                  x-kubernetes-preserve-unknown-fields: true
+                                failoverThreshold:
+                                  description: When traffic starts to move.
+                                  nullable: true
+                                  properties:
+                                    percentage:
+                                      description: "The share of healthy endpoints below which it does. Defaults to 50. Type: integer or string."
+                                      nullable: true
+                                      x-kubernetes-preserve-unknown-fields: true
+                                  x-kubernetes-preserve-unknown-fields: true
+                              x-kubernetes-preserve-unknown-fields: true
+                            disabled:
+                              description: "Whether all zones share the traffic. Ignored with `localZone` or `crossZone`. Type: boolean."
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
+                            localZone:
+                              description: Preferences within the proxy's zone.
+                              nullable: true
+                              properties:
+                                affinityTags:
+                                  description: "Endpoints that have the proxy's value of one of these tags get more traffic. The first tag that matches counts. Type: list of object."
+                                  items:
+                                    description: A tag that preferred endpoints share with the proxy.
+                                    nullable: true
+                                    properties:
+                                      key:
+                                        description: "The name of the tag. Type: string."
+                                        nullable: true
+                                        x-kubernetes-preserve-unknown-fields: true
+                                      weight:
+                                        description: "The share of these endpoints, relative to a weight of 1 for the endpoints that match no tag. Defaults to 9 for the last tag, 90 for the one before it, and so on. Type: integer."
+                                        nullable: true
+                                        x-kubernetes-preserve-unknown-fields: true
+                                    x-kubernetes-preserve-unknown-fields: true
+                                  nullable: true
+                                  x-kubernetes-preserve-unknown-fields: true
+                              x-kubernetes-preserve-unknown-fields: true
+                          x-kubernetes-preserve-unknown-fields: true
+                      x-kubernetes-preserve-unknown-fields: true
+                    targetRef:
+                      description: The destination in `to`, or the clients in `from`.
+                      nullable: true
+                      properties:
+                        kind:
+                          description: "The kind of the target. Type: Mesh | Dataplane | MeshSubset | MeshGateway | Gateway | MeshService | Service | MeshExternalService | MeshMultiZoneService | MeshServiceSubset | MeshHTTPRoute | HTTPRoute | GRPCRoute."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        labels:
+                          description: "Labels that the targets must have, instead of a name. Type: map of string."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        mesh:
+                          description: "Reserved. Type: string."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        name:
+                          description: "The name of the target. Type: string."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        namespace:
+                          description: "The target's Kubernetes namespace. Defaults to that of the policy. Type: string."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        proxyTypes:
+                          description: "The types of proxy that a Mesh or MeshSubset selects. Defaults to all. This field has no effect here: to select proxies by type, set it in spec.targetRef. Type: list of Sidecar | Gateway."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        sectionName:
+                          description: "The name of one port of a service, inbound of a Dataplane, listener of a Gateway or rule of a route. For a Service, the number of a port. Type: string."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        tags:
+                          description: "Tags that the targets must have. `*` matches any value. Type: map of string."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                      x-kubernetes-preserve-unknown-fields: true
+                  x-kubernetes-preserve-unknown-fields: true
+                nullable: true
+                x-kubernetes-preserve-unknown-fields: true
             type: object
             x-kubernetes-preserve-unknown-fields: true
           status:
@@ -5420,6 +9643,201 @@ spec:
         description: MeshMetric resource of the Torii control plane, compatible with Kuma.
         properties:
           spec:
+            description: The metrics of proxies.
+            properties:
+              default:
+                description: The configuration.
+                nullable: true
+                properties:
+                  applications:
+                    description: "Applications whose metrics a proxy in a Kuma zone includes. This field has no effect in Torii zones, whose proxies serve only their own statistics: scrape the application directly. Type: list of object."
+                    items:
+                      description: An application that serves metrics.
+                      nullable: true
+                      properties:
+                        address:
+                          description: "Its address. Defaults to that of the proxy. Type: string."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        name:
+                          description: "The name of the application. Type: string."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        path:
+                          description: "The path of its metrics. Defaults to `/metrics`. Type: string."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        port:
+                          description: "Its port. Type: integer."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                      x-kubernetes-preserve-unknown-fields: true
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  backends:
+                    description: "Where the metrics go. Type: list of object."
+                    items:
+                      description: A destination of metrics.
+                      nullable: true
+                      properties:
+                        openTelemetry:
+                          description: "A collector that proxies in Kuma zones push to. This field has no effect in Torii zones: add a Prometheus backend, and scrape it with the collector's Prometheus receiver."
+                          nullable: true
+                          properties:
+                            backendRef:
+                              description: A MeshOpenTelemetryBackend.
+                              nullable: true
+                              properties:
+                                kind:
+                                  description: "The kind of the resource. Type: string."
+                                  nullable: true
+                                  x-kubernetes-preserve-unknown-fields: true
+                                labels:
+                                  description: "Labels that the resource must have, such as `kuma.io/display-name`. The oldest match is used. Type: map of string."
+                                  nullable: true
+                                  x-kubernetes-preserve-unknown-fields: true
+                              x-kubernetes-preserve-unknown-fields: true
+                            endpoint:
+                              description: "`HOST:PORT` of a collector that accepts gRPC. The port defaults to 4317. Deprecated in favor of `backendRef`. Type: string."
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
+                            refreshInterval:
+                              description: "The time between pushes. Defaults to 1m. Type: duration."
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        prometheus:
+                          description: A port for Prometheus to scrape.
+                          nullable: true
+                          properties:
+                            clientId:
+                              description: "Distinguishes several Prometheus servers. Type: string."
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
+                            path:
+                              description: "The path of the metrics. Defaults to `/metrics`. Type: string."
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
+                            port:
+                              description: "The port on the proxy's address. Defaults to 5670. Type: integer."
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
+                            tls:
+                              description: The use of TLS. Defaults to none.
+                              nullable: true
+                              properties:
+                                mode:
+                                  description: "Where the certificate comes from. Defaults to `Disabled`. Type: Disabled | ProvidedTLS | ActiveMTLSBackend."
+                                  nullable: true
+                                  x-kubernetes-preserve-unknown-fields: true
+                              x-kubernetes-preserve-unknown-fields: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        type:
+                          description: "Which of the other fields applies. Type: Prometheus | OpenTelemetry."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                      x-kubernetes-preserve-unknown-fields: true
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  sidecar:
+                    description: Which of Envoy's statistics are included.
+                    nullable: true
+                    properties:
+                      includeUnused:
+                        description: "Whether statistics that never changed are included. Type: boolean."
+                        nullable: true
+                        x-kubernetes-preserve-unknown-fields: true
+                      profiles:
+                        description: "Filters by name, in Kuma zones. This field has no effect in Torii zones, whose proxies serve all statistics: filter them with metric_relabel_configs in Prometheus."
+                        nullable: true
+                        properties:
+                          appendProfiles:
+                            description: "Predefined sets of metrics. Type: list of object."
+                            items:
+                              description: A predefined set of metrics.
+                              nullable: true
+                              properties:
+                                name:
+                                  description: "The name of the set. Type: All | Basic | None."
+                                  nullable: true
+                                  x-kubernetes-preserve-unknown-fields: true
+                              x-kubernetes-preserve-unknown-fields: true
+                            nullable: true
+                            x-kubernetes-preserve-unknown-fields: true
+                          exclude:
+                            description: "Metrics to leave out. Type: list of object."
+                            items:
+                              description: Selects metrics by name.
+                              nullable: true
+                              properties:
+                                match:
+                                  description: "What it is compared with. Type: string."
+                                  nullable: true
+                                  x-kubernetes-preserve-unknown-fields: true
+                                type:
+                                  description: "How a name is compared. Type: Prefix | Regex | Exact | Contains."
+                                  nullable: true
+                                  x-kubernetes-preserve-unknown-fields: true
+                              x-kubernetes-preserve-unknown-fields: true
+                            nullable: true
+                            x-kubernetes-preserve-unknown-fields: true
+                          include:
+                            description: "Metrics to add, even if they are excluded. Type: list of object."
+                            items:
+                              description: Selects metrics by name.
+                              nullable: true
+                              properties:
+                                match:
+                                  description: "What it is compared with. Type: string."
+                                  nullable: true
+                                  x-kubernetes-preserve-unknown-fields: true
+                                type:
+                                  description: "How a name is compared. Type: Prefix | Regex | Exact | Contains."
+                                  nullable: true
+                                  x-kubernetes-preserve-unknown-fields: true
+                              x-kubernetes-preserve-unknown-fields: true
+                            nullable: true
+                            x-kubernetes-preserve-unknown-fields: true
+                        x-kubernetes-preserve-unknown-fields: true
+                    x-kubernetes-preserve-unknown-fields: true
+                x-kubernetes-preserve-unknown-fields: true
+              targetRef:
+                description: The proxies that have metrics. Defaults to all.
+                nullable: true
+                properties:
+                  kind:
+                    description: "The kind of the target. Type: Mesh | Dataplane | MeshSubset | MeshGateway | Gateway | MeshService | Service | MeshExternalService | MeshMultiZoneService | MeshServiceSubset | MeshHTTPRoute | HTTPRoute | GRPCRoute."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  labels:
+                    description: "Labels that the targets must have, instead of a name. Type: map of string."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  mesh:
+                    description: "Reserved. Type: string."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  name:
+                    description: "The name of the target. Type: string."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  namespace:
+                    description: "The target's Kubernetes namespace. Defaults to that of the policy. Type: string."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  proxyTypes:
+                    description: "The types of proxy that a Mesh or MeshSubset selects. Defaults to all. Type: list of Sidecar | Gateway."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  sectionName:
+                    description: "The name of one port of a service, inbound of a Dataplane, listener of a Gateway or rule of a route. For a Service, the number of a port. Type: string."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  tags:
+                    description: "Tags that the targets must have. `*` matches any value. Type: map of string."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                x-kubernetes-preserve-unknown-fields: true
             type: object
             x-kubernetes-preserve-unknown-fields: true
           status:
@@ -5509,6 +9927,43 @@ spec:
         description: MeshMultiZoneService resource of the Torii control plane, compatible with Kuma.
         properties:
           spec:
+            description: One service that combines the MeshServices of several zones.
+            properties:
+              ports:
+                description: "The ports that clients use. Each leads to the MeshServices' ports with the same number. Required. Type: list of object."
+                items:
+                  description: A port of a MeshMultiZoneService.
+                  nullable: true
+                  properties:
+                    appProtocol:
+                      description: "`tcp`, `http`, `http2`, `grpc` or `kafka`. Defaults to `tcp`. Type: string."
+                      nullable: true
+                      x-kubernetes-preserve-unknown-fields: true
+                    name:
+                      description: "The name that a `sectionName` refers to. Defaults to the port number. Type: string."
+                      nullable: true
+                      x-kubernetes-preserve-unknown-fields: true
+                    port:
+                      description: "The port that clients use, from 1 to 65535. Type: integer."
+                      nullable: true
+                      x-kubernetes-preserve-unknown-fields: true
+                  x-kubernetes-preserve-unknown-fields: true
+                nullable: true
+                x-kubernetes-preserve-unknown-fields: true
+              selector:
+                description: The MeshServices that serve the service. Required.
+                nullable: true
+                properties:
+                  meshService:
+                    description: The labels of the MeshServices. Must not be empty.
+                    nullable: true
+                    properties:
+                      matchLabels:
+                        description: "Labels that a resource must all have, with exactly these values. Type: map of string."
+                        nullable: true
+                        x-kubernetes-preserve-unknown-fields: true
+                    x-kubernetes-preserve-unknown-fields: true
+                x-kubernetes-preserve-unknown-fields: true
             type: object
             x-kubernetes-preserve-unknown-fields: true
           status:
@@ -5600,6 +10055,46 @@ spec:
           Kuma.
         properties:
           spec:
+            description: An OpenTelemetry collector.
+            properties:
+              endpoint:
+                description: The address of the collector.
+                nullable: true
+                properties:
+                  address:
+                    description: "A hostname or an IP address. Defaults to the `HOST_IP` variable of the proxy's agent, or to 127.0.0.1. Type: string."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  path:
+                    description: "The prefix of `/v1/traces` and `/v1/logs`, if the protocol is `http`. Type: string."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  port:
+                    description: "Defaults to 4317. Type: integer."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                x-kubernetes-preserve-unknown-fields: true
+              env:
+                description: "How `kuma-dp` uses its `OTEL_EXPORTER_OTLP_*` variables in a Kuma zone. This field has no effect in Torii zones: Envoy exports to spec.endpoint, and does not read OTEL_EXPORTER_OTLP_* variables."
+                nullable: true
+                properties:
+                  allowSignalOverrides:
+                    description: "Whether the variables for one signal override the shared ones. Defaults to true. Type: boolean."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  mode:
+                    description: "Whether the variables are used. Defaults to `Optional`. Type: Disabled | Optional | Required."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  precedence:
+                    description: "Whether a variable overrides a field. Defaults to `EnvFirst`. Type: ExplicitFirst | EnvFirst."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                x-kubernetes-preserve-unknown-fields: true
+              protocol:
+                description: "The transport. Defaults to `grpc`. Type: grpc | http."
+                nullable: true
+                x-kubernetes-preserve-unknown-fields: true
             type: object
             x-kubernetes-preserve-unknown-fields: true
           status:
@@ -5695,6 +10190,79 @@ spec:
         description: MeshPassthrough resource of the Torii control plane, compatible with Kuma.
         properties:
           spec:
+            description: Controls the connections of applications to destinations outside the mesh.
+            properties:
+              default:
+                description: The allowed destinations.
+                nullable: true
+                properties:
+                  appendMatch:
+                    description: "The destinations for mode Matched. The lists of all policies are concatenated. Type: list of object."
+                    items:
+                      description: An allowed destination.
+                      nullable: true
+                      properties:
+                        port:
+                          description: "The destination port. Defaults to all ports. Type: integer."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        protocol:
+                          description: "The protocol of the connection. Defaults to `tcp`. Type: tcp | tls | grpc | http | http2 | mysql."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        type:
+                          description: "What the value is. Type: Domain | IP | CIDR."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        value:
+                          description: "A DNS name, which may start with `*.`, an IP address or a CIDR. Type: string."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                      x-kubernetes-preserve-unknown-fields: true
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  passthroughMode:
+                    description: "Overrides `networking.outbound.passthrough` of the Mesh. Defaults to Matched. Type: All | Matched | None."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                x-kubernetes-preserve-unknown-fields: true
+              targetRef:
+                description: The sidecars. Defaults to the whole mesh.
+                nullable: true
+                properties:
+                  kind:
+                    description: "The kind of the target. Type: Mesh | Dataplane | MeshSubset | MeshGateway | Gateway | MeshService | Service | MeshExternalService | MeshMultiZoneService | MeshServiceSubset | MeshHTTPRoute | HTTPRoute | GRPCRoute."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  labels:
+                    description: "Labels that the targets must have, instead of a name. Type: map of string."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  mesh:
+                    description: "Reserved. Type: string."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  name:
+                    description: "The name of the target. Type: string."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  namespace:
+                    description: "The target's Kubernetes namespace. Defaults to that of the policy. Type: string."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  proxyTypes:
+                    description: "The types of proxy that a Mesh or MeshSubset selects. Defaults to all. Type: list of Sidecar | Gateway."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  sectionName:
+                    description: "The name of one port of a service, inbound of a Dataplane, listener of a Gateway or rule of a route. For a Service, the number of a port. Type: string."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  tags:
+                    description: "Tags that the targets must have. `*` matches any value. Type: map of string."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                x-kubernetes-preserve-unknown-fields: true
             type: object
             x-kubernetes-preserve-unknown-fields: true
           status:
@@ -5790,6 +10358,338 @@ spec:
         description: MeshProxyPatch resource of the Torii control plane, compatible with Kuma.
         properties:
           spec:
+            description: Changes to the Envoy resources of proxies.
+            properties:
+              default:
+                description: The configuration.
+                nullable: true
+                properties:
+                  appendModifications:
+                    description: "Applied in order, after those of broader policies. Type: list of object."
+                    items:
+                      description: One change. Exactly one field must be set.
+                      nullable: true
+                      properties:
+                        cluster:
+                          description: A change to clusters.
+                          nullable: true
+                          properties:
+                            jsonPatches:
+                              description: "For `Patch`, operations on the JSON of the message, instead of a value. Type: list of object."
+                              items:
+                                description: An operation of JSON Patch (RFC 6902).
+                                nullable: true
+                                properties:
+                                  from:
+                                    description: "The source of `move` and `copy`. Type: string."
+                                    nullable: true
+                                    x-kubernetes-preserve-unknown-fields: true
+                                  op:
+                                    description: "The operation. Type: add | remove | replace | move | copy."
+                                    nullable: true
+                                    x-kubernetes-preserve-unknown-fields: true
+                                  path:
+                                    description: "A JSON pointer, with field names in lowerCamelCase. Type: string."
+                                    nullable: true
+                                    x-kubernetes-preserve-unknown-fields: true
+                                  value:
+                                    description: "The operand of `add` and `replace`. Type: any."
+                                    nullable: true
+                                    x-kubernetes-preserve-unknown-fields: true
+                                x-kubernetes-preserve-unknown-fields: true
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
+                            match:
+                              description: The messages to change. Defaults to all.
+                              nullable: true
+                              properties:
+                                name:
+                                  description: "The name of the cluster. Type: string."
+                                  nullable: true
+                                  x-kubernetes-preserve-unknown-fields: true
+                                origin:
+                                  description: "What generated the cluster, such as `gateway`, `inbound` or `outbound`. Type: string."
+                                  nullable: true
+                                  x-kubernetes-preserve-unknown-fields: true
+                              x-kubernetes-preserve-unknown-fields: true
+                            operation:
+                              description: "What to do. Type: Add | Remove | Patch | AddFirst | AddLast | AddBefore | AddAfter."
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
+                            value:
+                              description: "The Envoy message to add or merge, in YAML. Type: string."
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        httpFilter:
+                          description: A change to the HTTP filters of listeners.
+                          nullable: true
+                          properties:
+                            jsonPatches:
+                              description: "For `Patch`, operations on the JSON of the message, instead of a value. Type: list of object."
+                              items:
+                                description: An operation of JSON Patch (RFC 6902).
+                                nullable: true
+                                properties:
+                                  from:
+                                    description: "The source of `move` and `copy`. Type: string."
+                                    nullable: true
+                                    x-kubernetes-preserve-unknown-fields: true
+                                  op:
+                                    description: "The operation. Type: add | remove | replace | move | copy."
+                                    nullable: true
+                                    x-kubernetes-preserve-unknown-fields: true
+                                  path:
+                                    description: "A JSON pointer, with field names in lowerCamelCase. Type: string."
+                                    nullable: true
+                                    x-kubernetes-preserve-unknown-fields: true
+                                  value:
+                                    description: "The operand of `add` and `replace`. Type: any."
+                                    nullable: true
+                                    x-kubernetes-preserve-unknown-fields: true
+                                x-kubernetes-preserve-unknown-fields: true
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
+                            match:
+                              description: The messages to change. Defaults to all.
+                              nullable: true
+                              properties:
+                                listenerName:
+                                  description: "The name of the listener. Type: string."
+                                  nullable: true
+                                  x-kubernetes-preserve-unknown-fields: true
+                                listenerTags:
+                                  description: "Tags of a sidecar's inbound or outbound. Type: map of string."
+                                  nullable: true
+                                  x-kubernetes-preserve-unknown-fields: true
+                                name:
+                                  description: "The name of the filter. Type: string."
+                                  nullable: true
+                                  x-kubernetes-preserve-unknown-fields: true
+                                origin:
+                                  description: "What generated the listener, such as `gateway`, `inbound` or `outbound`. Type: string."
+                                  nullable: true
+                                  x-kubernetes-preserve-unknown-fields: true
+                              x-kubernetes-preserve-unknown-fields: true
+                            operation:
+                              description: "What to do. Type: Add | Remove | Patch | AddFirst | AddLast | AddBefore | AddAfter."
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
+                            value:
+                              description: "The Envoy message to add or merge, in YAML. Type: string."
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        listener:
+                          description: A change to listeners.
+                          nullable: true
+                          properties:
+                            jsonPatches:
+                              description: "For `Patch`, operations on the JSON of the message, instead of a value. Type: list of object."
+                              items:
+                                description: An operation of JSON Patch (RFC 6902).
+                                nullable: true
+                                properties:
+                                  from:
+                                    description: "The source of `move` and `copy`. Type: string."
+                                    nullable: true
+                                    x-kubernetes-preserve-unknown-fields: true
+                                  op:
+                                    description: "The operation. Type: add | remove | replace | move | copy."
+                                    nullable: true
+                                    x-kubernetes-preserve-unknown-fields: true
+                                  path:
+                                    description: "A JSON pointer, with field names in lowerCamelCase. Type: string."
+                                    nullable: true
+                                    x-kubernetes-preserve-unknown-fields: true
+                                  value:
+                                    description: "The operand of `add` and `replace`. Type: any."
+                                    nullable: true
+                                    x-kubernetes-preserve-unknown-fields: true
+                                x-kubernetes-preserve-unknown-fields: true
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
+                            match:
+                              description: The messages to change. Defaults to all.
+                              nullable: true
+                              properties:
+                                name:
+                                  description: "The name of the listener. Type: string."
+                                  nullable: true
+                                  x-kubernetes-preserve-unknown-fields: true
+                                origin:
+                                  description: "What generated the listener, such as `gateway`, `inbound` or `outbound`. Type: string."
+                                  nullable: true
+                                  x-kubernetes-preserve-unknown-fields: true
+                                tags:
+                                  description: "Tags of a sidecar's inbound or outbound. Type: map of string."
+                                  nullable: true
+                                  x-kubernetes-preserve-unknown-fields: true
+                              x-kubernetes-preserve-unknown-fields: true
+                            operation:
+                              description: "What to do. Type: Add | Remove | Patch | AddFirst | AddLast | AddBefore | AddAfter."
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
+                            value:
+                              description: "The Envoy message to add or merge, in YAML. Type: string."
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        networkFilter:
+                          description: A change to the network filters of listeners.
+                          nullable: true
+                          properties:
+                            jsonPatches:
+                              description: "For `Patch`, operations on the JSON of the message, instead of a value. Type: list of object."
+                              items:
+                                description: An operation of JSON Patch (RFC 6902).
+                                nullable: true
+                                properties:
+                                  from:
+                                    description: "The source of `move` and `copy`. Type: string."
+                                    nullable: true
+                                    x-kubernetes-preserve-unknown-fields: true
+                                  op:
+                                    description: "The operation. Type: add | remove | replace | move | copy."
+                                    nullable: true
+                                    x-kubernetes-preserve-unknown-fields: true
+                                  path:
+                                    description: "A JSON pointer, with field names in lowerCamelCase. Type: string."
+                                    nullable: true
+                                    x-kubernetes-preserve-unknown-fields: true
+                                  value:
+                                    description: "The operand of `add` and `replace`. Type: any."
+                                    nullable: true
+                                    x-kubernetes-preserve-unknown-fields: true
+                                x-kubernetes-preserve-unknown-fields: true
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
+                            match:
+                              description: The messages to change. Defaults to all.
+                              nullable: true
+                              properties:
+                                listenerName:
+                                  description: "The name of the listener. Type: string."
+                                  nullable: true
+                                  x-kubernetes-preserve-unknown-fields: true
+                                listenerTags:
+                                  description: "Tags of a sidecar's inbound or outbound. Type: map of string."
+                                  nullable: true
+                                  x-kubernetes-preserve-unknown-fields: true
+                                name:
+                                  description: "The name of the filter. Type: string."
+                                  nullable: true
+                                  x-kubernetes-preserve-unknown-fields: true
+                                origin:
+                                  description: "What generated the listener, such as `gateway`, `inbound` or `outbound`. Type: string."
+                                  nullable: true
+                                  x-kubernetes-preserve-unknown-fields: true
+                              x-kubernetes-preserve-unknown-fields: true
+                            operation:
+                              description: "What to do. Type: Add | Remove | Patch | AddFirst | AddLast | AddBefore | AddAfter."
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
+                            value:
+                              description: "The Envoy message to add or merge, in YAML. Type: string."
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        virtualHost:
+                          description: A change to virtual hosts.
+                          nullable: true
+                          properties:
+                            jsonPatches:
+                              description: "For `Patch`, operations on the JSON of the message, instead of a value. Type: list of object."
+                              items:
+                                description: An operation of JSON Patch (RFC 6902).
+                                nullable: true
+                                properties:
+                                  from:
+                                    description: "The source of `move` and `copy`. Type: string."
+                                    nullable: true
+                                    x-kubernetes-preserve-unknown-fields: true
+                                  op:
+                                    description: "The operation. Type: add | remove | replace | move | copy."
+                                    nullable: true
+                                    x-kubernetes-preserve-unknown-fields: true
+                                  path:
+                                    description: "A JSON pointer, with field names in lowerCamelCase. Type: string."
+                                    nullable: true
+                                    x-kubernetes-preserve-unknown-fields: true
+                                  value:
+                                    description: "The operand of `add` and `replace`. Type: any."
+                                    nullable: true
+                                    x-kubernetes-preserve-unknown-fields: true
+                                x-kubernetes-preserve-unknown-fields: true
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
+                            match:
+                              description: The messages to change. Defaults to all.
+                              nullable: true
+                              properties:
+                                name:
+                                  description: "The name of the virtual host. Type: string."
+                                  nullable: true
+                                  x-kubernetes-preserve-unknown-fields: true
+                                origin:
+                                  description: "What generated the route configuration, such as `gateway`, `inbound` or `outbound`. Type: string."
+                                  nullable: true
+                                  x-kubernetes-preserve-unknown-fields: true
+                                routeConfigurationName:
+                                  description: "The name of the route configuration. Type: string."
+                                  nullable: true
+                                  x-kubernetes-preserve-unknown-fields: true
+                              x-kubernetes-preserve-unknown-fields: true
+                            operation:
+                              description: "What to do. Type: Add | Remove | Patch | AddFirst | AddLast | AddBefore | AddAfter."
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
+                            value:
+                              description: "The Envoy message to add or merge, in YAML. Type: string."
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
+                          x-kubernetes-preserve-unknown-fields: true
+                      x-kubernetes-preserve-unknown-fields: true
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                x-kubernetes-preserve-unknown-fields: true
+              targetRef:
+                description: The proxies to change. Defaults to all.
+                nullable: true
+                properties:
+                  kind:
+                    description: "The kind of the target. Type: Mesh | Dataplane | MeshSubset | MeshGateway | Gateway | MeshService | Service | MeshExternalService | MeshMultiZoneService | MeshServiceSubset | MeshHTTPRoute | HTTPRoute | GRPCRoute."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  labels:
+                    description: "Labels that the targets must have, instead of a name. Type: map of string."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  mesh:
+                    description: "Reserved. Type: string."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  name:
+                    description: "The name of the target. Type: string."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  namespace:
+                    description: "The target's Kubernetes namespace. Defaults to that of the policy. Type: string."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  proxyTypes:
+                    description: "The types of proxy that a Mesh or MeshSubset selects. Defaults to all. Type: list of Sidecar | Gateway."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  sectionName:
+                    description: "The name of one port of a service, inbound of a Dataplane, listener of a Gateway or rule of a route. For a Service, the number of a port. Type: string."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  tags:
+                    description: "Tags that the targets must have. `*` matches any value. Type: map of string."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                x-kubernetes-preserve-unknown-fields: true
             type: object
             x-kubernetes-preserve-unknown-fields: true
           status:
@@ -5885,6 +10785,487 @@ spec:
         description: MeshRateLimit resource of the Torii control plane, compatible with Kuma.
         properties:
           spec:
+            description: Limits the requests and connections that each proxy accepts.
+            properties:
+              from:
+                description: "The limits of inbounds, for clients of kind Mesh. Deprecated in favor of `rules`. Type: list of object."
+                items:
+                  description: The configuration for the traffic to or from a target.
+                  nullable: true
+                  properties:
+                    default:
+                      description: The configuration.
+                      nullable: true
+                      properties:
+                        local:
+                          description: The limits that each proxy enforces by itself. Required.
+                          nullable: true
+                          properties:
+                            http:
+                              description: The limit on HTTP requests.
+                              nullable: true
+                              properties:
+                                disabled:
+                                  description: "Turns off the limit of a less specific policy. Type: boolean."
+                                  nullable: true
+                                  x-kubernetes-preserve-unknown-fields: true
+                                onRateLimit:
+                                  description: The response to a request over the limit.
+                                  nullable: true
+                                  properties:
+                                    headers:
+                                      description: The headers, at most 10 in all.
+                                      nullable: true
+                                      properties:
+                                        add:
+                                          description: "Headers that are added to those with the same name. Type: list of object."
+                                          items:
+                                            description: A response header.
+                                            nullable: true
+                                            properties:
+                                              name:
+                                                description: "The name, in lowercase. Type: string."
+                                                nullable: true
+                                                x-kubernetes-preserve-unknown-fields: true
+                                              value:
+                                                description: "The value. Type: string."
+                                                nullable: true
+                                                x-kubernetes-preserve-unknown-fields: true
+                                            x-kubernetes-preserve-unknown-fields: true
+                                          nullable: true
+                                          x-kubernetes-preserve-unknown-fields: true
+                                        set:
+                                          description: "Headers that replace those with the same name. Type: list of object."
+                                          items:
+                                            description: A response header.
+                                            nullable: true
+                                            properties:
+                                              name:
+                                                description: "The name, in lowercase. Type: string."
+                                                nullable: true
+                                                x-kubernetes-preserve-unknown-fields: true
+                                              value:
+                                                description: "The value. Type: string."
+                                                nullable: true
+                                                x-kubernetes-preserve-unknown-fields: true
+                                            x-kubernetes-preserve-unknown-fields: true
+                                          nullable: true
+                                          x-kubernetes-preserve-unknown-fields: true
+                                      x-kubernetes-preserve-unknown-fields: true
+                                    status:
+                                      description: "The status. Defaults to 429. Type: integer."
+                                      nullable: true
+                                      x-kubernetes-preserve-unknown-fields: true
+                                  x-kubernetes-preserve-unknown-fields: true
+                                requestRate:
+                                  description: The allowed requests.
+                                  nullable: true
+                                  properties:
+                                    interval:
+                                      description: "The interval, longer than 50ms. Type: duration."
+                                      nullable: true
+                                      x-kubernetes-preserve-unknown-fields: true
+                                    num:
+                                      description: "The number, at least 1. Type: integer."
+                                      nullable: true
+                                      x-kubernetes-preserve-unknown-fields: true
+                                  x-kubernetes-preserve-unknown-fields: true
+                              x-kubernetes-preserve-unknown-fields: true
+                            tcp:
+                              description: The limit on new connections.
+                              nullable: true
+                              properties:
+                                connectionRate:
+                                  description: The allowed connections.
+                                  nullable: true
+                                  properties:
+                                    interval:
+                                      description: "The interval, longer than 50ms. Type: duration."
+                                      nullable: true
+                                      x-kubernetes-preserve-unknown-fields: true
+                                    num:
+                                      description: "The number, at least 1. Type: integer."
+                                      nullable: true
+                                      x-kubernetes-preserve-unknown-fields: true
+                                  x-kubernetes-preserve-unknown-fields: true
+                                disabled:
+                                  description: "Turns off the limit of a less specific policy. Type: boolean."
+                                  nullable: true
+                                  x-kubernetes-preserve-unknown-fields: true
+                              x-kubernetes-preserve-unknown-fields: true
+                          x-kubernetes-preserve-unknown-fields: true
+                      x-kubernetes-preserve-unknown-fields: true
+                    targetRef:
+                      description: The destination in `to`, or the clients in `from`.
+                      nullable: true
+                      properties:
+                        kind:
+                          description: "The kind of the target. Type: Mesh | Dataplane | MeshSubset | MeshGateway | Gateway | MeshService | Service | MeshExternalService | MeshMultiZoneService | MeshServiceSubset | MeshHTTPRoute | HTTPRoute | GRPCRoute."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        labels:
+                          description: "Labels that the targets must have, instead of a name. Type: map of string."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        mesh:
+                          description: "Reserved. Type: string."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        name:
+                          description: "The name of the target. Type: string."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        namespace:
+                          description: "The target's Kubernetes namespace. Defaults to that of the policy. Type: string."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        proxyTypes:
+                          description: "The types of proxy that a Mesh or MeshSubset selects. Defaults to all. This field has no effect here: to select proxies by type, set it in spec.targetRef. Type: list of Sidecar | Gateway."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        sectionName:
+                          description: "The name of one port of a service, inbound of a Dataplane, listener of a Gateway or rule of a route. For a Service, the number of a port. Type: string."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        tags:
+                          description: "Tags that the targets must have. `*` matches any value. Type: map of string."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                      x-kubernetes-preserve-unknown-fields: true
+                  x-kubernetes-preserve-unknown-fields: true
+                nullable: true
+                x-kubernetes-preserve-unknown-fields: true
+              rules:
+                description: "The limits of inbounds. Type: list of object."
+                items:
+                  description: The configuration for inbound traffic.
+                  nullable: true
+                  properties:
+                    default:
+                      description: The configuration.
+                      nullable: true
+                      properties:
+                        local:
+                          description: The limits that each proxy enforces by itself. Required.
+                          nullable: true
+                          properties:
+                            http:
+                              description: The limit on HTTP requests.
+                              nullable: true
+                              properties:
+                                disabled:
+                                  description: "Turns off the limit of a less specific policy. Type: boolean."
+                                  nullable: true
+                                  x-kubernetes-preserve-unknown-fields: true
+                                onRateLimit:
+                                  description: The response to a request over the limit.
+                                  nullable: true
+                                  properties:
+                                    headers:
+                                      description: The headers, at most 10 in all.
+                                      nullable: true
+                                      properties:
+                                        add:
+                                          description: "Headers that are added to those with the same name. Type: list of object."
+                                          items:
+                                            description: A response header.
+                                            nullable: true
+                                            properties:
+                                              name:
+                                                description: "The name, in lowercase. Type: string."
+                                                nullable: true
+                                                x-kubernetes-preserve-unknown-fields: true
+                                              value:
+                                                description: "The value. Type: string."
+                                                nullable: true
+                                                x-kubernetes-preserve-unknown-fields: true
+                                            x-kubernetes-preserve-unknown-fields: true
+                                          nullable: true
+                                          x-kubernetes-preserve-unknown-fields: true
+                                        set:
+                                          description: "Headers that replace those with the same name. Type: list of object."
+                                          items:
+                                            description: A response header.
+                                            nullable: true
+                                            properties:
+                                              name:
+                                                description: "The name, in lowercase. Type: string."
+                                                nullable: true
+                                                x-kubernetes-preserve-unknown-fields: true
+                                              value:
+                                                description: "The value. Type: string."
+                                                nullable: true
+                                                x-kubernetes-preserve-unknown-fields: true
+                                            x-kubernetes-preserve-unknown-fields: true
+                                          nullable: true
+                                          x-kubernetes-preserve-unknown-fields: true
+                                      x-kubernetes-preserve-unknown-fields: true
+                                    status:
+                                      description: "The status. Defaults to 429. Type: integer."
+                                      nullable: true
+                                      x-kubernetes-preserve-unknown-fields: true
+                                  x-kubernetes-preserve-unknown-fields: true
+                                requestRate:
+                                  description: The allowed requests.
+                                  nullable: true
+                                  properties:
+                                    interval:
+                                      description: "The interval, longer than 50ms. Type: duration."
+                                      nullable: true
+                                      x-kubernetes-preserve-unknown-fields: true
+                                    num:
+                                      description: "The number, at least 1. Type: integer."
+                                      nullable: true
+                                      x-kubernetes-preserve-unknown-fields: true
+                                  x-kubernetes-preserve-unknown-fields: true
+                              x-kubernetes-preserve-unknown-fields: true
+                            tcp:
+                              description: The limit on new connections.
+                              nullable: true
+                              properties:
+                                connectionRate:
+                                  description: The allowed connections.
+                                  nullable: true
+                                  properties:
+                                    interval:
+                                      description: "The interval, longer than 50ms. Type: duration."
+                                      nullable: true
+                                      x-kubernetes-preserve-unknown-fields: true
+                                    num:
+                                      description: "The number, at least 1. Type: integer."
+                                      nullable: true
+                                      x-kubernetes-preserve-unknown-fields: true
+                                  x-kubernetes-preserve-unknown-fields: true
+                                disabled:
+                                  description: "Turns off the limit of a less specific policy. Type: boolean."
+                                  nullable: true
+                                  x-kubernetes-preserve-unknown-fields: true
+                              x-kubernetes-preserve-unknown-fields: true
+                          x-kubernetes-preserve-unknown-fields: true
+                      x-kubernetes-preserve-unknown-fields: true
+                    matches:
+                      description: "The clients, any of which may match. Defaults to all. Type: list of object."
+                      items:
+                        description: Conditions on an inbound connection, all of which must hold.
+                        nullable: true
+                        properties:
+                          sni:
+                            description: "The server name that the client requested. This field is not supported in Torii zones, so the entry matches no client: use spiffeID without sni."
+                            nullable: true
+                            properties:
+                              type:
+                                description: "How the value is compared. Type: string."
+                                nullable: true
+                                x-kubernetes-preserve-unknown-fields: true
+                              value:
+                                description: "A DNS name. Type: string."
+                                nullable: true
+                                x-kubernetes-preserve-unknown-fields: true
+                            x-kubernetes-preserve-unknown-fields: true
+                          spiffeID:
+                            description: The identity of the client.
+                            nullable: true
+                            properties:
+                              type:
+                                description: "How the value is compared. Type: Exact | Prefix."
+                                nullable: true
+                                x-kubernetes-preserve-unknown-fields: true
+                              value:
+                                description: "A SPIFFE ID, such as `spiffe://default/web`. Type: string."
+                                nullable: true
+                                x-kubernetes-preserve-unknown-fields: true
+                            x-kubernetes-preserve-unknown-fields: true
+                        x-kubernetes-preserve-unknown-fields: true
+                      nullable: true
+                      x-kubernetes-preserve-unknown-fields: true
+                  x-kubernetes-preserve-unknown-fields: true
+                nullable: true
+                x-kubernetes-preserve-unknown-fields: true
+              targetRef:
+                description: The inbounds, gateway listeners or route. Defaults to the whole mesh.
+                nullable: true
+                properties:
+                  kind:
+                    description: "The kind of the target. Type: Mesh | Dataplane | MeshSubset | MeshGateway | Gateway | MeshService | Service | MeshExternalService | MeshMultiZoneService | MeshServiceSubset | MeshHTTPRoute | HTTPRoute | GRPCRoute."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  labels:
+                    description: "Labels that the targets must have, instead of a name. Type: map of string."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  mesh:
+                    description: "Reserved. Type: string."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  name:
+                    description: "The name of the target. Type: string."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  namespace:
+                    description: "The target's Kubernetes namespace. Defaults to that of the policy. Type: string."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  proxyTypes:
+                    description: "The types of proxy that a Mesh or MeshSubset selects. Defaults to all. Type: list of Sidecar | Gateway."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  sectionName:
+                    description: "The name of one port of a service, inbound of a Dataplane, listener of a Gateway or rule of a route. For a Service, the number of a port. Type: string."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  tags:
+                    description: "Tags that the targets must have. `*` matches any value. Type: map of string."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                x-kubernetes-preserve-unknown-fields: true
+              to:
+                description: "The limits of builtin gateways, for destinations of kind Mesh. Type: list of object."
+                items:
+                  description: The configuration for the traffic to or from a target.
+                  nullable: true
+                  properties:
+                    default:
+                      description: The configuration.
+                      nullable: true
+                      properties:
+                        local:
+                          description: The limits that each proxy enforces by itself. Required.
+                          nullable: true
+                          properties:
+                            http:
+                              description: The limit on HTTP requests.
+                              nullable: true
+                              properties:
+                                disabled:
+                                  description: "Turns off the limit of a less specific policy. Type: boolean."
+                                  nullable: true
+                                  x-kubernetes-preserve-unknown-fields: true
+                                onRateLimit:
+                                  description: The response to a request over the limit.
+                                  nullable: true
+                                  properties:
+                                    headers:
+                                      description: The headers, at most 10 in all.
+                                      nullable: true
+                                      properties:
+                                        add:
+                                          description: "Headers that are added to those with the same name. Type: list of object."
+                                          items:
+                                            description: A response header.
+                                            nullable: true
+                                            properties:
+                                              name:
+                                                description: "The name, in lowercase. Type: string."
+                                                nullable: true
+                                                x-kubernetes-preserve-unknown-fields: true
+                                              value:
+                                                description: "The value. Type: string."
+                                                nullable: true
+                                                x-kubernetes-preserve-unknown-fields: true
+                                            x-kubernetes-preserve-unknown-fields: true
+                                          nullable: true
+                                          x-kubernetes-preserve-unknown-fields: true
+                                        set:
+                                          description: "Headers that replace those with the same name. Type: list of object."
+                                          items:
+                                            description: A response header.
+                                            nullable: true
+                                            properties:
+                                              name:
+                                                description: "The name, in lowercase. Type: string."
+                                                nullable: true
+                                                x-kubernetes-preserve-unknown-fields: true
+                                              value:
+                                                description: "The value. Type: string."
+                                                nullable: true
+                                                x-kubernetes-preserve-unknown-fields: true
+                                            x-kubernetes-preserve-unknown-fields: true
+                                          nullable: true
+                                          x-kubernetes-preserve-unknown-fields: true
+                                      x-kubernetes-preserve-unknown-fields: true
+                                    status:
+                                      description: "The status. Defaults to 429. Type: integer."
+                                      nullable: true
+                                      x-kubernetes-preserve-unknown-fields: true
+                                  x-kubernetes-preserve-unknown-fields: true
+                                requestRate:
+                                  description: The allowed requests.
+                                  nullable: true
+                                  properties:
+                                    interval:
+                                      description: "The interval, longer than 50ms. Type: duration."
+                                      nullable: true
+                                      x-kubernetes-preserve-unknown-fields: true
+                                    num:
+                                      description: "The number, at least 1. Type: integer."
+                                      nullable: true
+                                      x-kubernetes-preserve-unknown-fields: true
+                                  x-kubernetes-preserve-unknown-fields: true
+                              x-kubernetes-preserve-unknown-fields: true
+                            tcp:
+                              description: The limit on new connections.
+                              nullable: true
+                              properties:
+                                connectionRate:
+                                  description: The allowed connections.
+                                  nullable: true
+                                  properties:
+                                    interval:
+                                      description: "The interval, longer than 50ms. Type: duration."
+                                      nullable: true
+                                      x-kubernetes-preserve-unknown-fields: true
+                                    num:
+                                      description: "The number, at least 1. Type: integer."
+                                      nullable: true
+                                      x-kubernetes-preserve-unknown-fields: true
+                                  x-kubernetes-preserve-unknown-fields: true
+                                disabled:
+                                  description: "Turns off the limit of a less specific policy. Type: boolean."
+                                  nullable: true
+                                  x-kubernetes-preserve-unknown-fields: true
+                              x-kubernetes-preserve-unknown-fields: true
+                          x-kubernetes-preserve-unknown-fields: true
+                      x-kubernetes-preserve-unknown-fields: true
+                    targetRef:
+                      description: The destination in `to`, or the clients in `from`.
+                      nullable: true
+                      properties:
+                        kind:
+                          description: "The kind of the target. Type: Mesh | Dataplane | MeshSubset | MeshGateway | Gateway | MeshService | Service | MeshExternalService | MeshMultiZoneService | MeshServiceSubset | MeshHTTPRoute | HTTPRoute | GRPCRoute."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        labels:
+                          description: "Labels that the targets must have, instead of a name. Type: map of string."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        mesh:
+                          description: "Reserved. Type: string."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        name:
+                          description: "The name of the target. Type: string."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        namespace:
+                          description: "The target's Kubernetes namespace. Defaults to that of the policy. Type: string."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        proxyTypes:
+                          description: "The types of proxy that a Mesh or MeshSubset selects. Defaults to all. This field has no effect here: to select proxies by type, set it in spec.targetRef. Type: list of Sidecar | Gateway."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        sectionName:
+                          description: "The name of one port of a service, inbound of a Dataplane, listener of a Gateway or rule of a route. For a Service, the number of a port. Type: string."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        tags:
+                          description: "Tags that the targets must have. `*` matches any value. Type: map of string."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                      x-kubernetes-preserve-unknown-fields: true
+                  x-kubernetes-preserve-unknown-fields: true
+                nullable: true
+                x-kubernetes-preserve-unknown-fields: true
             type: object
             x-kubernetes-preserve-unknown-fields: true
           status:
@@ -5980,6 +11361,286 @@ spec:
         description: MeshRetry resource of the Torii control plane, compatible with Kuma.
         properties:
           spec:
+            description: Retries of requests and connections.
+            properties:
+              targetRef:
+                description: The proxies to configure. Defaults to the whole mesh.
+                nullable: true
+                properties:
+                  kind:
+                    description: "The kind of the target. Type: Mesh | Dataplane | MeshSubset | MeshGateway | Gateway | MeshService | Service | MeshExternalService | MeshMultiZoneService | MeshServiceSubset | MeshHTTPRoute | HTTPRoute | GRPCRoute."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  labels:
+                    description: "Labels that the targets must have, instead of a name. Type: map of string."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  mesh:
+                    description: "Reserved. Type: string."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  name:
+                    description: "The name of the target. Type: string."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  namespace:
+                    description: "The target's Kubernetes namespace. Defaults to that of the policy. Type: string."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  proxyTypes:
+                    description: "The types of proxy that a Mesh or MeshSubset selects. Defaults to all. Type: list of Sidecar | Gateway."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  sectionName:
+                    description: "The name of one port of a service, inbound of a Dataplane, listener of a Gateway or rule of a route. For a Service, the number of a port. Type: string."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  tags:
+                    description: "Tags that the targets must have. `*` matches any value. Type: map of string."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                x-kubernetes-preserve-unknown-fields: true
+              to:
+                description: "Retries by destination. Type: list of object."
+                items:
+                  description: The configuration for the traffic to or from a target.
+                  nullable: true
+                  properties:
+                    default:
+                      description: The configuration.
+                      nullable: true
+                      properties:
+                        grpc:
+                          description: >-
+                            Retries of a sidecar's gRPC calls, and of those of a GRPCRoute that the policy
+                            names.
+                          nullable: true
+                          properties:
+                            backOff:
+                              description: The exponential delay between attempts.
+                              nullable: true
+                              properties:
+                                baseInterval:
+                                  description: "The longest delay before the first retry. Defaults to 25ms. Type: duration."
+                                  nullable: true
+                                  x-kubernetes-preserve-unknown-fields: true
+                                maxInterval:
+                                  description: "The longest delay before any retry. Defaults to ten times `baseInterval`. Type: duration."
+                                  nullable: true
+                                  x-kubernetes-preserve-unknown-fields: true
+                              x-kubernetes-preserve-unknown-fields: true
+                            numRetries:
+                              description: "Maximum number of retries. 0 disables them. Defaults to that of a Retry, or else to 1. Type: integer."
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
+                            perTryTimeout:
+                              description: "Timeout of each attempt. Defaults to the request timeout. Type: duration."
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
+                            rateLimitedBackOff:
+                              description: The delay after a response that says when to retry.
+                              nullable: true
+                              properties:
+                                maxInterval:
+                                  description: "Longer delays are ignored. Defaults to 300s. Type: duration."
+                                  nullable: true
+                                  x-kubernetes-preserve-unknown-fields: true
+                                resetHeaders:
+                                  description: "The response headers to try in order, such as `retry-after`. Type: list of object."
+                                  items:
+                                    description: A response header that says when to retry.
+                                    nullable: true
+                                    properties:
+                                      format:
+                                        description: "The format of its value. Type: Seconds | UnixTimestamp."
+                                        nullable: true
+                                        x-kubernetes-preserve-unknown-fields: true
+                                      name:
+                                        description: "The name of the header, in lowercase. Type: string."
+                                        nullable: true
+                                        x-kubernetes-preserve-unknown-fields: true
+                                    x-kubernetes-preserve-unknown-fields: true
+                                  nullable: true
+                                  x-kubernetes-preserve-unknown-fields: true
+                              x-kubernetes-preserve-unknown-fields: true
+                            retryOn:
+                              description: "The statuses to retry. Defaults to `Canceled`, `ResourceExhausted`, `Unavailable`, connection failures, resets and gateway errors. Type: list of Canceled | DeadlineExceeded | Internal | ResourceExhausted | Unavailable."
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        http:
+                          description: Retries of HTTP requests, and of all requests on a builtin gateway.
+                          nullable: true
+                          properties:
+                            backOff:
+                              description: The exponential delay between attempts.
+                              nullable: true
+                              properties:
+                                baseInterval:
+                                  description: "The longest delay before the first retry. Defaults to 25ms. Type: duration."
+                                  nullable: true
+                                  x-kubernetes-preserve-unknown-fields: true
+                                maxInterval:
+                                  description: "The longest delay before any retry. Defaults to ten times `baseInterval`. Type: duration."
+                                  nullable: true
+                                  x-kubernetes-preserve-unknown-fields: true
+                              x-kubernetes-preserve-unknown-fields: true
+                            hostSelection:
+                              description: "The endpoints that a retry avoids. Defaults to those already tried. Type: list of object."
+                              items:
+                                description: Endpoints that a retry avoids.
+                                nullable: true
+                                properties:
+                                  predicate:
+                                    description: "Which endpoints are avoided. Type: OmitPreviousHosts | OmitHostsWithTags | OmitPreviousPriorities."
+                                    nullable: true
+                                    x-kubernetes-preserve-unknown-fields: true
+                                  tags:
+                                    description: "The tags for `OmitHostsWithTags`. Type: map of string."
+                                    nullable: true
+                                    x-kubernetes-preserve-unknown-fields: true
+                                  updateFrequency:
+                                    description: "The number of attempts per priority for `OmitPreviousPriorities`. Defaults to 2. Type: integer."
+                                    nullable: true
+                                    x-kubernetes-preserve-unknown-fields: true
+                                x-kubernetes-preserve-unknown-fields: true
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
+                            hostSelectionMaxAttempts:
+                              description: "How often an endpoint is selected again if it is to be avoided. Type: integer."
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
+                            numRetries:
+                              description: "Maximum number of retries. 0 disables them. Defaults to that of a Retry, or else to 1. Type: integer."
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
+                            perTryTimeout:
+                              description: "Timeout of each attempt. Defaults to the request timeout. Type: duration."
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
+                            rateLimitedBackOff:
+                              description: The delay after a response that says when to retry.
+                              nullable: true
+                              properties:
+                                maxInterval:
+                                  description: "Longer delays are ignored. Defaults to 300s. Type: duration."
+                                  nullable: true
+                                  x-kubernetes-preserve-unknown-fields: true
+                                resetHeaders:
+                                  description: "The response headers to try in order, such as `retry-after`. Type: list of object."
+                                  items:
+                                    description: A response header that says when to retry.
+                                    nullable: true
+                                    properties:
+                                      format:
+                                        description: "The format of its value. Type: Seconds | UnixTimestamp."
+                                        nullable: true
+                                        x-kubernetes-preserve-unknown-fields: true
+                                      name:
+                                        description: "The name of the header, in lowercase. Type: string."
+                                        nullable: true
+                                        x-kubernetes-preserve-unknown-fields: true
+                                    x-kubernetes-preserve-unknown-fields: true
+                                  nullable: true
+                                  x-kubernetes-preserve-unknown-fields: true
+                              x-kubernetes-preserve-unknown-fields: true
+                            retriableRequestHeaders:
+                              description: "Only requests with any of these headers, or a listed method, are retried. Type: list of object."
+                              items:
+                                description: A condition on a header.
+                                nullable: true
+                                properties:
+                                  name:
+                                    description: "The name of the header, in lowercase. Type: string."
+                                    nullable: true
+                                    x-kubernetes-preserve-unknown-fields: true
+                                  type:
+                                    description: "How the header is compared. Defaults to `Exact`. Type: Exact | Present | RegularExpression | Absent | Prefix."
+                                    nullable: true
+                                    x-kubernetes-preserve-unknown-fields: true
+                                  value:
+                                    description: "The value, prefix or RE2 expression. Type: string."
+                                    nullable: true
+                                    x-kubernetes-preserve-unknown-fields: true
+                                x-kubernetes-preserve-unknown-fields: true
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
+                            retriableResponseHeaders:
+                              description: "A response with any of these headers is retried. Type: list of object."
+                              items:
+                                description: A condition on a header.
+                                nullable: true
+                                properties:
+                                  name:
+                                    description: "The name of the header, in lowercase. Type: string."
+                                    nullable: true
+                                    x-kubernetes-preserve-unknown-fields: true
+                                  type:
+                                    description: "How the header is compared. Defaults to `Exact`. Type: Exact | Present | RegularExpression | Absent | Prefix."
+                                    nullable: true
+                                    x-kubernetes-preserve-unknown-fields: true
+                                  value:
+                                    description: "The value, prefix or RE2 expression. Type: string."
+                                    nullable: true
+                                    x-kubernetes-preserve-unknown-fields: true
+                                x-kubernetes-preserve-unknown-fields: true
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
+                            retryOn:
+                              description: "Conditions such as `5xx` or `ConnectFailure`, status codes such as `\"503\"`, and methods such as `HttpMethodGet` to which retries are limited. The conditions default to `GatewayError`, `ConnectFailure` and `RefusedStream`. Type: list of string."
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        tcp:
+                          description: Retries of TCP connections.
+                          nullable: true
+                          properties:
+                            maxConnectAttempt:
+                              description: "Number of connection attempts, at least 1. Required. Type: integer."
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
+                          x-kubernetes-preserve-unknown-fields: true
+                      x-kubernetes-preserve-unknown-fields: true
+                    targetRef:
+                      description: The destination in `to`, or the clients in `from`.
+                      nullable: true
+                      properties:
+                        kind:
+                          description: "The kind of the target. Type: Mesh | Dataplane | MeshSubset | MeshGateway | Gateway | MeshService | Service | MeshExternalService | MeshMultiZoneService | MeshServiceSubset | MeshHTTPRoute | HTTPRoute | GRPCRoute."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        labels:
+                          description: "Labels that the targets must have, instead of a name. Type: map of string."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        mesh:
+                          description: "Reserved. Type: string."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        name:
+                          description: "The name of the target. Type: string."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        namespace:
+                          description: "The target's Kubernetes namespace. Defaults to that of the policy. Type: string."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        proxyTypes:
+                          description: "The types of proxy that a Mesh or MeshSubset selects. Defaults to all. This field has no effect here: to select proxies by type, set it in spec.targetRef. Type: list of Sidecar | Gateway."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        sectionName:
+                          description: "The name of one port of a service, inbound of a Dataplane, listener of a Gateway or rule of a route. For a Service, the number of a port. Type: string."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        tags:
+                          description: "Tags that the targets must have. `*` matches any value. Type: map of string."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                      x-kubernetes-preserve-unknown-fields: true
+                  x-kubernetes-preserve-unknown-fields: true
+                nullable: true
+                x-kubernetes-preserve-unknown-fields: true
             type: object
             x-kubernetes-preserve-unknown-fields: true
           status:
@@ -6069,6 +11730,83 @@ spec:
         description: MeshService resource of the Torii control plane, compatible with Kuma.
         properties:
           spec:
+            description: "A service of one zone: its ports, and the Dataplanes that serve them."
+            properties:
+              identities:
+                description: "The identities that the service's proxies present. Written by its zone. Type: list of object."
+                items:
+                  description: An identity of a MeshService's proxies.
+                  nullable: true
+                  properties:
+                    type:
+                      description: "How to interpret the value. Type: ServiceTag | SpiffeID."
+                      nullable: true
+                      x-kubernetes-preserve-unknown-fields: true
+                    value:
+                      description: "A `kuma.io/service` tag or a SPIFFE ID. Type: string."
+                      nullable: true
+                      x-kubernetes-preserve-unknown-fields: true
+                  x-kubernetes-preserve-unknown-fields: true
+                nullable: true
+                x-kubernetes-preserve-unknown-fields: true
+              ports:
+                description: "The ports that clients use. Type: list of object."
+                items:
+                  description: A port of a MeshService.
+                  nullable: true
+                  properties:
+                    appProtocol:
+                      description: "`tcp`, `http`, `http2`, `grpc` or `kafka`. Any other value is treated as `tcp`. Defaults to `tcp`. Type: string."
+                      nullable: true
+                      x-kubernetes-preserve-unknown-fields: true
+                    name:
+                      description: "The name that a `sectionName` refers to. Defaults to the port number. Type: string."
+                      nullable: true
+                      x-kubernetes-preserve-unknown-fields: true
+                    port:
+                      description: "The port that clients use, from 1 to 65535. Type: integer."
+                      nullable: true
+                      x-kubernetes-preserve-unknown-fields: true
+                    targetPort:
+                      description: "The port number or the name of the Dataplanes' inbound. Without it, the port has no endpoints. Type: integer or string."
+                      nullable: true
+                      x-kubernetes-preserve-unknown-fields: true
+                  x-kubernetes-preserve-unknown-fields: true
+                nullable: true
+                x-kubernetes-preserve-unknown-fields: true
+              selector:
+                description: The Dataplanes that serve the service.
+                nullable: true
+                properties:
+                  dataplaneLabels:
+                    description: >-
+                      Labels that the Dataplane must all have. An empty selector selects every
+                      Dataplane.
+                    nullable: true
+                    properties:
+                      matchLabels:
+                        description: "Labels that a resource must all have, with exactly these values. Type: map of string."
+                        nullable: true
+                        x-kubernetes-preserve-unknown-fields: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  dataplaneRef:
+                    description: One Dataplane.
+                    nullable: true
+                    properties:
+                      name:
+                        description: "Name of the Dataplane. On Kubernetes, `POD.NAMESPACE`. Type: string."
+                        nullable: true
+                        x-kubernetes-preserve-unknown-fields: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  dataplaneTags:
+                    description: "Tags that one inbound must all have. An empty map selects nothing. Type: map of string."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                x-kubernetes-preserve-unknown-fields: true
+              state:
+                description: "Whether the service has a ready endpoint. Written by its zone. A MeshMultiZoneService sends no traffic to another zone's service unless it is available. Defaults to `Unavailable`. Type: Available | Unavailable."
+                nullable: true
+                x-kubernetes-preserve-unknown-fields: true
             type: object
             x-kubernetes-preserve-unknown-fields: true
           status:
@@ -6164,6 +11902,156 @@ spec:
         description: MeshTCPRoute resource of the Torii control plane, compatible with Kuma.
         properties:
           spec:
+            description: Routes the TCP connections of builtin gateways or sidecars.
+            properties:
+              targetRef:
+                description: >-
+                  The gateway listeners or sidecars that get the rules. Defaults to the whole
+                  mesh.
+                nullable: true
+                properties:
+                  kind:
+                    description: "The kind of the target. Type: Mesh | Dataplane | MeshSubset | MeshGateway | Gateway | MeshService | Service | MeshExternalService | MeshMultiZoneService | MeshServiceSubset | MeshHTTPRoute | HTTPRoute | GRPCRoute."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  labels:
+                    description: "Labels that the targets must have, instead of a name. Type: map of string."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  mesh:
+                    description: "Reserved. Type: string."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  name:
+                    description: "The name of the target. Type: string."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  namespace:
+                    description: "The target's Kubernetes namespace. Defaults to that of the policy. Type: string."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  proxyTypes:
+                    description: "The types of proxy that a Mesh or MeshSubset selects. Defaults to all. Type: list of Sidecar | Gateway."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  sectionName:
+                    description: "The name of one port of a service, inbound of a Dataplane, listener of a Gateway or rule of a route. For a Service, the number of a port. Type: string."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  tags:
+                    description: "Tags that the targets must have. `*` matches any value. Type: map of string."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                x-kubernetes-preserve-unknown-fields: true
+              to:
+                description: "The rules, by destination. Type: list of object."
+                items:
+                  description: The rule for one destination.
+                  nullable: true
+                  properties:
+                    rules:
+                      description: "At most one. Without a rule, a sidecar connects to the service that the application called. Type: list of object."
+                      items:
+                        description: The handling of all connections.
+                        nullable: true
+                        properties:
+                          default:
+                            description: The backends, which replace those of weaker routes.
+                            nullable: true
+                            properties:
+                              backendRefs:
+                                description: "The destinations, of which there must be at least one. Type: list of object."
+                                items:
+                                  description: A destination of a route (targetref §3.6).
+                                  nullable: true
+                                  properties:
+                                    kind:
+                                      description: "The kind of the target. Type: Mesh | Dataplane | MeshSubset | MeshGateway | Gateway | MeshService | Service | MeshExternalService | MeshMultiZoneService | MeshServiceSubset | MeshHTTPRoute | HTTPRoute | GRPCRoute."
+                                      nullable: true
+                                      x-kubernetes-preserve-unknown-fields: true
+                                    labels:
+                                      description: "Labels that the targets must have, instead of a name. Type: map of string."
+                                      nullable: true
+                                      x-kubernetes-preserve-unknown-fields: true
+                                    mesh:
+                                      description: "Reserved. Type: string."
+                                      nullable: true
+                                      x-kubernetes-preserve-unknown-fields: true
+                                    name:
+                                      description: "The name of the target. Type: string."
+                                      nullable: true
+                                      x-kubernetes-preserve-unknown-fields: true
+                                    namespace:
+                                      description: "The target's Kubernetes namespace. Defaults to that of the policy. Type: string."
+                                      nullable: true
+                                      x-kubernetes-preserve-unknown-fields: true
+                                    port:
+                                      description: "The port of a MeshService or MeshMultiZoneService. Type: integer."
+                                      nullable: true
+                                      x-kubernetes-preserve-unknown-fields: true
+                                    proxyTypes:
+                                      description: "The types of proxy that a Mesh or MeshSubset selects. Defaults to all. Type: list of Sidecar | Gateway."
+                                      nullable: true
+                                      x-kubernetes-preserve-unknown-fields: true
+                                    sectionName:
+                                      description: "The name of one port of a service, inbound of a Dataplane, listener of a Gateway or rule of a route. For a Service, the number of a port. Type: string."
+                                      nullable: true
+                                      x-kubernetes-preserve-unknown-fields: true
+                                    tags:
+                                      description: "Tags that the targets must have. `*` matches any value. Type: map of string."
+                                      nullable: true
+                                      x-kubernetes-preserve-unknown-fields: true
+                                    weight:
+                                      description: "The share of the traffic, relative to the other backends. Defaults to 1. Type: integer."
+                                      nullable: true
+                                      x-kubernetes-preserve-unknown-fields: true
+                                  x-kubernetes-preserve-unknown-fields: true
+                                nullable: true
+                                x-kubernetes-preserve-unknown-fields: true
+                            x-kubernetes-preserve-unknown-fields: true
+                        x-kubernetes-preserve-unknown-fields: true
+                      nullable: true
+                      x-kubernetes-preserve-unknown-fields: true
+                    targetRef:
+                      description: Mesh for a gateway. For sidecars, the service that the application calls.
+                      nullable: true
+                      properties:
+                        kind:
+                          description: "The kind of the target. Type: Mesh | Dataplane | MeshSubset | MeshGateway | Gateway | MeshService | Service | MeshExternalService | MeshMultiZoneService | MeshServiceSubset | MeshHTTPRoute | HTTPRoute | GRPCRoute."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        labels:
+                          description: "Labels that the targets must have, instead of a name. Type: map of string."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        mesh:
+                          description: "Reserved. Type: string."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        name:
+                          description: "The name of the target. Type: string."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        namespace:
+                          description: "The target's Kubernetes namespace. Defaults to that of the policy. Type: string."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        proxyTypes:
+                          description: "The types of proxy that a Mesh or MeshSubset selects. Defaults to all. This field has no effect here: to select proxies by type, set it in spec.targetRef. Type: list of Sidecar | Gateway."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        sectionName:
+                          description: "The name of one port of a service, inbound of a Dataplane, listener of a Gateway or rule of a route. For a Service, the number of a port. Type: string."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        tags:
+                          description: "Tags that the targets must have. `*` matches any value. Type: map of string."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                      x-kubernetes-preserve-unknown-fields: true
+                  x-kubernetes-preserve-unknown-fields: true
+                nullable: true
+                x-kubernetes-preserve-unknown-fields: true
             type: object
             x-kubernetes-preserve-unknown-fields: true
           status:
@@ -6259,6 +12147,299 @@ spec:
         description: MeshTimeout resource of the Torii control plane, compatible with Kuma.
         properties:
           spec:
+            description: >-
+              Timeouts of connections, requests and streams. In `to`, an omitted field has
+              the value of a Timeout, or else its default.
+            properties:
+              from:
+                description: "Timeouts of inbound traffic. Deprecated: use `rules`. Type: list of object."
+                items:
+                  description: The configuration for the traffic to or from a target.
+                  nullable: true
+                  properties:
+                    default:
+                      description: The configuration.
+                      nullable: true
+                      properties:
+                        connectionTimeout:
+                          description: "Time to establish an upstream connection. Defaults to 2s, and to 10s from a sidecar to its application. Type: duration."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        http:
+                          description: Timeouts of HTTP and gRPC traffic.
+                          nullable: true
+                          properties:
+                            maxConnectionDuration:
+                              description: "Time after which an upstream connection gets no new requests. Defaults to 30s between proxies with mTLS, and is otherwise unlimited. Type: duration."
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
+                            maxStreamDuration:
+                              description: "Maximum duration of an upstream request. Unlimited by default. Type: duration."
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
+                            requestHeadersTimeout:
+                              description: "Time from the first byte of a request to the end of its headers. Defaults to 10s on a gateway, and is unlimited on a sidecar. Type: duration."
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
+                            requestTimeout:
+                              description: "Time from the end of a request to the end of its response, including retries. Defaults to 15s in `to`, and is unlimited in `rules`. On a gateway's listener, the time to receive a request. Type: duration."
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
+                            streamIdleTimeout:
+                              description: "Time that a request may go without data. Defaults to 30m. In `rules`, defaults to 1h on a sidecar, and to 5s on a gateway until the request has a route. Type: duration."
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        idleTimeout:
+                          description: "Time after which a connection without data or active requests is closed. Defaults to 1h. In `rules`, defaults to 2h on a sidecar, and to 16m for the HTTP clients of a gateway. Type: duration."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                      x-kubernetes-preserve-unknown-fields: true
+                    targetRef:
+                      description: The destination in `to`, or the clients in `from`.
+                      nullable: true
+                      properties:
+                        kind:
+                          description: "The kind of the target. Type: Mesh | Dataplane | MeshSubset | MeshGateway | Gateway | MeshService | Service | MeshExternalService | MeshMultiZoneService | MeshServiceSubset | MeshHTTPRoute | HTTPRoute | GRPCRoute."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        labels:
+                          description: "Labels that the targets must have, instead of a name. Type: map of string."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        mesh:
+                          description: "Reserved. Type: string."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        name:
+                          description: "The name of the target. Type: string."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        namespace:
+                          description: "The target's Kubernetes namespace. Defaults to that of the policy. Type: string."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        proxyTypes:
+                          description: "The types of proxy that a Mesh or MeshSubset selects. Defaults to all. This field has no effect here: to select proxies by type, set it in spec.targetRef. Type: list of Sidecar | Gateway."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        sectionName:
+                          description: "The name of one port of a service, inbound of a Dataplane, listener of a Gateway or rule of a route. For a Service, the number of a port. Type: string."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        tags:
+                          description: "Tags that the targets must have. `*` matches any value. Type: map of string."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                      x-kubernetes-preserve-unknown-fields: true
+                  x-kubernetes-preserve-unknown-fields: true
+                nullable: true
+                x-kubernetes-preserve-unknown-fields: true
+              rules:
+                description: "Timeouts of inbound traffic. Type: list of object."
+                items:
+                  description: The configuration for inbound traffic.
+                  nullable: true
+                  properties:
+                    default:
+                      description: The configuration.
+                      nullable: true
+                      properties:
+                        connectionTimeout:
+                          description: "Time to establish an upstream connection. Defaults to 2s, and to 10s from a sidecar to its application. Type: duration."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        http:
+                          description: Timeouts of HTTP and gRPC traffic.
+                          nullable: true
+                          properties:
+                            maxConnectionDuration:
+                              description: "Time after which an upstream connection gets no new requests. Defaults to 30s between proxies with mTLS, and is otherwise unlimited. Type: duration."
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
+                            maxStreamDuration:
+                              description: "Maximum duration of an upstream request. Unlimited by default. Type: duration."
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
+                            requestHeadersTimeout:
+                              description: "Time from the first byte of a request to the end of its headers. Defaults to 10s on a gateway, and is unlimited on a sidecar. Type: duration."
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
+                            requestTimeout:
+                              description: "Time from the end of a request to the end of its response, including retries. Defaults to 15s in `to`, and is unlimited in `rules`. On a gateway's listener, the time to receive a request. Type: duration."
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
+                            streamIdleTimeout:
+                              description: "Time that a request may go without data. Defaults to 30m. In `rules`, defaults to 1h on a sidecar, and to 5s on a gateway until the request has a route. Type: duration."
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        idleTimeout:
+                          description: "Time after which a connection without data or active requests is closed. Defaults to 1h. In `rules`, defaults to 2h on a sidecar, and to 16m for the HTTP clients of a gateway. Type: duration."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                      x-kubernetes-preserve-unknown-fields: true
+                    matches:
+                      description: "The clients, any of which may match. Defaults to all. Type: list of object."
+                      items:
+                        description: Conditions on an inbound connection, all of which must hold.
+                        nullable: true
+                        properties:
+                          sni:
+                            description: >-
+                              The server name that the client requested. This field has no effect in Torii
+                              zones, which select timeouts only by spiffeID.
+                            nullable: true
+                            properties:
+                              type:
+                                description: "How the value is compared. Type: string."
+                                nullable: true
+                                x-kubernetes-preserve-unknown-fields: true
+                              value:
+                                description: "A DNS name. Type: string."
+                                nullable: true
+                                x-kubernetes-preserve-unknown-fields: true
+                            x-kubernetes-preserve-unknown-fields: true
+                          spiffeID:
+                            description: The identity of the client.
+                            nullable: true
+                            properties:
+                              type:
+                                description: "How the value is compared. Type: Exact | Prefix."
+                                nullable: true
+                                x-kubernetes-preserve-unknown-fields: true
+                              value:
+                                description: "A SPIFFE ID, such as `spiffe://default/web`. Type: string."
+                                nullable: true
+                                x-kubernetes-preserve-unknown-fields: true
+                            x-kubernetes-preserve-unknown-fields: true
+                        x-kubernetes-preserve-unknown-fields: true
+                      nullable: true
+                      x-kubernetes-preserve-unknown-fields: true
+                  x-kubernetes-preserve-unknown-fields: true
+                nullable: true
+                x-kubernetes-preserve-unknown-fields: true
+              targetRef:
+                description: The proxies to configure. Defaults to the whole mesh.
+                nullable: true
+                properties:
+                  kind:
+                    description: "The kind of the target. Type: Mesh | Dataplane | MeshSubset | MeshGateway | Gateway | MeshService | Service | MeshExternalService | MeshMultiZoneService | MeshServiceSubset | MeshHTTPRoute | HTTPRoute | GRPCRoute."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  labels:
+                    description: "Labels that the targets must have, instead of a name. Type: map of string."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  mesh:
+                    description: "Reserved. Type: string."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  name:
+                    description: "The name of the target. Type: string."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  namespace:
+                    description: "The target's Kubernetes namespace. Defaults to that of the policy. Type: string."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  proxyTypes:
+                    description: "The types of proxy that a Mesh or MeshSubset selects. Defaults to all. Type: list of Sidecar | Gateway."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  sectionName:
+                    description: "The name of one port of a service, inbound of a Dataplane, listener of a Gateway or rule of a route. For a Service, the number of a port. Type: string."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  tags:
+                    description: "Tags that the targets must have. `*` matches any value. Type: map of string."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                x-kubernetes-preserve-unknown-fields: true
+              to:
+                description: "Timeouts of outbound traffic, by destination. Type: list of object."
+                items:
+                  description: The configuration for the traffic to or from a target.
+                  nullable: true
+                  properties:
+                    default:
+                      description: The configuration.
+                      nullable: true
+                      properties:
+                        connectionTimeout:
+                          description: "Time to establish an upstream connection. Defaults to 2s, and to 10s from a sidecar to its application. Type: duration."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        http:
+                          description: Timeouts of HTTP and gRPC traffic.
+                          nullable: true
+                          properties:
+                            maxConnectionDuration:
+                              description: "Time after which an upstream connection gets no new requests. Defaults to 30s between proxies with mTLS, and is otherwise unlimited. Type: duration."
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
+                            maxStreamDuration:
+                              description: "Maximum duration of an upstream request. Unlimited by default. Type: duration."
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
+                            requestHeadersTimeout:
+                              description: "Time from the first byte of a request to the end of its headers. Defaults to 10s on a gateway, and is unlimited on a sidecar. Type: duration."
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
+                            requestTimeout:
+                              description: "Time from the end of a request to the end of its response, including retries. Defaults to 15s in `to`, and is unlimited in `rules`. On a gateway's listener, the time to receive a request. Type: duration."
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
+                            streamIdleTimeout:
+                              description: "Time that a request may go without data. Defaults to 30m. In `rules`, defaults to 1h on a sidecar, and to 5s on a gateway until the request has a route. Type: duration."
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        idleTimeout:
+                          description: "Time after which a connection without data or active requests is closed. Defaults to 1h. In `rules`, defaults to 2h on a sidecar, and to 16m for the HTTP clients of a gateway. Type: duration."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                      x-kubernetes-preserve-unknown-fields: true
+                    targetRef:
+                      description: The destination in `to`, or the clients in `from`.
+                      nullable: true
+                      properties:
+                        kind:
+                          description: "The kind of the target. Type: Mesh | Dataplane | MeshSubset | MeshGateway | Gateway | MeshService | Service | MeshExternalService | MeshMultiZoneService | MeshServiceSubset | MeshHTTPRoute | HTTPRoute | GRPCRoute."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        labels:
+                          description: "Labels that the targets must have, instead of a name. Type: map of string."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        mesh:
+                          description: "Reserved. Type: string."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        name:
+                          description: "The name of the target. Type: string."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        namespace:
+                          description: "The target's Kubernetes namespace. Defaults to that of the policy. Type: string."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        proxyTypes:
+                          description: "The types of proxy that a Mesh or MeshSubset selects. Defaults to all. This field has no effect here: to select proxies by type, set it in spec.targetRef. Type: list of Sidecar | Gateway."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        sectionName:
+                          description: "The name of one port of a service, inbound of a Dataplane, listener of a Gateway or rule of a route. For a Service, the number of a port. Type: string."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        tags:
+                          description: "Tags that the targets must have. `*` matches any value. Type: map of string."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                      x-kubernetes-preserve-unknown-fields: true
+                  x-kubernetes-preserve-unknown-fields: true
+                nullable: true
+                x-kubernetes-preserve-unknown-fields: true
             type: object
             x-kubernetes-preserve-unknown-fields: true
           status:
@@ -6354,6 +12535,152 @@ spec:
         description: MeshTLS resource of the Torii control plane, compatible with Kuma.
         properties:
           spec:
+            description: Configures the mTLS connections between proxies.
+            properties:
+              from:
+                description: "The settings, for clients of kind Mesh. Deprecated in favor of `rules`. Type: list of object."
+                items:
+                  description: The configuration for the traffic to or from a target.
+                  nullable: true
+                  properties:
+                    default:
+                      description: The configuration.
+                      nullable: true
+                      properties:
+                        mode:
+                          description: "Whether inbounds also accept plaintext. Defaults to the mode of the Mesh's CA backend. Type: Permissive | Strict."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        tlsCiphers:
+                          description: "The allowed cipher suites of TLS 1.2. Only in a policy for the whole mesh. Type: list of ECDHE-ECDSA-AES128-GCM-SHA256 | ECDHE-ECDSA-AES256-GCM-SHA384 | ECDHE-ECDSA-CHACHA20-POLY1305 | ECDHE-RSA-AES128-GCM-SHA256 | ECDHE-RSA-AES256-GCM-SHA384 | ECDHE-RSA-CHACHA20-POLY1305."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        tlsVersion:
+                          description: The allowed TLS versions. Only in a policy for the whole mesh.
+                          nullable: true
+                          properties:
+                            max:
+                              description: "The highest version. Defaults to `TLSAuto`. Type: TLSAuto | TLS10 | TLS11 | TLS12 | TLS13."
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
+                            min:
+                              description: "The lowest version. Defaults to `TLSAuto`. Type: TLSAuto | TLS10 | TLS11 | TLS12 | TLS13."
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
+                          x-kubernetes-preserve-unknown-fields: true
+                      x-kubernetes-preserve-unknown-fields: true
+                    targetRef:
+                      description: The destination in `to`, or the clients in `from`.
+                      nullable: true
+                      properties:
+                        kind:
+                          description: "The kind of the target. Type: Mesh | Dataplane | MeshSubset | MeshGateway | Gateway | MeshService | Service | MeshExternalService | MeshMultiZoneService | MeshServiceSubset | MeshHTTPRoute | HTTPRoute | GRPCRoute."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        labels:
+                          description: "Labels that the targets must have, instead of a name. Type: map of string."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        mesh:
+                          description: "Reserved. Type: string."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        name:
+                          description: "The name of the target. Type: string."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        namespace:
+                          description: "The target's Kubernetes namespace. Defaults to that of the policy. Type: string."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        proxyTypes:
+                          description: "The types of proxy that a Mesh or MeshSubset selects. Defaults to all. This field has no effect here: to select proxies by type, set it in spec.targetRef. Type: list of Sidecar | Gateway."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        sectionName:
+                          description: "The name of one port of a service, inbound of a Dataplane, listener of a Gateway or rule of a route. For a Service, the number of a port. Type: string."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        tags:
+                          description: "Tags that the targets must have. `*` matches any value. Type: map of string."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                      x-kubernetes-preserve-unknown-fields: true
+                  x-kubernetes-preserve-unknown-fields: true
+                nullable: true
+                x-kubernetes-preserve-unknown-fields: true
+              rules:
+                description: "The settings. Later entries override earlier ones. Type: list of object."
+                items:
+                  description: An entry of `rules`, which applies to all clients.
+                  nullable: true
+                  properties:
+                    default:
+                      description: The settings.
+                      nullable: true
+                      properties:
+                        mode:
+                          description: "Whether inbounds also accept plaintext. Defaults to the mode of the Mesh's CA backend. Type: Permissive | Strict."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        tlsCiphers:
+                          description: "The allowed cipher suites of TLS 1.2. Only in a policy for the whole mesh. Type: list of ECDHE-ECDSA-AES128-GCM-SHA256 | ECDHE-ECDSA-AES256-GCM-SHA384 | ECDHE-ECDSA-CHACHA20-POLY1305 | ECDHE-RSA-AES128-GCM-SHA256 | ECDHE-RSA-AES256-GCM-SHA384 | ECDHE-RSA-CHACHA20-POLY1305."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        tlsVersion:
+                          description: The allowed TLS versions. Only in a policy for the whole mesh.
+                          nullable: true
+                          properties:
+                            max:
+                              description: "The highest version. Defaults to `TLSAuto`. Type: TLSAuto | TLS10 | TLS11 | TLS12 | TLS13."
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
+                            min:
+                              description: "The lowest version. Defaults to `TLSAuto`. Type: TLSAuto | TLS10 | TLS11 | TLS12 | TLS13."
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
+                          x-kubernetes-preserve-unknown-fields: true
+                      x-kubernetes-preserve-unknown-fields: true
+                  x-kubernetes-preserve-unknown-fields: true
+                nullable: true
+                x-kubernetes-preserve-unknown-fields: true
+              targetRef:
+                description: The proxies. Defaults to the whole mesh.
+                nullable: true
+                properties:
+                  kind:
+                    description: "The kind of the target. Type: Mesh | Dataplane | MeshSubset | MeshGateway | Gateway | MeshService | Service | MeshExternalService | MeshMultiZoneService | MeshServiceSubset | MeshHTTPRoute | HTTPRoute | GRPCRoute."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  labels:
+                    description: "Labels that the targets must have, instead of a name. Type: map of string."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  mesh:
+                    description: "Reserved. Type: string."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  name:
+                    description: "The name of the target. Type: string."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  namespace:
+                    description: "The target's Kubernetes namespace. Defaults to that of the policy. Type: string."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  proxyTypes:
+                    description: "The types of proxy that a Mesh or MeshSubset selects. Defaults to all. Type: list of Sidecar | Gateway."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  sectionName:
+                    description: "The name of one port of a service, inbound of a Dataplane, listener of a Gateway or rule of a route. For a Service, the number of a port. Type: string."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  tags:
+                    description: "Tags that the targets must have. `*` matches any value. Type: map of string."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                x-kubernetes-preserve-unknown-fields: true
             type: object
             x-kubernetes-preserve-unknown-fields: true
           status:
@@ -6449,6 +12776,166 @@ spec:
         description: MeshTrace resource of the Torii control plane, compatible with Kuma.
         properties:
           spec:
+            description: Tracing of the HTTP requests of proxies.
+            properties:
+              default:
+                description: The configuration.
+                nullable: true
+                properties:
+                  backends:
+                    description: "One collector, or none to turn off the tracing of a broader policy. Type: list of object."
+                    items:
+                      description: A collector of spans.
+                      nullable: true
+                      properties:
+                        datadog:
+                          description: A Datadog agent.
+                          nullable: true
+                          properties:
+                            splitService:
+                              description: "Whether the service name includes the direction and the destination, as in `web_OUTBOUND_db`. Type: boolean."
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
+                            url:
+                              description: "`http://HOST:PORT`. Type: string."
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        openTelemetry:
+                          description: An OpenTelemetry collector.
+                          nullable: true
+                          properties:
+                            backendRef:
+                              description: A MeshOpenTelemetryBackend.
+                              nullable: true
+                              properties:
+                                kind:
+                                  description: "The kind of the resource. Type: string."
+                                  nullable: true
+                                  x-kubernetes-preserve-unknown-fields: true
+                                labels:
+                                  description: "Labels that the resource must have, such as `kuma.io/display-name`. The oldest match is used. Type: map of string."
+                                  nullable: true
+                                  x-kubernetes-preserve-unknown-fields: true
+                              x-kubernetes-preserve-unknown-fields: true
+                            endpoint:
+                              description: "`HOST:PORT` of a collector that accepts gRPC. The port defaults to 4317. Deprecated in favor of `backendRef`. Type: string."
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        type:
+                          description: "Which of the other fields applies. Type: Zipkin | Datadog | OpenTelemetry."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        zipkin:
+                          description: A Zipkin collector.
+                          nullable: true
+                          properties:
+                            apiVersion:
+                              description: "The encoding of spans. Defaults to `httpJson`. Type: httpJson | httpProto."
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
+                            sharedSpanContext:
+                              description: "Whether client and server spans share a context. Defaults to true. Type: boolean."
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
+                            traceId128bit:
+                              description: "Whether trace IDs have 128 bits instead of 64. Type: boolean."
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
+                            url:
+                              description: "Such as `http://zipkin:9411/api/v2/spans`. Type: string."
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
+                          x-kubernetes-preserve-unknown-fields: true
+                      x-kubernetes-preserve-unknown-fields: true
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  sampling:
+                    description: Which requests are traced.
+                    nullable: true
+                    properties:
+                      client:
+                        description: "For requests with an `x-client-trace-id` header. Type: integer or string."
+                        nullable: true
+                        x-kubernetes-preserve-unknown-fields: true
+                      overall:
+                        description: "The upper limit for all requests. Type: integer or string."
+                        nullable: true
+                        x-kubernetes-preserve-unknown-fields: true
+                      random:
+                        description: "For other requests. Type: integer or string."
+                        nullable: true
+                        x-kubernetes-preserve-unknown-fields: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  tags:
+                    description: "Tags that are added to each span. Type: list of object."
+                    items:
+                      description: A tag of a span, with exactly one of `literal` and `header`.
+                      nullable: true
+                      properties:
+                        header:
+                          description: A request header that has the value.
+                          nullable: true
+                          properties:
+                            default:
+                              description: "The value if the header is missing. By default, the tag is then left out. Type: string."
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
+                            name:
+                              description: "The name of the header. Type: string."
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        literal:
+                          description: "A fixed value. Type: string."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        name:
+                          description: "The name of the tag. Type: string."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                      x-kubernetes-preserve-unknown-fields: true
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                x-kubernetes-preserve-unknown-fields: true
+              targetRef:
+                description: The proxies that trace. Defaults to all.
+                nullable: true
+                properties:
+                  kind:
+                    description: "The kind of the target. Type: Mesh | Dataplane | MeshSubset | MeshGateway | Gateway | MeshService | Service | MeshExternalService | MeshMultiZoneService | MeshServiceSubset | MeshHTTPRoute | HTTPRoute | GRPCRoute."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  labels:
+                    description: "Labels that the targets must have, instead of a name. Type: map of string."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  mesh:
+                    description: "Reserved. Type: string."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  name:
+                    description: "The name of the target. Type: string."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  namespace:
+                    description: "The target's Kubernetes namespace. Defaults to that of the policy. Type: string."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  proxyTypes:
+                    description: "The types of proxy that a Mesh or MeshSubset selects. Defaults to all. Type: list of Sidecar | Gateway."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  sectionName:
+                    description: "The name of one port of a service, inbound of a Dataplane, listener of a Gateway or rule of a route. For a Service, the number of a port. Type: string."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  tags:
+                    description: "Tags that the targets must have. `*` matches any value. Type: map of string."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                x-kubernetes-preserve-unknown-fields: true
             type: object
             x-kubernetes-preserve-unknown-fields: true
           status:
@@ -6544,6 +13031,219 @@ spec:
         description: MeshTrafficPermission resource of the Torii control plane, compatible with Kuma.
         properties:
           spec:
+            description: Controls which clients may connect to the selected inbounds. Requires mTLS.
+            properties:
+              from:
+                description: "Clients by their tags. The last item that matches a client decides. Type: list of object."
+                items:
+                  description: The configuration for the traffic to or from a target.
+                  nullable: true
+                  properties:
+                    default:
+                      description: The configuration.
+                      nullable: true
+                      properties:
+                        action:
+                          description: "What happens to the clients. Required. Type: Allow | Deny | AllowWithShadowDeny."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                      x-kubernetes-preserve-unknown-fields: true
+                    targetRef:
+                      description: The destination in `to`, or the clients in `from`.
+                      nullable: true
+                      properties:
+                        kind:
+                          description: "The kind of the target. Type: Mesh | Dataplane | MeshSubset | MeshGateway | Gateway | MeshService | Service | MeshExternalService | MeshMultiZoneService | MeshServiceSubset | MeshHTTPRoute | HTTPRoute | GRPCRoute."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        labels:
+                          description: "Labels that the targets must have, instead of a name. This field matches no client, because certificates have tags and not labels: use MeshSubset with tags. Type: map of string."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        mesh:
+                          description: "Reserved. Type: string."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        name:
+                          description: "The name of the target. Type: string."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        namespace:
+                          description: "The target's Kubernetes namespace. Defaults to that of the policy. Type: string."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        proxyTypes:
+                          description: "The types of proxy that a Mesh or MeshSubset selects. Defaults to all. This field is ignored, so the entry matches all types of proxy: use MeshSubset with tags. Type: list of Sidecar | Gateway."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        sectionName:
+                          description: "The name of one port of a service, inbound of a Dataplane, listener of a Gateway or rule of a route. For a Service, the number of a port. Type: string."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        tags:
+                          description: "Tags that the targets must have. `*` matches any value. Type: map of string."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                      x-kubernetes-preserve-unknown-fields: true
+                  x-kubernetes-preserve-unknown-fields: true
+                nullable: true
+                x-kubernetes-preserve-unknown-fields: true
+              rules:
+                description: "Clients by their SPIFFE IDs. If an inbound has any, the `from` items of all its policies have no effect. Type: list of object."
+                items:
+                  description: An entry of `rules`.
+                  nullable: true
+                  properties:
+                    default:
+                      description: The clients, by decision.
+                      nullable: true
+                      properties:
+                        allow:
+                          description: "The clients that are allowed. Type: list of object."
+                          items:
+                            description: Conditions on an inbound connection, all of which must hold.
+                            nullable: true
+                            properties:
+                              sni:
+                                description: The server name that the client requested.
+                                nullable: true
+                                properties:
+                                  type:
+                                    description: "How the value is compared. Type: string."
+                                    nullable: true
+                                    x-kubernetes-preserve-unknown-fields: true
+                                  value:
+                                    description: "A DNS name. Type: string."
+                                    nullable: true
+                                    x-kubernetes-preserve-unknown-fields: true
+                                x-kubernetes-preserve-unknown-fields: true
+                              spiffeID:
+                                description: The identity of the client.
+                                nullable: true
+                                properties:
+                                  type:
+                                    description: "How the value is compared. Type: Exact | Prefix."
+                                    nullable: true
+                                    x-kubernetes-preserve-unknown-fields: true
+                                  value:
+                                    description: "A SPIFFE ID, such as `spiffe://default/web`. Type: string."
+                                    nullable: true
+                                    x-kubernetes-preserve-unknown-fields: true
+                                x-kubernetes-preserve-unknown-fields: true
+                            x-kubernetes-preserve-unknown-fields: true
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        allowWithShadowDeny:
+                          description: "The clients that are allowed, but counted as if they were denied. Type: list of object."
+                          items:
+                            description: Conditions on an inbound connection, all of which must hold.
+                            nullable: true
+                            properties:
+                              sni:
+                                description: The server name that the client requested.
+                                nullable: true
+                                properties:
+                                  type:
+                                    description: "How the value is compared. Type: string."
+                                    nullable: true
+                                    x-kubernetes-preserve-unknown-fields: true
+                                  value:
+                                    description: "A DNS name. Type: string."
+                                    nullable: true
+                                    x-kubernetes-preserve-unknown-fields: true
+                                x-kubernetes-preserve-unknown-fields: true
+                              spiffeID:
+                                description: The identity of the client.
+                                nullable: true
+                                properties:
+                                  type:
+                                    description: "How the value is compared. Type: Exact | Prefix."
+                                    nullable: true
+                                    x-kubernetes-preserve-unknown-fields: true
+                                  value:
+                                    description: "A SPIFFE ID, such as `spiffe://default/web`. Type: string."
+                                    nullable: true
+                                    x-kubernetes-preserve-unknown-fields: true
+                                x-kubernetes-preserve-unknown-fields: true
+                            x-kubernetes-preserve-unknown-fields: true
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        deny:
+                          description: "The clients that are denied. Type: list of object."
+                          items:
+                            description: Conditions on an inbound connection, all of which must hold.
+                            nullable: true
+                            properties:
+                              sni:
+                                description: The server name that the client requested.
+                                nullable: true
+                                properties:
+                                  type:
+                                    description: "How the value is compared. Type: string."
+                                    nullable: true
+                                    x-kubernetes-preserve-unknown-fields: true
+                                  value:
+                                    description: "A DNS name. Type: string."
+                                    nullable: true
+                                    x-kubernetes-preserve-unknown-fields: true
+                                x-kubernetes-preserve-unknown-fields: true
+                              spiffeID:
+                                description: The identity of the client.
+                                nullable: true
+                                properties:
+                                  type:
+                                    description: "How the value is compared. Type: Exact | Prefix."
+                                    nullable: true
+                                    x-kubernetes-preserve-unknown-fields: true
+                                  value:
+                                    description: "A SPIFFE ID, such as `spiffe://default/web`. Type: string."
+                                    nullable: true
+                                    x-kubernetes-preserve-unknown-fields: true
+                                x-kubernetes-preserve-unknown-fields: true
+                            x-kubernetes-preserve-unknown-fields: true
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                      x-kubernetes-preserve-unknown-fields: true
+                  x-kubernetes-preserve-unknown-fields: true
+                nullable: true
+                x-kubernetes-preserve-unknown-fields: true
+              targetRef:
+                description: The inbounds that the policy protects. Defaults to the whole mesh.
+                nullable: true
+                properties:
+                  kind:
+                    description: "The kind of the target. Type: Mesh | Dataplane | MeshSubset | MeshGateway | Gateway | MeshService | Service | MeshExternalService | MeshMultiZoneService | MeshServiceSubset | MeshHTTPRoute | HTTPRoute | GRPCRoute."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  labels:
+                    description: "Labels that the targets must have, instead of a name. Type: map of string."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  mesh:
+                    description: "Reserved. Type: string."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  name:
+                    description: "The name of the target. Type: string."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  namespace:
+                    description: "The target's Kubernetes namespace. Defaults to that of the policy. Type: string."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  proxyTypes:
+                    description: "The types of proxy that a Mesh or MeshSubset selects. Defaults to all. Type: list of Sidecar | Gateway."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  sectionName:
+                    description: "The name of one port of a service, inbound of a Dataplane, listener of a Gateway or rule of a route. For a Service, the number of a port. Type: string."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  tags:
+                    description: "Tags that the targets must have. `*` matches any value. Type: map of string."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                x-kubernetes-preserve-unknown-fields: true
             type: object
             x-kubernetes-preserve-unknown-fields: true
           status:
@@ -6633,6 +13333,22 @@ spec:
         description: MeshTrust resource of the Torii control plane, compatible with Kuma.
         properties:
           spec:
+            description: >-
+              The CAs that Kuma zones trust for a SPIFFE trust domain. Torii only stores and
+              syncs it.
+            properties:
+              caBundles:
+                description: "The trusted CA certificates. Type: list of object."
+                nullable: true
+                x-kubernetes-preserve-unknown-fields: true
+              origin:
+                description: The MeshIdentity that this was generated from.
+                nullable: true
+                x-kubernetes-preserve-unknown-fields: true
+              trustDomain:
+                description: "The SPIFFE trust domain. Type: string."
+                nullable: true
+                x-kubernetes-preserve-unknown-fields: true
             type: object
             x-kubernetes-preserve-unknown-fields: true
           status:
@@ -6722,6 +13438,18 @@ spec:
         description: MeshZoneAddress resource of the Torii control plane, compatible with Kuma.
         properties:
           spec:
+            description: >-
+              The address at which Kuma zones reach a zone. This field has no effect in Torii
+              zones, which reach other zones only through their ZoneIngresses.
+            properties:
+              address:
+                description: "An IP address or a DNS name. Type: string."
+                nullable: true
+                x-kubernetes-preserve-unknown-fields: true
+              port:
+                description: "From 1 to 65535. Type: integer."
+                nullable: true
+                x-kubernetes-preserve-unknown-fields: true
             type: object
             x-kubernetes-preserve-unknown-fields: true
           status:
@@ -6820,6 +13548,223 @@ spec:
             description: Name of the mesh that this resource belongs to. Defaults to `default`.
             type: string
           spec:
+            description: >-
+              Changes the Envoy configuration of builtin gateways. It has no effect on the
+              sidecars of Torii zones.
+            properties:
+              conf:
+                description: The configuration, which replaces the default template.
+                nullable: true
+                properties:
+                  imports:
+                    description: "The generated configuration to start from. Without `gateway-proxy`, a gateway loses its listeners. Type: list of string."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  modifications:
+                    description: "Applied in order. A patch writes every field that it names, appends to lists, and removes the fields that are `null`. Type: list of object."
+                    items:
+                      nullable: true
+                      properties:
+                        cluster:
+                          description: >-
+                            A change to clusters. Alternative to `listener`, `networkFilter`, `httpFilter`,
+                            `virtualHost`.
+                          nullable: true
+                          properties:
+                            match:
+                              description: The clusters to change. Defaults to all. Not allowed with `add`.
+                              nullable: true
+                              properties:
+                                name:
+                                  description: "The name of the cluster. Defaults to any. Type: string."
+                                  nullable: true
+                                  x-kubernetes-preserve-unknown-fields: true
+                                origin:
+                                  description: "What generated the resource, such as `gateway`. Defaults to any. Type: string."
+                                  nullable: true
+                                  x-kubernetes-preserve-unknown-fields: true
+                              x-kubernetes-preserve-unknown-fields: true
+                            operation:
+                              description: "`add`, `remove` or `patch`. Required. Type: string."
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
+                            value:
+                              description: "The Envoy cluster to add or merge, in YAML or JSON. Type: string."
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        httpFilter:
+                          description: >-
+                            A change to the HTTP filters of listeners. Alternative to `cluster`,
+                            `listener`, `networkFilter`, `virtualHost`.
+                          nullable: true
+                          properties:
+                            match:
+                              description: The listeners and filters to change. Defaults to all.
+                              nullable: true
+                              properties:
+                                listenerName:
+                                  description: "The name of the listener. Defaults to any. Type: string."
+                                  nullable: true
+                                  x-kubernetes-preserve-unknown-fields: true
+                                listenerTags:
+                                  description: "Tags of a sidecar's inbound or outbound. The listeners of a gateway have none. Type: map of string."
+                                  nullable: true
+                                  x-kubernetes-preserve-unknown-fields: true
+                                name:
+                                  description: "The name of the filter. Required for `addBefore`, `addAfter` and `patch`. Type: string."
+                                  nullable: true
+                                  x-kubernetes-preserve-unknown-fields: true
+                                origin:
+                                  description: "What generated the resource, such as `gateway`. Defaults to any. Type: string."
+                                  nullable: true
+                                  x-kubernetes-preserve-unknown-fields: true
+                              x-kubernetes-preserve-unknown-fields: true
+                            operation:
+                              description: "`addFirst`, `addLast`, `addBefore`, `addAfter`, `remove` or `patch`. Required. Type: string."
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
+                            value:
+                              description: "The Envoy filter to add or merge, in YAML or JSON. Type: string."
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        listener:
+                          description: >-
+                            A change to listeners. Alternative to `cluster`, `networkFilter`, `httpFilter`,
+                            `virtualHost`.
+                          nullable: true
+                          properties:
+                            match:
+                              description: The listeners to change. Defaults to all. Not allowed with `add`.
+                              nullable: true
+                              properties:
+                                name:
+                                  description: "The name of the listener, such as `edge:HTTP:8080`. Defaults to any. Type: string."
+                                  nullable: true
+                                  x-kubernetes-preserve-unknown-fields: true
+                                origin:
+                                  description: "What generated the resource, such as `gateway`. Defaults to any. Type: string."
+                                  nullable: true
+                                  x-kubernetes-preserve-unknown-fields: true
+                                tags:
+                                  description: "Tags of a sidecar's inbound or outbound. The listeners of a gateway have none. Type: map of string."
+                                  nullable: true
+                                  x-kubernetes-preserve-unknown-fields: true
+                              x-kubernetes-preserve-unknown-fields: true
+                            operation:
+                              description: "`add`, `remove` or `patch`. Required. Type: string."
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
+                            value:
+                              description: "The Envoy listener to add or merge, in YAML or JSON. Type: string."
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        networkFilter:
+                          description: >-
+                            A change to the network filters of listeners. Alternative to `cluster`,
+                            `listener`, `httpFilter`, `virtualHost`.
+                          nullable: true
+                          properties:
+                            match:
+                              description: The listeners and filters to change. Defaults to all.
+                              nullable: true
+                              properties:
+                                listenerName:
+                                  description: "The name of the listener. Defaults to any. Type: string."
+                                  nullable: true
+                                  x-kubernetes-preserve-unknown-fields: true
+                                listenerTags:
+                                  description: "Tags of a sidecar's inbound or outbound. The listeners of a gateway have none. Type: map of string."
+                                  nullable: true
+                                  x-kubernetes-preserve-unknown-fields: true
+                                name:
+                                  description: "The name of the filter. Required for `addBefore`, `addAfter` and `patch`. Type: string."
+                                  nullable: true
+                                  x-kubernetes-preserve-unknown-fields: true
+                                origin:
+                                  description: "What generated the resource, such as `gateway`. Defaults to any. Type: string."
+                                  nullable: true
+                                  x-kubernetes-preserve-unknown-fields: true
+                              x-kubernetes-preserve-unknown-fields: true
+                            operation:
+                              description: "`addFirst`, `addLast`, `addBefore`, `addAfter`, `remove` or `patch`. Required. Type: string."
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
+                            value:
+                              description: "The Envoy filter to add or merge, in YAML or JSON. Type: string."
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        virtualHost:
+                          description: >-
+                            A change to virtual hosts. Alternative to `cluster`, `listener`,
+                            `networkFilter`, `httpFilter`.
+                          nullable: true
+                          properties:
+                            match:
+                              description: The virtual hosts to change. Defaults to all.
+                              nullable: true
+                              properties:
+                                name:
+                                  description: "The name of the virtual host. Defaults to any. Not allowed with `add`. Type: string."
+                                  nullable: true
+                                  x-kubernetes-preserve-unknown-fields: true
+                                origin:
+                                  description: "What generated the resource, such as `gateway`. Defaults to any. Type: string."
+                                  nullable: true
+                                  x-kubernetes-preserve-unknown-fields: true
+                                routeConfigurationName:
+                                  description: "The name of the route configuration. Defaults to any. Type: string."
+                                  nullable: true
+                                  x-kubernetes-preserve-unknown-fields: true
+                              x-kubernetes-preserve-unknown-fields: true
+                            operation:
+                              description: "`add`, `remove` or `patch`. Required. Type: string."
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
+                            value:
+                              description: "The Envoy virtual host to add or merge, in YAML or JSON. Type: string."
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
+                          x-kubernetes-preserve-unknown-fields: true
+                      x-kubernetes-preserve-unknown-fields: true
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  resources:
+                    description: "Envoy resources to add. Type: list of object."
+                    items:
+                      nullable: true
+                      properties:
+                        name:
+                          description: "The name of the resource. Required. Type: string."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        resource:
+                          description: "An Envoy resource with its `@type`, in YAML or JSON. Required. Type: string."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        version:
+                          description: "Any text that is not empty. Required. Type: string."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                      x-kubernetes-preserve-unknown-fields: true
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                x-kubernetes-preserve-unknown-fields: true
+              selectors:
+                description: "The proxies to change, by their tags. Type: list of object."
+                items:
+                  nullable: true
+                  properties:
+                    match:
+                      description: "Tags that must all be present, usually with `kuma.io/service`. The value `*` matches any value. Required. Type: map of string."
+                      nullable: true
+                      x-kubernetes-preserve-unknown-fields: true
+                  x-kubernetes-preserve-unknown-fields: true
+                nullable: true
+                x-kubernetes-preserve-unknown-fields: true
             type: object
             x-kubernetes-preserve-unknown-fields: true
           status:
@@ -6926,7 +13871,7 @@ spec:
               applies.
             properties:
               interval:
-                description: From 1s to 24h. It starts with a client's first request.
+                description: From 1s to 24h. It starts with a client's first request. Required.
                 type: string
               key:
                 description: >-
@@ -6965,7 +13910,7 @@ spec:
                 - Allow
                 type: string
               requests:
-                description: The number of requests that pass in each interval. The others get 429.
+                description: The number of requests that pass in each interval. The others get 429. Required.
                 type: integer
               targetRefs:
                 description: >-
@@ -6978,13 +13923,13 @@ spec:
                       description: "`gateway.networking.k8s.io`, or `kuma.io` for Kuma's kinds. By default that of the kind."
                       type: string
                     kind:
-                      description: "`Gateway`, `ListenerSet`, `HTTPRoute`, `GRPCRoute`, `TLSRoute` or `TCPRoute` in the policy's namespace, or `MeshGateway`, `MeshGatewayRoute` or `MeshHTTPRoute`."
+                      description: "`Gateway`, `ListenerSet`, `HTTPRoute`, `GRPCRoute`, `TLSRoute` or `TCPRoute` in the policy's namespace, or `MeshGateway`, `MeshGatewayRoute` or `MeshHTTPRoute`. Required."
                       type: string
                     mesh:
                       description: The mesh of a Kuma target. Defaults to `default`.
                       type: string
                     name:
-                      description: Name of the target.
+                      description: Name of the target. Required.
                       type: string
                     sectionName:
                       description: >-
@@ -7156,6 +14101,79 @@ spec:
             description: Name of the mesh that this resource belongs to. Defaults to `default`.
             type: string
           spec:
+            description: Limits the rate of HTTP requests. Each proxy counts by itself.
+            properties:
+              conf:
+                description: The settings. Required.
+                nullable: true
+                properties:
+                  http:
+                    description: The limit. Without it, there is none.
+                    nullable: true
+                    properties:
+                      interval:
+                        description: "The interval, at least 50ms. Required. Type: duration."
+                        nullable: true
+                        x-kubernetes-preserve-unknown-fields: true
+                      onRateLimit:
+                        description: The response to a request over the limit.
+                        nullable: true
+                        properties:
+                          headers:
+                            description: "The headers to add. Type: list of object."
+                            items:
+                              nullable: true
+                              properties:
+                                append:
+                                  description: "Whether the value is added to existing ones instead of replacing them. Defaults to false. Type: boolean."
+                                  nullable: true
+                                  x-kubernetes-preserve-unknown-fields: true
+                                key:
+                                  description: "The name of the header. Required. Type: string."
+                                  nullable: true
+                                  x-kubernetes-preserve-unknown-fields: true
+                                value:
+                                  description: "The value. Required. Type: string."
+                                  nullable: true
+                                  x-kubernetes-preserve-unknown-fields: true
+                              x-kubernetes-preserve-unknown-fields: true
+                            nullable: true
+                            x-kubernetes-preserve-unknown-fields: true
+                          status:
+                            description: "The status. Defaults to 429, or to `RESOURCE_EXHAUSTED` for gRPC. Type: integer."
+                            nullable: true
+                            x-kubernetes-preserve-unknown-fields: true
+                        x-kubernetes-preserve-unknown-fields: true
+                      requests:
+                        description: "The number of requests that pass in each interval. Required. Type: integer."
+                        nullable: true
+                        x-kubernetes-preserve-unknown-fields: true
+                    x-kubernetes-preserve-unknown-fields: true
+                x-kubernetes-preserve-unknown-fields: true
+              destinations:
+                description: "The services that the policy applies to, by their tags. Required. Type: list of object."
+                items:
+                  nullable: true
+                  properties:
+                    match:
+                      description: "Tags that must all be present, usually with `kuma.io/service`. The value `*` matches any value. Required. Type: map of string."
+                      nullable: true
+                      x-kubernetes-preserve-unknown-fields: true
+                  x-kubernetes-preserve-unknown-fields: true
+                nullable: true
+                x-kubernetes-preserve-unknown-fields: true
+              sources:
+                description: "The clients that the policy applies to, by their tags. A gateway has the tags of its Dataplane, MeshGateway and listener. Required. Type: list of object."
+                items:
+                  nullable: true
+                  properties:
+                    match:
+                      description: "Tags that must all be present, usually with `kuma.io/service`. The value `*` matches any value. Required. Type: map of string."
+                      nullable: true
+                      x-kubernetes-preserve-unknown-fields: true
+                  x-kubernetes-preserve-unknown-fields: true
+                nullable: true
+                x-kubernetes-preserve-unknown-fields: true
             type: object
             x-kubernetes-preserve-unknown-fields: true
           status:
@@ -7254,6 +14272,116 @@ spec:
             description: Name of the mesh that this resource belongs to. Defaults to `default`.
             type: string
           spec:
+            description: >-
+              Retries failed requests and connection attempts. An omitted field comes from a
+              more general Retry, such as the default one of the mesh.
+            properties:
+              conf:
+                description: The settings, for at least one protocol. Required.
+                nullable: true
+                properties:
+                  grpc:
+                    description: Retries of the calls to a gRPC service.
+                    nullable: true
+                    properties:
+                      backOff:
+                        description: The exponential delay between attempts. Defaults to between 25ms and 250ms.
+                        nullable: true
+                        properties:
+                          baseInterval:
+                            description: "The longest delay before the first retry. Required. Type: duration."
+                            nullable: true
+                            x-kubernetes-preserve-unknown-fields: true
+                          maxInterval:
+                            description: "The longest delay before any retry. Defaults to ten times `baseInterval`. Type: duration."
+                            nullable: true
+                            x-kubernetes-preserve-unknown-fields: true
+                        x-kubernetes-preserve-unknown-fields: true
+                      numRetries:
+                        description: "Maximum number of retries. 0 disables them. The default Retry of a mesh has 5, and without it the default is 1. Type: integer."
+                        nullable: true
+                        x-kubernetes-preserve-unknown-fields: true
+                      perTryTimeout:
+                        description: "Timeout of each attempt. Defaults to the request timeout. Type: duration."
+                        nullable: true
+                        x-kubernetes-preserve-unknown-fields: true
+                      retryOn:
+                        description: "The statuses to retry. By default, only calls that were never sent are retried. Type: list of cancelled | deadline_exceeded | internal | resource_exhausted | unavailable."
+                        nullable: true
+                        x-kubernetes-preserve-unknown-fields: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  http:
+                    description: Retries of HTTP and HTTP/2 requests.
+                    nullable: true
+                    properties:
+                      backOff:
+                        description: The exponential delay between attempts. Defaults to between 25ms and 250ms.
+                        nullable: true
+                        properties:
+                          baseInterval:
+                            description: "The longest delay before the first retry. Required. Type: duration."
+                            nullable: true
+                            x-kubernetes-preserve-unknown-fields: true
+                          maxInterval:
+                            description: "The longest delay before any retry. Defaults to ten times `baseInterval`. Type: duration."
+                            nullable: true
+                            x-kubernetes-preserve-unknown-fields: true
+                        x-kubernetes-preserve-unknown-fields: true
+                      numRetries:
+                        description: "Maximum number of retries. 0 disables them. The default Retry of a mesh has 5, and without it the default is 1. Type: integer."
+                        nullable: true
+                        x-kubernetes-preserve-unknown-fields: true
+                      perTryTimeout:
+                        description: "Timeout of each attempt. Defaults to the request timeout. Type: duration."
+                        nullable: true
+                        x-kubernetes-preserve-unknown-fields: true
+                      retriableMethods:
+                        description: "Only requests with these methods are retried. With them, `retryOn` defaults to `gateway_error`, `connect_failure` and `refused_stream`. Type: list of NONE | CONNECT | DELETE | GET | HEAD | OPTIONS | PATCH | POST | PUT | TRACE."
+                        nullable: true
+                        x-kubernetes-preserve-unknown-fields: true
+                      retriableStatusCodes:
+                        description: "Response statuses to retry. Type: list of integer."
+                        nullable: true
+                        x-kubernetes-preserve-unknown-fields: true
+                      retryOn:
+                        description: "The failures to retry, even if the backend may have processed the request. By default, requests that were never sent are retried. Except in Gateway API, so is a GET, HEAD or OPTIONS after a reset, 502, 503 or 504. Type: list of all_5xx | gateway_error | reset | connect_failure | envoy_ratelimited | retriable_4xx | refused_stream | retriable_status_codes | retriable_headers | http3_post_connect_failure."
+                        nullable: true
+                        x-kubernetes-preserve-unknown-fields: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  tcp:
+                    description: Retries of TCP connections.
+                    nullable: true
+                    properties:
+                      maxConnectAttempts:
+                        description: "Number of connection attempts, at least 1. The default Retry of a mesh has 5. Required. Type: integer."
+                        nullable: true
+                        x-kubernetes-preserve-unknown-fields: true
+                    x-kubernetes-preserve-unknown-fields: true
+                x-kubernetes-preserve-unknown-fields: true
+              destinations:
+                description: "The services that the policy applies to, by their tags. Required. Type: list of object."
+                items:
+                  nullable: true
+                  properties:
+                    match:
+                      description: "Tags that must all be present, usually with `kuma.io/service`. The value `*` matches any value. Required. Type: map of string."
+                      nullable: true
+                      x-kubernetes-preserve-unknown-fields: true
+                  x-kubernetes-preserve-unknown-fields: true
+                nullable: true
+                x-kubernetes-preserve-unknown-fields: true
+              sources:
+                description: "The clients that the policy applies to, by their tags. A gateway has the tags of its Dataplane, MeshGateway and listener. Required. Type: list of object."
+                items:
+                  nullable: true
+                  properties:
+                    match:
+                      description: "Tags that must all be present, usually with `kuma.io/service`. The value `*` matches any value. Required. Type: map of string."
+                      nullable: true
+                      x-kubernetes-preserve-unknown-fields: true
+                  x-kubernetes-preserve-unknown-fields: true
+                nullable: true
+                x-kubernetes-preserve-unknown-fields: true
             type: object
             x-kubernetes-preserve-unknown-fields: true
           status:
@@ -7383,13 +14511,13 @@ spec:
                       description: "`gateway.networking.k8s.io`, or `kuma.io` for Kuma's kinds. By default that of the kind."
                       type: string
                     kind:
-                      description: "`Gateway`, `ListenerSet`, `HTTPRoute`, `GRPCRoute`, `TLSRoute` or `TCPRoute` in the policy's namespace, or `MeshGateway`, `MeshGatewayRoute` or `MeshHTTPRoute`."
+                      description: "`Gateway`, `ListenerSet`, `HTTPRoute`, `GRPCRoute`, `TLSRoute` or `TCPRoute` in the policy's namespace, or `MeshGateway`, `MeshGatewayRoute` or `MeshHTTPRoute`. Required."
                       type: string
                     mesh:
                       description: The mesh of a Kuma target. Defaults to `default`.
                       type: string
                     name:
-                      description: Name of the target.
+                      description: Name of the target. Required.
                       type: string
                     sectionName:
                       description: >-
@@ -7559,6 +14687,89 @@ spec:
             description: Name of the mesh that this resource belongs to. Defaults to `default`.
             type: string
           spec:
+            description: >-
+              Timeouts of the traffic to a service. An omitted field comes from a more
+              general Timeout, or else has its default. Without any Timeout, a sidecar has only a
+              connect timeout.
+            properties:
+              conf:
+                description: The timeouts. Required.
+                nullable: true
+                properties:
+                  connectTimeout:
+                    description: "Time to establish a connection to an endpoint. Defaults to 2s. Type: duration."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  grpc:
+                    description: >-
+                      Timeouts of the calls to a gRPC service. With this section, the request timeout
+                      of more general policies does not apply. Kuma deprecates it in favor of `http`.
+                    nullable: true
+                    properties:
+                      maxStreamDuration:
+                        description: "Maximum duration of a call. It replaces the request timeout. Unlimited by default. Type: duration."
+                        nullable: true
+                        x-kubernetes-preserve-unknown-fields: true
+                      streamIdleTimeout:
+                        description: "Time that a call may go without data, unless this policy sets `http.streamIdleTimeout`. Defaults to 30m. Type: duration."
+                        nullable: true
+                        x-kubernetes-preserve-unknown-fields: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  http:
+                    description: Timeouts of HTTP and gRPC traffic.
+                    nullable: true
+                    properties:
+                      idleTimeout:
+                        description: "Time after which a connection to the service without active requests is closed. `0s` disables it. Defaults to 1h. Type: duration."
+                        nullable: true
+                        x-kubernetes-preserve-unknown-fields: true
+                      maxStreamDuration:
+                        description: "Maximum duration of a request or stream. Unlimited by default. Type: duration."
+                        nullable: true
+                        x-kubernetes-preserve-unknown-fields: true
+                      requestTimeout:
+                        description: "Time from the end of a request to the end of its response, including retries. `0s` disables it. Defaults to 15s. Type: duration."
+                        nullable: true
+                        x-kubernetes-preserve-unknown-fields: true
+                      streamIdleTimeout:
+                        description: "Time that a request, stream or WebSocket may go without data. `0s` disables it. Defaults to 30m. Type: duration."
+                        nullable: true
+                        x-kubernetes-preserve-unknown-fields: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  tcp:
+                    description: Timeouts of TCP traffic.
+                    nullable: true
+                    properties:
+                      idleTimeout:
+                        description: "Time after which a connection without data is closed. `0s` disables it. Defaults to 1h. Type: duration."
+                        nullable: true
+                        x-kubernetes-preserve-unknown-fields: true
+                    x-kubernetes-preserve-unknown-fields: true
+                x-kubernetes-preserve-unknown-fields: true
+              destinations:
+                description: "The services that the policy applies to, by their tags. Required. Type: list of object."
+                items:
+                  nullable: true
+                  properties:
+                    match:
+                      description: "Tags that must all be present, usually with `kuma.io/service`. The value `*` matches any value. Required. Type: map of string."
+                      nullable: true
+                      x-kubernetes-preserve-unknown-fields: true
+                  x-kubernetes-preserve-unknown-fields: true
+                nullable: true
+                x-kubernetes-preserve-unknown-fields: true
+              sources:
+                description: "The clients that the policy applies to, by their tags. A gateway has the tags of its Dataplane, MeshGateway and listener. Required. Type: list of object."
+                items:
+                  nullable: true
+                  properties:
+                    match:
+                      description: "Tags that must all be present, usually with `kuma.io/service`. The value `*` matches any value. Required. Type: map of string."
+                      nullable: true
+                      x-kubernetes-preserve-unknown-fields: true
+                  x-kubernetes-preserve-unknown-fields: true
+                nullable: true
+                x-kubernetes-preserve-unknown-fields: true
             type: object
             x-kubernetes-preserve-unknown-fields: true
           status:
@@ -7659,6 +14870,41 @@ spec:
             description: Name of the mesh that this resource belongs to. Defaults to `default`.
             type: string
           spec:
+            description: "Writes access logs. For a gateway, the destination must be `kuma.io/service: '*'`."
+            properties:
+              conf:
+                description: Where the entries go.
+                nullable: true
+                properties:
+                  backend:
+                    description: "The name of one of the Mesh's `logging.backends`. Defaults to its `logging.defaultBackend`. Type: string."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                x-kubernetes-preserve-unknown-fields: true
+              destinations:
+                description: "The services that the policy applies to, by their tags. Required. Type: list of object."
+                items:
+                  nullable: true
+                  properties:
+                    match:
+                      description: "Tags that must all be present, usually with `kuma.io/service`. The value `*` matches any value. Required. Type: map of string."
+                      nullable: true
+                      x-kubernetes-preserve-unknown-fields: true
+                  x-kubernetes-preserve-unknown-fields: true
+                nullable: true
+                x-kubernetes-preserve-unknown-fields: true
+              sources:
+                description: "The clients that the policy applies to, by their tags. A gateway has the tags of its Dataplane, MeshGateway and listener. Required. Type: list of object."
+                items:
+                  nullable: true
+                  properties:
+                    match:
+                      description: "Tags that must all be present, usually with `kuma.io/service`. The value `*` matches any value. Required. Type: map of string."
+                      nullable: true
+                      x-kubernetes-preserve-unknown-fields: true
+                  x-kubernetes-preserve-unknown-fields: true
+                nullable: true
+                x-kubernetes-preserve-unknown-fields: true
             type: object
             x-kubernetes-preserve-unknown-fields: true
           status:
@@ -7759,6 +15005,34 @@ spec:
             description: Name of the mesh that this resource belongs to. Defaults to `default`.
             type: string
           spec:
+            description: >-
+              Allows clients to connect to services in a mesh with mTLS, and to
+              ExternalServices.
+            properties:
+              destinations:
+                description: "The services that they may connect to, by their tags. Only the most specific TrafficPermission of a service counts. Required. Type: list of object."
+                items:
+                  nullable: true
+                  properties:
+                    match:
+                      description: "Tags that must all be present, usually with `kuma.io/service`. The value `*` matches any value. Required. Type: map of string."
+                      nullable: true
+                      x-kubernetes-preserve-unknown-fields: true
+                  x-kubernetes-preserve-unknown-fields: true
+                nullable: true
+                x-kubernetes-preserve-unknown-fields: true
+              sources:
+                description: "The clients that may connect, by the tags of their Dataplanes. Required. Type: list of object."
+                items:
+                  nullable: true
+                  properties:
+                    match:
+                      description: "Tags that must all be present, usually with `kuma.io/service`. The value `*` matches any value. Required. Type: map of string."
+                      nullable: true
+                      x-kubernetes-preserve-unknown-fields: true
+                  x-kubernetes-preserve-unknown-fields: true
+                nullable: true
+                x-kubernetes-preserve-unknown-fields: true
             type: object
             x-kubernetes-preserve-unknown-fields: true
           status:
@@ -7859,6 +15133,306 @@ spec:
             description: Name of the mesh that this resource belongs to. Defaults to `default`.
             type: string
           spec:
+            description: Routes the outbound traffic of sidecars. It has no effect on builtin gateways.
+            properties:
+              conf:
+                description: Where the traffic goes. Required.
+                nullable: true
+                properties:
+                  destination:
+                    description: "The tags of the only destination, including `kuma.io/service`. The value `*` keeps that of the outbound. Type: map of string."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  http:
+                    description: "Rules for HTTP requests. The first that matches applies, and other requests go to `split` or `destination`. Type: list of object."
+                    items:
+                      nullable: true
+                      properties:
+                        destination:
+                          description: "The tags of the only destination, including `kuma.io/service`. The value `*` keeps that of the outbound. Type: map of string."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        match:
+                          description: The conditions, all of which a request must meet. Required.
+                          nullable: true
+                          properties:
+                            headers:
+                              description: "Conditions on headers, by their names. Type: map of object."
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
+                            method:
+                              description: A condition on the method. Defaults to any method.
+                              nullable: true
+                              properties:
+                                exact:
+                                  description: "Text that the value must equal. Alternative to `prefix`, `regex`. Type: string."
+                                  nullable: true
+                                  x-kubernetes-preserve-unknown-fields: true
+                                prefix:
+                                  description: "Text that the value must start with. Alternative to `exact`, `regex`. Type: string."
+                                  nullable: true
+                                  x-kubernetes-preserve-unknown-fields: true
+                                regex:
+                                  description: "An RE2 expression that matches the whole value. Alternative to `prefix`, `exact`. Type: string."
+                                  nullable: true
+                                  x-kubernetes-preserve-unknown-fields: true
+                              x-kubernetes-preserve-unknown-fields: true
+                            path:
+                              description: A condition on the path. Defaults to any path.
+                              nullable: true
+                              properties:
+                                exact:
+                                  description: "Text that the value must equal. Alternative to `prefix`, `regex`. Type: string."
+                                  nullable: true
+                                  x-kubernetes-preserve-unknown-fields: true
+                                prefix:
+                                  description: "Text that the value must start with. Alternative to `exact`, `regex`. Type: string."
+                                  nullable: true
+                                  x-kubernetes-preserve-unknown-fields: true
+                                regex:
+                                  description: "An RE2 expression that matches the whole value. Alternative to `prefix`, `exact`. Type: string."
+                                  nullable: true
+                                  x-kubernetes-preserve-unknown-fields: true
+                              x-kubernetes-preserve-unknown-fields: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        modify:
+                          description: Changes to the request and the response.
+                          nullable: true
+                          properties:
+                            host:
+                              description: Changes the Host header.
+                              nullable: true
+                              properties:
+                                fromPath:
+                                  description: >-
+                                    Derives the host from the path with a regular expression. Alternative to
+                                    `value`.
+                                  nullable: true
+                                  properties:
+                                    pattern:
+                                      description: "An RE2 expression to find in the path. Required. Type: string."
+                                      nullable: true
+                                      x-kubernetes-preserve-unknown-fields: true
+                                    substitution:
+                                      description: "The replacement, in which `\\1` to `\\9` are the groups. Required. Type: string."
+                                      nullable: true
+                                      x-kubernetes-preserve-unknown-fields: true
+                                  x-kubernetes-preserve-unknown-fields: true
+                                value:
+                                  description: "The new host. Alternative to `fromPath`. Type: string."
+                                  nullable: true
+                                  x-kubernetes-preserve-unknown-fields: true
+                              x-kubernetes-preserve-unknown-fields: true
+                            path:
+                              description: Changes the path.
+                              nullable: true
+                              properties:
+                                regex:
+                                  description: Rewrites the path with a regular expression. Alternative to `rewritePrefix`.
+                                  nullable: true
+                                  properties:
+                                    pattern:
+                                      description: "An RE2 expression to find in the path. Required. Type: string."
+                                      nullable: true
+                                      x-kubernetes-preserve-unknown-fields: true
+                                    substitution:
+                                      description: "The replacement, in which `\\1` to `\\9` are the groups. Required. Type: string."
+                                      nullable: true
+                                      x-kubernetes-preserve-unknown-fields: true
+                                  x-kubernetes-preserve-unknown-fields: true
+                                rewritePrefix:
+                                  description: "Replaces the matched prefix. Needs `match.path.prefix`. Alternative to `regex`. Type: string."
+                                  nullable: true
+                                  x-kubernetes-preserve-unknown-fields: true
+                              x-kubernetes-preserve-unknown-fields: true
+                            requestHeaders:
+                              description: Edits the headers of the request.
+                              nullable: true
+                              properties:
+                                add:
+                                  description: "The headers to add. Type: list of object."
+                                  items:
+                                    nullable: true
+                                    properties:
+                                      append:
+                                        description: "Whether the value is added to existing ones instead of replacing them. Defaults to false. Type: boolean."
+                                        nullable: true
+                                        x-kubernetes-preserve-unknown-fields: true
+                                      name:
+                                        description: "The name of the header. Required. Type: string."
+                                        nullable: true
+                                        x-kubernetes-preserve-unknown-fields: true
+                                      value:
+                                        description: "The value. Required. Type: string."
+                                        nullable: true
+                                        x-kubernetes-preserve-unknown-fields: true
+                                    x-kubernetes-preserve-unknown-fields: true
+                                  nullable: true
+                                  x-kubernetes-preserve-unknown-fields: true
+                                remove:
+                                  description: "The headers to remove. Type: list of object."
+                                  items:
+                                    nullable: true
+                                    properties:
+                                      name:
+                                        description: "The name of the header. Required. Type: string."
+                                        nullable: true
+                                        x-kubernetes-preserve-unknown-fields: true
+                                    x-kubernetes-preserve-unknown-fields: true
+                                  nullable: true
+                                  x-kubernetes-preserve-unknown-fields: true
+                              x-kubernetes-preserve-unknown-fields: true
+                            responseHeaders:
+                              description: Edits the headers of the response.
+                              nullable: true
+                              properties:
+                                add:
+                                  description: "The headers to add. Type: list of object."
+                                  items:
+                                    nullable: true
+                                    properties:
+                                      append:
+                                        description: "Whether the value is added to existing ones instead of replacing them. Defaults to false. Type: boolean."
+                                        nullable: true
+                                        x-kubernetes-preserve-unknown-fields: true
+                                      name:
+                                        description: "The name of the header. Required. Type: string."
+                                        nullable: true
+                                        x-kubernetes-preserve-unknown-fields: true
+                                      value:
+                                        description: "The value. Required. Type: string."
+                                        nullable: true
+                                        x-kubernetes-preserve-unknown-fields: true
+                                    x-kubernetes-preserve-unknown-fields: true
+                                  nullable: true
+                                  x-kubernetes-preserve-unknown-fields: true
+                                remove:
+                                  description: "The headers to remove. Type: list of object."
+                                  items:
+                                    nullable: true
+                                    properties:
+                                      name:
+                                        description: "The name of the header. Required. Type: string."
+                                        nullable: true
+                                        x-kubernetes-preserve-unknown-fields: true
+                                    x-kubernetes-preserve-unknown-fields: true
+                                  nullable: true
+                                  x-kubernetes-preserve-unknown-fields: true
+                              x-kubernetes-preserve-unknown-fields: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        split:
+                          description: "Destinations that share the traffic by weight. Set either this or `destination`. Type: list of object."
+                          items:
+                            nullable: true
+                            properties:
+                              destination:
+                                description: "The tags of the endpoints, including `kuma.io/service`. The value `*` keeps that of the outbound. Required. Type: map of string."
+                                nullable: true
+                                x-kubernetes-preserve-unknown-fields: true
+                              weight:
+                                description: "The share of the traffic, relative to the other entries. 0 gets none. Required. Type: integer."
+                                nullable: true
+                                x-kubernetes-preserve-unknown-fields: true
+                            x-kubernetes-preserve-unknown-fields: true
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                      x-kubernetes-preserve-unknown-fields: true
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  loadBalancer:
+                    description: How an endpoint is chosen. Defaults to round robin.
+                    nullable: true
+                    properties:
+                      leastRequest:
+                        description: >-
+                          Prefers the endpoints with fewer active requests. Alternative to `roundRobin`,
+                          `ringHash`, `random`, `maglev`.
+                        nullable: true
+                        properties:
+                          choiceCount:
+                            description: "The number of endpoints to compare. Defaults to 2. Type: integer."
+                            nullable: true
+                            x-kubernetes-preserve-unknown-fields: true
+                        x-kubernetes-preserve-unknown-fields: true
+                      maglev:
+                        description: >-
+                          Uses consistent hashing with a Maglev table. Alternative to `roundRobin`,
+                          `leastRequest`, `ringHash`, `random`.
+                        nullable: true
+                        x-kubernetes-preserve-unknown-fields: true
+                      random:
+                        description: >-
+                          Picks an endpoint at random. Alternative to `roundRobin`, `leastRequest`,
+                          `ringHash`, `maglev`.
+                        nullable: true
+                        x-kubernetes-preserve-unknown-fields: true
+                      ringHash:
+                        description: >-
+                          Uses consistent hashing on a ring. Alternative to `roundRobin`, `leastRequest`,
+                          `random`, `maglev`.
+                        nullable: true
+                        properties:
+                          hashFunction:
+                            description: "`XX_HASH` or `MURMUR_HASH_2`. Required. Type: string."
+                            nullable: true
+                            x-kubernetes-preserve-unknown-fields: true
+                          maxRingSize:
+                            description: "The maximum number of entries in the ring. Defaults to 8,388,608. Type: integer."
+                            nullable: true
+                            x-kubernetes-preserve-unknown-fields: true
+                          minRingSize:
+                            description: "The minimum number of entries in the ring. Defaults to 1,024. Type: integer."
+                            nullable: true
+                            x-kubernetes-preserve-unknown-fields: true
+                        x-kubernetes-preserve-unknown-fields: true
+                      roundRobin:
+                        description: >-
+                          Uses the endpoints in turn. Alternative to `leastRequest`, `ringHash`,
+                          `random`, `maglev`.
+                        nullable: true
+                        x-kubernetes-preserve-unknown-fields: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  split:
+                    description: "Destinations that share the traffic by weight. Set either this or `destination`. Type: list of object."
+                    items:
+                      nullable: true
+                      properties:
+                        destination:
+                          description: "The tags of the endpoints, including `kuma.io/service`. The value `*` keeps that of the outbound. Required. Type: map of string."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        weight:
+                          description: "The share of the traffic, relative to the other entries. 0 gets none. Required. Type: integer."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                      x-kubernetes-preserve-unknown-fields: true
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                x-kubernetes-preserve-unknown-fields: true
+              destinations:
+                description: "The services that the policy applies to, by their tags. Required. Type: list of object."
+                items:
+                  nullable: true
+                  properties:
+                    match:
+                      description: "Tags that must all be present, usually with `kuma.io/service`. The value `*` matches any value. Required. Type: map of string."
+                      nullable: true
+                      x-kubernetes-preserve-unknown-fields: true
+                  x-kubernetes-preserve-unknown-fields: true
+                nullable: true
+                x-kubernetes-preserve-unknown-fields: true
+              sources:
+                description: "The sidecars that the policy applies to, by their tags. Required. Type: list of object."
+                items:
+                  nullable: true
+                  properties:
+                    match:
+                      description: "Tags that must all be present, usually with `kuma.io/service`. The value `*` matches any value. Required. Type: map of string."
+                      nullable: true
+                      x-kubernetes-preserve-unknown-fields: true
+                  x-kubernetes-preserve-unknown-fields: true
+                nullable: true
+                x-kubernetes-preserve-unknown-fields: true
             type: object
             x-kubernetes-preserve-unknown-fields: true
           status:
@@ -7959,6 +15533,29 @@ spec:
             description: Name of the mesh that this resource belongs to. Defaults to `default`.
             type: string
           spec:
+            description: Traces the HTTP requests of proxies.
+            properties:
+              conf:
+                description: Where the spans go.
+                nullable: true
+                properties:
+                  backend:
+                    description: "The name of one of the Mesh's `tracing.backends`. Defaults to its `tracing.defaultBackend`. Type: string."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                x-kubernetes-preserve-unknown-fields: true
+              selectors:
+                description: "The proxies that trace, by their tags. Required. Type: list of object."
+                items:
+                  nullable: true
+                  properties:
+                    match:
+                      description: "Tags that must all be present, usually with `kuma.io/service`. The value `*` matches any value. Required. Type: map of string."
+                      nullable: true
+                      x-kubernetes-preserve-unknown-fields: true
+                  x-kubernetes-preserve-unknown-fields: true
+                nullable: true
+                x-kubernetes-preserve-unknown-fields: true
             type: object
             x-kubernetes-preserve-unknown-fields: true
           status:
@@ -8059,6 +15656,51 @@ spec:
             description: Name of the mesh that this resource belongs to. Defaults to `default`.
             type: string
           spec:
+            description: >-
+              Gives services further hostnames and ports, for sidecars with transparent
+              proxying.
+            properties:
+              conf:
+                description: The templates. Required.
+                nullable: true
+                properties:
+                  host:
+                    description: "The hostname, with parameters such as `{{.service}}`. Go's functions and conditions are not supported. Required. Type: string."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  parameters:
+                    description: "The tags that the templates use. One must have the `tagKey` `kuma.io/service`. Required. Type: list of object."
+                    items:
+                      nullable: true
+                      properties:
+                        name:
+                          description: "The name in the templates, of letters and digits. Required. Type: string."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        tagKey:
+                          description: "The tag that has the value. Defaults to `name`. Type: string."
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                      x-kubernetes-preserve-unknown-fields: true
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  port:
+                    description: "The port, as a number or a parameter. Required. Type: string."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                x-kubernetes-preserve-unknown-fields: true
+              selectors:
+                description: "The services that get a hostname, by their tags. Required. Type: list of object."
+                items:
+                  nullable: true
+                  properties:
+                    match:
+                      description: "Tags that must all be present, usually with `kuma.io/service`. The value `*` matches any value. Required. Type: map of string."
+                      nullable: true
+                      x-kubernetes-preserve-unknown-fields: true
+                  x-kubernetes-preserve-unknown-fields: true
+                nullable: true
+                x-kubernetes-preserve-unknown-fields: true
             type: object
             x-kubernetes-preserve-unknown-fields: true
           status:
@@ -8150,6 +15792,9 @@ spec:
         description: Workload resource of the Torii control plane, compatible with Kuma.
         properties:
           spec:
+            description: >-
+              A group of Dataplanes in a Kuma zone. It has no fields, and Torii only stores
+              and syncs it.
             type: object
             x-kubernetes-preserve-unknown-fields: true
           status:
@@ -8242,6 +15887,36 @@ spec:
         description: ZoneEgress resource of the Torii control plane, compatible with Kuma.
         properties:
           spec:
+            description: >-
+              A proxy through which traffic leaves its zone, in meshes with
+              `routing.zoneEgress`.
+            properties:
+              networking:
+                description: The address and ports of the proxy. Required.
+                nullable: true
+                properties:
+                  address:
+                    description: "The address to listen on, which the proxies of the zone connect to. Required. Type: string."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  admin:
+                    description: Envoy's admin interface.
+                    nullable: true
+                    properties:
+                      port:
+                        description: "The port on 127.0.0.1, for `kuma-dp`. Defaults to 9901. `torii dp run` uses a Unix socket. Type: integer."
+                        nullable: true
+                        x-kubernetes-preserve-unknown-fields: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  port:
+                    description: "The port to listen on. Required. Type: integer."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                x-kubernetes-preserve-unknown-fields: true
+              zone:
+                description: "The zone of the proxy. The control plane sets it. Type: string."
+                nullable: true
+                x-kubernetes-preserve-unknown-fields: true
             type: object
             x-kubernetes-preserve-unknown-fields: true
           status:
@@ -8334,6 +16009,66 @@ spec:
         description: ZoneIngress resource of the Torii control plane, compatible with Kuma.
         properties:
           spec:
+            description: A proxy through which other zones reach the services of its zone.
+            properties:
+              availableServices:
+                description: "The services that other zones can reach. The zone writes this list. Type: list of object."
+                items:
+                  nullable: true
+                  properties:
+                    externalService:
+                      description: "Whether it is an ExternalService of this zone. Type: boolean."
+                      nullable: true
+                      x-kubernetes-preserve-unknown-fields: true
+                    instances:
+                      description: "The number of instances, which gives the zone its share of the traffic. Type: integer."
+                      nullable: true
+                      x-kubernetes-preserve-unknown-fields: true
+                    mesh:
+                      description: "The mesh of the service. Type: string."
+                      nullable: true
+                      x-kubernetes-preserve-unknown-fields: true
+                    tags:
+                      description: "The tags of the instances, including `kuma.io/service`. Type: map of string."
+                      nullable: true
+                      x-kubernetes-preserve-unknown-fields: true
+                  x-kubernetes-preserve-unknown-fields: true
+                nullable: true
+                x-kubernetes-preserve-unknown-fields: true
+              networking:
+                description: The addresses and ports of the proxy. Required.
+                nullable: true
+                properties:
+                  address:
+                    description: "The address to listen on. Required. Type: string."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  admin:
+                    description: Envoy's admin interface.
+                    nullable: true
+                    properties:
+                      port:
+                        description: "The port on 127.0.0.1, for `kuma-dp`. Defaults to 9901. `torii dp run` uses a Unix socket. Type: integer."
+                        nullable: true
+                        x-kubernetes-preserve-unknown-fields: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  advertisedAddress:
+                    description: "The IP address or DNS name that other zones connect to, such as that of a load balancer. Without it, the ingress gets no traffic. Type: string."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  advertisedPort:
+                    description: "The port that other zones connect to. Set it together with `advertisedAddress`. Type: integer."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  port:
+                    description: "The port to listen on. Required. Type: integer."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                x-kubernetes-preserve-unknown-fields: true
+              zone:
+                description: "The zone of the proxy. The control plane sets it. Type: string."
+                nullable: true
+                x-kubernetes-preserve-unknown-fields: true
             type: object
             x-kubernetes-preserve-unknown-fields: true
           status:
@@ -8424,6 +16159,12 @@ spec:
         description: Zone resource of the Torii control plane, compatible with Kuma.
         properties:
           spec:
+            description: A zone that has connected to the global control plane.
+            properties:
+              enabled:
+                description: "Whether other zones send traffic to this one. Defaults to true. Type: boolean."
+                nullable: true
+                x-kubernetes-preserve-unknown-fields: true
             type: object
             x-kubernetes-preserve-unknown-fields: true
           status:

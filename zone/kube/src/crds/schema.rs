@@ -5,7 +5,9 @@ use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::{
 };
 use schemars::transform::{RecursiveTransform, Transform as _};
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
-use serde_json::json;
+use serde_json::{Value, json};
+use torii_resource::registry;
+use torii_resource::schema::{self, SchemaDialect};
 
 /// Pattern of a Kubernetes resource quantity.
 const QUANTITY_PATTERN: &str = r"^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$";
@@ -30,20 +32,45 @@ pub(super) fn registry_kind(kind: &str, has_mesh_field: bool) -> JSONSchemaProps
         x_kubernetes_preserve_unknown_fields: Some(true),
         ..schema
     };
-    let mut fields = vec![
-        ("spec", preserve_unknown(of_type("object"))),
-        ("status", preserve_unknown(status)),
-    ];
+    let spec = registry::by_name(kind).map(|kind| schema::spec(kind, SchemaDialect::JsonSchema));
+    let spec = JSONSchemaProps {
+        type_: Some("object".to_owned()),
+        nullable: None,
+        ..descriptions_only(&spec.unwrap_or_default())
+    };
+    let mut fields = vec![("spec", spec), ("status", preserve_unknown(status))];
     if has_mesh_field {
         // The API server prunes undeclared fields, and most clients show no warning.
-        let description = "Name of the mesh that this resource belongs to. Defaults to `default`.";
-        fields.push(("mesh", described_string(description)));
+        fields.push(("mesh", described_string(schema::MESH)));
     }
     JSONSchemaProps {
         description: Some(format!(
             "{kind} resource of the Torii control plane, compatible with Kuma."
         )),
         ..object(fields)
+    }
+}
+
+/// Converts a JSON Schema to one that neither rejects nor prunes anything. The descriptions name
+/// the types instead.
+fn descriptions_only(source: &Value) -> JSONSchemaProps {
+    let items = source.get("items");
+    let items = items.filter(|items| items["properties"].is_object());
+    let properties = source["properties"].as_object().map(|fields| {
+        let fields = fields.iter();
+        fields.map(|(name, field)| (name.clone(), descriptions_only(field)))
+    });
+    let description = source["description"].as_str();
+    JSONSchemaProps {
+        description: description.map(|text| match schema::type_name(source).as_str() {
+            "object" => text.to_owned(),
+            name => format!("{text} Type: {name}."),
+        }),
+        properties: properties.map(Iterator::collect),
+        items: items.map(|items| JSONSchemaPropsOrArray::Schema(descriptions_only(items).into())),
+        nullable: Some(true),
+        x_kubernetes_preserve_unknown_fields: Some(true),
+        ..JSONSchemaProps::default()
     }
 }
 

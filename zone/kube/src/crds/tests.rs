@@ -156,3 +156,55 @@ fn edge_schemas_have_types_and_descriptions_and_prune_nothing() {
     let mode = &spec(&crd_for("RateLimitPolicy"))["properties"]["mode"];
     assert_eq!(mode["enum"], json!(["Limit", "Shadow"]));
 }
+
+/// Calls `visit` with the path and schema of each field below `schema`.
+fn visit_fields(path: &str, schema: &Value, visit: &mut impl FnMut(&str, &Value)) {
+    let object = schema.get("items").unwrap_or(schema);
+    for (name, field) in object["properties"].as_object().into_iter().flatten() {
+        let path = format!("{path}.{name}");
+        visit(&path, field);
+        visit_fields(&path, field, visit);
+    }
+}
+
+fn spec_of(crd: &Value) -> &Value {
+    &crd["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"]["spec"]
+}
+
+#[test]
+fn every_field_has_description() {
+    // Types of Kubernetes, whose own descriptions would be most of the CRD.
+    const EMBEDDED: [&str; 5] = [
+        ".spec.affinity.",
+        ".spec.imagePullSecrets.",
+        ".spec.tolerations.",
+        ".spec.topologySpreadConstraints.",
+        "spec.resources.",
+    ];
+    for crd in definitions() {
+        let kind = &crd["spec"]["names"]["kind"];
+        visit_fields("spec", spec_of(&crd), &mut |path, field| {
+            let is_embedded = EMBEDDED.iter().any(|parent| path.contains(parent));
+            assert!(
+                is_embedded || field["description"].is_string(),
+                "{kind} {path}"
+            );
+        });
+    }
+}
+
+/// A stricter schema would make stored objects impossible to delete.
+#[test]
+fn kuma_specs_accept_and_preserve_any_value() {
+    let mut count = 0;
+    for crd in super::kinds().map(super::kuma_definition) {
+        visit_fields("spec", spec_of(&json!(crd)), &mut |path, field| {
+            let mut keywords = field.as_object().unwrap().clone();
+            keywords.retain(|name, _| !["description", "properties", "items"].contains(&&**name));
+            let any = json!({"nullable": true, "x-kubernetes-preserve-unknown-fields": true});
+            assert_eq!(Value::Object(keywords), any, "{path}");
+            count += 1;
+        });
+    }
+    assert!(count > 1_000, "found only {count} fields");
+}

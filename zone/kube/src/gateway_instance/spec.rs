@@ -110,6 +110,7 @@ impl Serialize for InstanceSpec {
 #[serde(remote = "Self", rename_all = "camelCase", default)]
 #[schemars(rename = "InstanceStatus")]
 pub(crate) struct InstanceStatus {
+    /// Whether the instance is ready, and why not.
     #[schemars(schema_with = "schema::conditions")]
     pub(crate) conditions: Vec<Condition>,
     /// Load balancer status, copied from the Service.

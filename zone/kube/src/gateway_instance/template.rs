@@ -14,7 +14,9 @@ use crate::crds::schema;
 #[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
 #[serde(default)]
 pub(crate) struct TemplateMeta {
+    /// Annotations to add.
     pub(crate) annotations: BTreeMap<String, String>,
+    /// Labels to add.
     pub(crate) labels: BTreeMap<String, String>,
 }
 
@@ -97,6 +99,7 @@ pub(crate) struct PodTemplate {
 #[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub(crate) struct PodTemplateSpec {
+    /// ServiceAccount of the pods. Its token is not mounted.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub(crate) service_account_name: String,
     pub(crate) security_context: PodTemplateSecurity,
@@ -128,6 +131,7 @@ pub(crate) struct PodTemplateSpec {
 #[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub(crate) struct PodTemplateSecurity {
+    /// ID of the group that owns the pod's volumes.
     pub(crate) fs_group: Option<i64>,
 }
 
@@ -142,6 +146,7 @@ pub(crate) struct PodTemplateContainer {
 #[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub(crate) struct ContainerTemplateSecurity {
+    /// Whether the root filesystem is read-only. Defaults to true.
     pub(crate) read_only_root_filesystem: Option<bool>,
 }
 

@@ -8,6 +8,7 @@
 
 mod document;
 mod fixture;
+mod required;
 mod zone;
 
 use std::collections::BTreeSet;
