@@ -32,7 +32,13 @@ fn complete_services_are_valid() {
 #[test]
 fn address_must_be_host_and_port() {
     let path = "networking.address";
-    let cases: [(&str, &[&str]); 7] = [
+    let cases: [(&str, &[&str]); 8] = [
+        (
+            "http://app.internal:3000",
+            &[
+                "use HOST:PORT, not a URL: remove the scheme, such as http://, and any path. For HTTPS, set networking.tls.enabled",
+            ],
+        ),
         ("", &["address can't be empty"]),
         (
             "example.com",

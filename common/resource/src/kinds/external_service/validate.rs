@@ -26,6 +26,12 @@ fn check_address(address: &str, checker: &mut FieldChecker<'_>) {
     if address.is_empty() {
         return checker.reject("", "address can't be empty");
     }
+    if address.contains("://") {
+        return checker.reject(
+            "",
+            "use HOST:PORT, not a URL: remove the scheme, such as http://, and any path. For HTTPS, set networking.tls.enabled",
+        );
+    }
     let host_port = split_host_port(address);
     if host_port.is_none() {
         checker.reject("", "unable to parse address: use HOST:PORT");
