@@ -304,3 +304,45 @@ async fn unresolvable_backend_is_error_without_traffic_until_it_is_corrected() {
     deployment.torii(&["status", "--check"], "").await.unwrap();
     deployment.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Envoy"]
+async fn dead_external_name_service_is_reported() {
+    let options = with_envoy().nodes(1).zones(&["east"]);
+    let deployment = LocalDeployment::start(options).await.unwrap();
+    let address = deployment.layout().zone_address(0);
+    let dataplane = format!(
+        "{{type: Dataplane, mesh: default, name: edge, networking: {{address: {address},
+          gateway: {{type: BUILTIN, tags: {{torii.io/gateway: shop/edge, kuma.io/service: edge_shop_gateway}}}}}}}}"
+    );
+    let _proxy = deployment.proxy("east", "edge", &dataplane).await.unwrap();
+    let resources = "\
+{type: BackendService, name: partner.shop, spec: {externalName: localhost}}
+---
+{apiVersion: gateway.networking.k8s.io/v1, kind: GatewayClass, spec: {controllerName: torii.io/gateway-controller},
+ metadata: {name: torii, labels: {torii.io/allow-external-name: 'true'}}}
+---
+{apiVersion: gateway.networking.k8s.io/v1, kind: Gateway, metadata: {name: edge, namespace: shop},
+ spec: {gatewayClassName: torii, listeners: [{name: http, protocol: HTTP, port: 8090}]}}
+---
+{apiVersion: gateway.networking.k8s.io/v1, kind: HTTPRoute, metadata: {name: partner, namespace: shop},
+ spec: {parentRefs: [{name: edge}], rules: [{backendRefs: [{name: partner, port: 9}]}]}}";
+    let dry_run = ["apply", "-f", "-", "--dry-run", "-o=json"];
+    let preview = deployment.torii_in("east", &dry_run, resources).await;
+    assert!(!preview.unwrap().contains("port 9"));
+    let applied = deployment.torii_in("east", &dry_run[..3], resources).await;
+    applied.unwrap();
+
+    let url = format!("http://{address}:8090/");
+    wait_until("status names the Service", DEADLINE, || async {
+        deployment.probe().get(&url, None).await?;
+        let status = deployment.torii(&["status"], "").await;
+        let status = status.map_err(|error| error.to_string())?;
+        let mut lines = status.lines();
+        let is_named = lines.any(|line| line.contains("partner") && line.contains("unreachable"));
+        if is_named { Ok(()) } else { Err(status) }
+    })
+    .await
+    .unwrap();
+    deployment.stop().await;
+}
