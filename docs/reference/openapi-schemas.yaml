@@ -1048,6 +1048,21 @@ components:
         value:
           type: string
           description: Header value.
+    HostJoinRequest:
+      type: object
+      description: Body of `POST /torii/tokens/join`.
+      required:
+      - grant
+      - validFor
+      properties:
+        grant:
+          $ref: "#/components/schemas/JoinGrant"
+          description: The token that the host receives.
+        validFor:
+          type: string
+          description: Lifetime of the join token, such as `1h`. The maximum is `24h`.
+          example: 1h
+      additionalProperties: false
     HostnameEntry:
       type: object
       description: A hostname with its VIPs and targets.
@@ -1225,6 +1240,25 @@ components:
           - "null"
           description: The document's resource, if known, such as `MeshGateway default/edge-gateway`.
           default: null
+    JoinGrant:
+      oneOf:
+      - type: object
+        description: A zone token, from the global control plane.
+        required:
+        - zone
+        properties:
+          zone:
+            $ref: "#/components/schemas/ZoneTokenRequest"
+            description: A zone token, from the global control plane.
+      - type: object
+        description: A dataplane token, from the proxy's zone.
+        required:
+        - dataplane
+        properties:
+          dataplane:
+            $ref: "#/components/schemas/DataplaneTokenRequest"
+            description: A dataplane token, from the proxy's zone.
+      description: The token that a host receives for its join token.
     KindCount:
       type: object
       description: Number of resources of one kind.
@@ -3962,7 +3996,7 @@ components:
           description: Token id (`jti`), used for revocation.
         kind:
           type: string
-          description: "Token kind: `user`, `zone` or `dataplane`."
+          description: "Token kind: `user`, `zone`, `dataplane` or `join`."
         name:
           type: string
           description: >-

@@ -17522,6 +17522,51 @@ paths:
           $ref: "#/components/responses/Gone"
         "503":
           $ref: "#/components/responses/Unavailable"
+  /torii/tokens/join:
+    post:
+      tags:
+      - Tokens
+      summary: >-
+        Issues a token that a new host exchanges once for the token of a zone or a
+        proxy.
+      operationId: issueHostJoinToken
+      requestBody:
+        content:
+          application/json:
+            schema:
+              $ref: openapi-schemas.yaml#/components/schemas/HostJoinRequest
+        required: true
+      responses:
+        "200":
+          description: The join token.
+          content:
+            text/plain:
+              schema:
+                type: string
+        "400":
+          description: The request is invalid. Malformed JSON gets no body.
+          content:
+            application/json:
+              schema:
+                $ref: openapi-schemas.yaml#/components/schemas/ProblemDocument
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "409":
+          description: The other kind of control plane issues this token.
+          content:
+            application/json:
+              schema:
+                $ref: openapi-schemas.yaml#/components/schemas/ProblemDocument
+        "413":
+          $ref: "#/components/responses/ContentTooLarge"
+        "415":
+          $ref: "#/components/responses/UnsupportedMediaType"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+        "504":
+          $ref: "#/components/responses/OutcomeUnknown"
   /torii/tokens/keys:
     post:
       tags:
@@ -17557,6 +17602,47 @@ paths:
           $ref: "#/components/responses/Unavailable"
         "504":
           $ref: "#/components/responses/OutcomeUnknown"
+  /torii/tokens/redeem:
+    post:
+      tags:
+      - Tokens
+      summary: Exchanges the caller's join token for the token of its zone or proxy.
+      operationId: redeemJoinToken
+      responses:
+        "200":
+          description: The token.
+          content:
+            text/plain:
+              schema:
+                type: string
+        "400":
+          description: The join token is for a global node.
+          content:
+            application/json:
+              schema:
+                $ref: openapi-schemas.yaml#/components/schemas/ProblemDocument
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          description: The mesh or signing key does not exist.
+          content:
+            application/json:
+              schema:
+                $ref: openapi-schemas.yaml#/components/schemas/ProblemDocument
+        "409":
+          description: The join token was already used.
+          content:
+            application/json:
+              schema:
+                $ref: openapi-schemas.yaml#/components/schemas/ProblemDocument
+        "503":
+          $ref: "#/components/responses/Unavailable"
+        "504":
+          $ref: "#/components/responses/OutcomeUnknown"
+      security:
+      - joinToken: []
   /torii/tokens/revoke:
     post:
       tags:

@@ -11,6 +11,7 @@ use torii_client::context::{ConnectionFlags, Context, ControlPlaneTarget, Redact
 use torii_global::node_dir::ClusterMember;
 use torii_resource::duration::DurationArg;
 use torii_resource::gateway_api::NamespacedName;
+use torii_resource::hostname;
 use torii_runtime::settings::is_loopback;
 
 use super::connect;
@@ -72,6 +73,11 @@ impl JoinToken {
         })
     }
 
+    /// Returns the ID of the signed token.
+    pub(super) fn id(&self) -> Option<String> {
+        torii_auth::token::id(self.token.expose())
+    }
+
     /// Returns the control plane, with this token as the credential.
     pub(super) fn target(&self) -> Result<ControlPlaneTarget, Failure> {
         let context = Context {
@@ -107,7 +113,7 @@ enum RoleArgs {
     #[command(after_help = EXAMPLES)]
     Proxy {
         /// Name of the proxy
-        #[arg(value_name = "NAME")]
+        #[arg(value_name = "NAME", value_parser = parse_proxy_name)]
         name: String,
         /// The Gateway that it serves
         #[arg(long, value_name = "NAMESPACE/NAME")]
@@ -124,6 +130,11 @@ enum RoleArgs {
         #[command(flatten)]
         common: CommonArgs,
     },
+}
+
+fn parse_proxy_name(text: &str) -> Result<String, &'static str> {
+    let name = hostname::normalize(text).filter(|name| name == text && !name.starts_with('*'));
+    name.ok_or("use only lowercase letters, digits, '-' and '.'")
 }
 
 #[derive(Args, Debug)]

@@ -160,9 +160,11 @@ impl Run {
         tokio::select! {
             () = stop => {}
             // A second signal kills the processes without waiting.
-            _ = signals.next() => {}
+            _ = signals.next() => proxies.kill().await,
         }
-        service.processes.dir.remove_if_unused(&service.host);
+        if service.is_new {
+            service.processes.dir.remove_if_unused(&service.host);
+        }
         outcome
     }
 
@@ -176,7 +178,7 @@ impl Run {
         let saved = dir.load()?;
         let token = self.read_join_token(saved.is_some())?;
         let role = match (&token, &saved) {
-            (Some(token), _) => Role::Joined(token.role.clone(), token.addresses.clone()),
+            (Some(token), _) => Role::Joined(token.role.clone()),
             (None, Some(saved)) if source.is_none() && self.zone.is_none() => saved.role.clone(),
             (None, _) => {
                 let saved = saved.as_ref().and_then(|saved| saved.role.zone());
@@ -190,21 +192,40 @@ impl Run {
                 saved.role
             )));
         }
-        let address = self.address.or(saved.as_ref().map(|saved| saved.address));
-        let address = address.unwrap_or(Ipv4Addr::LOCALHOST.into());
-        let (host, is_new) = (Host { role, address }, saved.is_none());
+        let is_new = saved.is_none();
+        let mut host = saved.unwrap_or_else(|| Host {
+            role,
+            address: Ipv4Addr::LOCALHOST.into(),
+            joined: Vec::new(),
+            join_token_id: None,
+        });
+        host.address = self.address.unwrap_or(host.address);
         let envoy = match host.role {
-            Role::Joined(JoinRole::Node(_), _) => PathBuf::new(),
+            Role::Joined(JoinRole::Node(_)) => PathBuf::new(),
             _ => torii_agent::find_envoy(self.envoy.as_deref())?,
         };
         ports::check_control_planes(&host)?;
+        if let Some(address) = self.gateway_address {
+            ports::check(address, 0, "a gateway", "--gateway-address")?;
+        }
         // An existing installation keeps serving its stored resources, whatever is wrong with the files.
         if let Some(source) = source.filter(|source| is_new || matches!(source, Source::Site(..))) {
             source.check(self.gateway_address, terminal)?;
         }
-        match token.filter(|_| is_new) {
-            Some(token) => dir.join(&host, &token).await?,
+        // A new token replaces a credential that has expired or was revoked.
+        match token.filter(|token| token.id() != host.join_token_id) {
             None => dir.save(&host)?,
+            Some(token) => match dir.join(&mut host, &token).await {
+                Ok(()) => {}
+                Err(failure) if host.join_token_id.is_none() => {
+                    dir.remove_if_unused(&host);
+                    return Err(failure);
+                }
+                Err(failure) => {
+                    let warning = format!("the host keeps its previous credentials: {failure}");
+                    error::warn(&warning, terminal);
+                }
+            },
         }
         let own_context = self.data_dir.as_ref().map(|_| dir.file("context.yaml"));
         let flags = ConnectionFlags::from_env();
@@ -240,7 +261,7 @@ impl Service {
         source: Option<&Source>,
     ) -> Result<Exit, Failure> {
         let never = match (&self.host.role, &self.global, &self.zone) {
-            (Role::Joined(JoinRole::Proxy(proxy), _), ..) => {
+            (Role::Joined(JoinRole::Proxy(proxy)), ..) => {
                 return self.run_alone(&self.processes.proxy(proxy)?).await;
             }
             (Role::First(name), Some(global), Some(zone)) => tokio::select! {
@@ -279,9 +300,9 @@ impl Service {
     ) -> Result<Infallible, Failure> {
         self.processes.has_zone_token().await;
         let serve = async {
-            proxies.start_saved().await?;
+            proxies.start_saved()?;
             let client = self.processes.zone_client().await?;
-            if matches!(self.host.role, Role::Joined(..)) {
+            if matches!(self.host.role, Role::Joined(_)) {
                 error::note(&format!("{} is ready", self.host.role), self.terminal);
             }
             Ok(proxies.follow(&client).await)

@@ -77,15 +77,6 @@ pub struct HostJoinRequest {
     pub valid_for: String,
 }
 
-/// Body of `POST /torii/tokens/redeem`.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub struct RedeemRequest {
-    /// A random UUID. A request that is repeated after a lost response must have the same one.
-    #[schema(format = "uuid")]
-    pub nonce: String,
-}
-
 /// Body of `POST /tokens/user`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase", default)]

@@ -3,8 +3,8 @@
 use serde::Serialize;
 use torii_api_types::access::{AccessCheckQuery, AccessDecision, AccessSubjectQuery, UserAccess};
 use torii_api_types::tokens::{
-    DataplaneTokenRequest, HostJoinRequest, RedeemRequest, RevokeRequest, RotateRequest,
-    RotateResponse, TokenList, UserTokenRequest, WhoAmI, ZoneConnection, ZoneTokenRequest,
+    DataplaneTokenRequest, HostJoinRequest, RevokeRequest, RotateRequest, RotateResponse,
+    TokenList, UserTokenRequest, WhoAmI, ZoneConnection, ZoneTokenRequest,
 };
 use torii_resource::http_path::encode_segment;
 
@@ -50,9 +50,8 @@ impl RestClient {
     /// # Errors
     /// Fails if the join token has expired or was used.
     pub async fn redeem_join_token(&self) -> Result<String, ClientError> {
-        let nonce = uuid::Uuid::new_v4().to_string();
-        let request = RedeemRequest { nonce };
-        self.issue_token("/torii/tokens/redeem", &request).await
+        let request = HttpRequest::post("/torii/tokens/redeem");
+        self.receive_token(&request).await
     }
 
     /// Issues a user token (control-plane-api §10.1).
@@ -101,7 +100,11 @@ impl RestClient {
     async fn issue_token(&self, path: &str, body: &impl Serialize) -> Result<String, ClientError> {
         // Safe to retry because a token that was never delivered is harmless.
         let request = HttpRequest::idempotent_post(path).json(body)?;
-        let response = self.request(&request).await?;
+        self.receive_token(&request).await
+    }
+
+    async fn receive_token(&self, request: &HttpRequest) -> Result<String, ClientError> {
+        let response = self.request(request).await?;
         let token = String::from_utf8_lossy(&response.http.body)
             .trim()
             .to_owned();

@@ -98,7 +98,7 @@ impl Server {
     /// Returns the path of the log, which collects standard output and standard error across
     /// restarts. It is empty for an [attached](Self::attached) process.
     pub fn log(&self) -> &Path {
-        self.log.as_deref().unwrap_or(Path::new(""))
+        self.log.as_deref().unwrap_or_else(|| Path::new(""))
     }
 
     /// Returns the process ID while running. For a gateway, this is the ID of `torii dp run`.

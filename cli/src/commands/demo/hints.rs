@@ -1,6 +1,6 @@
 //! Hints that are printed once the demo is running.
 
-use std::net::{Ipv4Addr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
 use torii_client::RestClient;
 use torii_local::LocalDeployment;
@@ -57,7 +57,10 @@ pub(in crate::commands) async fn console_link(client: &RestClient) -> Result<Str
     Ok(format!(
         "\nOpen the console. The link works once, within {} minutes:\n  http://{}{}\n",
         link.valid_for_seconds / 60,
-        SocketAddr::new(address.unwrap_or(Ipv4Addr::LOCALHOST.into()), HTTP_PORT),
+        SocketAddr::new(
+            address.unwrap_or(IpAddr::V4(Ipv4Addr::LOCALHOST)),
+            HTTP_PORT
+        ),
         link.path
     ))
 }

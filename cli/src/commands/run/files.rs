@@ -53,7 +53,7 @@ impl Source {
     }
 
     fn is_empty_directory(&self) -> bool {
-        matches!(self, Self::Files(path) if fs::read_dir(path).is_ok_and(|mut own| own.next().is_none()))
+        matches!(self, Self::Files(path) if fs::read_dir(path).is_ok_and(|mut own| own.all(|entry| entry.is_ok_and(|entry| is_hidden(&entry)))))
     }
 
     /// Checks the resources and their ports, and writes nothing.
@@ -63,7 +63,7 @@ impl Source {
             Self::Site(site, _) => Manifests::from_text(site.checked()?)?,
             Self::Files(_) => self.batch().read(terminal)?,
         };
-        let address = address.unwrap_or(Ipv4Addr::UNSPECIFIED.into());
+        let address = address.unwrap_or(IpAddr::V4(Ipv4Addr::UNSPECIFIED));
         let documents = format::parse_values(&manifests.body, "").unwrap_or_default();
         for wanted in documents.iter().filter_map(|(_, own)| WantedProxy::of(own)) {
             for port in wanted.ports {
@@ -81,14 +81,11 @@ impl Source {
         };
         let mut dirs = BTreeSet::new();
         for path in &paths {
-            // The parent has the event when the path itself is replaced.
-            let absolute = std::path::absolute(path).ok();
-            dirs.extend(
-                absolute
-                    .as_deref()
-                    .and_then(Path::parent)
-                    .map(Path::to_owned),
-            );
+            // The parent has the event when the path, or a link on the way to it, is replaced.
+            let absolute = std::path::absolute(path).unwrap_or_default();
+            let steps = absolute.ancestors();
+            let replaceable = steps.filter(|own| *own == absolute || own.is_symlink());
+            dirs.extend(replaceable.filter_map(Path::parent).map(Path::to_owned));
             add_directories(path, &mut dirs);
         }
         let content = match manifests::read_files(&paths, &mut drop) {
@@ -222,15 +219,18 @@ fn add_directories(path: &Path, dirs: &mut BTreeSet<PathBuf>) {
     }
     dirs.insert(real.clone());
     for entry in fs::read_dir(&real).into_iter().flatten().flatten() {
-        let is_hidden = entry.file_name().as_encoded_bytes().starts_with(b".");
         let is_new = entry
             .path()
             .canonicalize()
             .is_ok_and(|own| !dirs.contains(&own));
-        if is_new && !is_hidden {
+        if is_new && !is_hidden(&entry) {
             add_directories(&entry.path(), dirs);
         }
     }
+}
+
+fn is_hidden(entry: &fs::DirEntry) -> bool {
+    entry.file_name().as_encoded_bytes().starts_with(b".")
 }
 
 fn watch_failure(error: &io::Error) -> Failure {

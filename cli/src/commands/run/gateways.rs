@@ -4,10 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 use std::fs;
 use std::net::IpAddr;
+use std::sync::Arc;
 
-use futures::future::{join_all, select_all};
+use futures::future::join_all;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
+use tokio::task::JoinHandle;
 use torii_api_types::tokens::DataplaneTokenRequest;
 use torii_auth::DataplaneRole;
 use torii_client::RestClient;
@@ -18,11 +20,11 @@ use torii_resource::gateway_api::{GATEWAY_TAG, Gateway, NamespacedName, service_
 use torii_resource::json_kind::JsonKind as _;
 use torii_resource::kinds::MeshGateway;
 use torii_resource::tags::{ANY, MESH, SERVICE};
-use torii_runtime::Backoff;
+use torii_runtime::{Backoff, clock};
 
 use super::TOKEN_LIFETIME;
 use super::host::TOKEN_FILE;
-use super::processes::{Processes, RESTART_DELAY};
+use super::processes::{Processes, RESTART_DELAY, keep_running};
 use crate::error::Failure;
 use crate::output::{Terminal, error};
 
@@ -140,11 +142,22 @@ impl WantedProxy {
     }
 }
 
+/// The gateway that has each port, as in [`WantedProxy::gateway`].
+type PortOwners = BTreeMap<u16, String>;
+
 /// Returns the proxies to run, and a warning for each gateway that gets none. Two Envoys can listen on one
-/// port, and would then receive each other's connections, so the older gateway keeps it.
-fn choose(documents: &[Value]) -> (BTreeSet<GatewayProxy>, BTreeSet<String>) {
+/// port, and would then receive each other's connections. The gateway in `held` keeps it, or else the
+/// older one gets it. Updates `held`.
+fn choose(
+    documents: &[Value],
+    held: &mut PortOwners,
+) -> (BTreeSet<GatewayProxy>, BTreeSet<String>) {
     let mut wanted = Vec::from_iter(documents.iter().filter_map(WantedProxy::of));
-    wanted.sort_by(|a, b| (&a.created, &a.gateway).cmp(&(&b.created, &b.gateway)));
+    wanted.sort_by_cached_key(|own| {
+        let mut holders = own.ports.iter().filter_map(|port| held.get(port));
+        let wants_other_port = holders.any(|holder| *holder != own.gateway);
+        (wants_other_port, own.created.clone(), own.gateway.clone())
+    });
     let (mut proxies, mut warnings, mut owners) =
         (BTreeSet::new(), BTreeSet::new(), BTreeMap::new());
     for own in &wanted {
@@ -156,11 +169,12 @@ fn choose(documents: &[Value]) -> (BTreeSet<GatewayProxy>, BTreeSet<String>) {
                 ));
             }
             None => {
-                owners.extend(own.ports.iter().map(|port| (*port, &own.gateway)));
+                owners.extend(own.ports.iter().map(|port| (*port, own.gateway.clone())));
                 proxies.insert(own.proxy.clone());
             }
         }
     }
+    *held = owners;
     (proxies, warnings)
 }
 
@@ -184,11 +198,27 @@ pub(in crate::commands) async fn replica(
     })
 }
 
+/// A proxy's process, and the task that starts it again whether or not the zone is up.
+#[derive(Debug)]
+struct RunningProxy {
+    server: Arc<Server>,
+    task: JoinHandle<()>,
+}
+
+impl RunningProxy {
+    /// Ends the restarts, and returns the process.
+    fn release(&self) -> &Server {
+        self.task.abort();
+        &self.server
+    }
+}
+
 /// The proxies that run on this host.
 #[derive(Debug)]
 pub(super) struct Proxies<'a> {
     processes: &'a Processes,
-    running: BTreeMap<GatewayProxy, Server>,
+    running: BTreeMap<GatewayProxy, RunningProxy>,
+    ports: PortOwners,
     warnings: BTreeSet<String>,
     terminal: Terminal,
 }
@@ -198,26 +228,31 @@ impl<'a> Proxies<'a> {
         Self {
             processes,
             running: BTreeMap::new(),
+            ports: PortOwners::new(),
             warnings: BTreeSet::new(),
             terminal,
         }
     }
 
     /// Starts the proxies of the previous start. They serve their saved configuration until the zone is up.
-    pub(super) async fn start_saved(&mut self) -> Result<(), Failure> {
+    pub(super) fn start_saved(&mut self) -> Result<(), Failure> {
         let entries = fs::read_dir(self.processes.dir.file(PROXIES_DIR));
         let files = entries.into_iter().flatten().flatten();
         let saved = files.filter_map(|entry| fs::read(entry.path().join(PROXY_FILE)).ok());
         for proxy in Vec::from_iter(saved.filter_map(|json| serde_json::from_slice(&json).ok())) {
-            self.start(proxy).await?;
+            self.start(proxy)?;
         }
         Ok(())
     }
 
-    async fn start(&mut self, proxy: GatewayProxy) -> Result<(), Failure> {
-        let server = self.processes.proxy(&proxy)?;
-        server.start().await?;
-        self.running.insert(proxy, server);
+    fn start(&mut self, proxy: GatewayProxy) -> Result<(), Failure> {
+        let server = Arc::new(self.processes.proxy(&proxy)?);
+        let (own, terminal) = (Arc::clone(&server), self.terminal);
+        let task = tokio::spawn(async move {
+            let Err(failure) = keep_running(&own, false, terminal).await;
+            error::report(&failure, terminal);
+        });
+        self.running.insert(proxy, RunningProxy { server, task });
         Ok(())
     }
 
@@ -237,25 +272,23 @@ impl<'a> Proxies<'a> {
         }
     }
 
-    /// Brings the proxies up to date, and waits until a gateway changes or a proxy exits.
+    /// Brings the proxies up to date, and waits until a gateway changes.
     async fn update(&mut self, zone: &RestClient) -> Result<(), Failure> {
         let kinds = [&Gateway::DESCRIPTOR, &MeshGateway::DESCRIPTOR];
         let (mut gateways, revision) = zone.list_with_revision(kinds[0]).await?;
         gateways.extend(zone.list(kinds[1], None).await?);
-        let (wanted, mut warnings) = choose(&gateways);
+        let (wanted, mut warnings) = choose(&gateways, &mut self.ports);
         let dir = &self.processes.dir;
-        for (proxy, server) in
+        for (proxy, running) in
             Vec::from_iter(self.running.extract_if(.., |own, _| !wanted.contains(own)))
         {
-            server.stop().await;
+            running.release().stop().await;
             // What remains is only started and stopped once more.
             let _ = fs::remove_dir_all(dir.file(&proxy.file("")));
         }
         let mut failure = None;
         for proxy in wanted {
-            if !self.running.contains_key(&proxy)
-                && let Err(error) = self.create(zone, &proxy).await
-            {
+            if let Err(error) = self.provide(zone, &proxy).await {
                 let name = &proxy.name;
                 failure = Some(Failure::Other(format!(
                     "failed to start the proxy {name}: {error}"
@@ -268,43 +301,36 @@ impl<'a> Proxies<'a> {
         }
         failure.map_or(Ok(()), Err)?;
         let names = kinds.map(|kind| kind.name);
-        let exited = tokio::select! {
-            event = zone.next_event(&names, revision, |event| !event.changes.is_empty()) => {
-                return Ok(event.map(drop)?);
-            }
-            exited = first_exit(&self.running) => exited,
-        };
-        // It starts again with a new token, in case the old one has expired while the host was off.
-        self.running.remove(&exited);
-        let name = exited.name;
-        Err(Failure::Other(format!("the proxy {name} has exited")))
+        let event = zone.next_event(&names, revision, |event| !event.changes.is_empty());
+        Ok(event.await.map(drop)?)
     }
 
-    async fn create(&mut self, zone: &RestClient, proxy: &GatewayProxy) -> Result<(), Failure> {
-        let token = zone.issue_dataplane_token(&proxy.token_request()).await?;
-        let dir = &self.processes.dir;
-        dir.write(&proxy.file(TOKEN_FILE), &token)?;
-        dir.write(&proxy.file(PROXY_FILE), &json!(proxy).to_string())?;
-        self.start(proxy.clone()).await
+    /// Makes sure that a proxy runs and has a token. An old one may have expired while the host was off.
+    async fn provide(&mut self, zone: &RestClient, proxy: &GatewayProxy) -> Result<(), Failure> {
+        let (dir, file) = (&self.processes.dir, proxy.file(TOKEN_FILE));
+        let saved = fs::read_to_string(dir.file(&file)).unwrap_or_default();
+        if torii_auth::token::expiry(&saved).is_none_or(|expiry| expiry <= clock::now()) {
+            dir.write(
+                &file,
+                &zone.issue_dataplane_token(&proxy.token_request()).await?,
+            )?;
+        }
+        if !self.running.contains_key(proxy) {
+            dir.write(&proxy.file(PROXY_FILE), &json!(proxy).to_string())?;
+            self.start(proxy.clone())?;
+        }
+        Ok(())
     }
 
     /// Drains and stops all proxies.
     pub(super) async fn stop(&self) {
-        join_all(self.running.values().map(Server::stop)).await;
+        join_all(self.running.values().map(|own| own.release().stop())).await;
     }
-}
 
-async fn first_exit(running: &BTreeMap<GatewayProxy, Server>) -> GatewayProxy {
-    if running.is_empty() {
-        return std::future::pending().await;
+    /// Kills the proxies that have not been stopped.
+    pub(super) async fn kill(&self) {
+        join_all(self.running.values().map(|own| own.release().kill9())).await;
     }
-    let exits = running.iter().map(|(proxy, server)| {
-        Box::pin(async move {
-            server.wait().await;
-            proxy.clone()
-        })
-    });
-    select_all(exits).await.0
 }
 
 #[cfg(test)]
@@ -312,7 +338,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn older_gateway_keeps_shared_port() {
+    fn port_stays_with_its_holder_or_goes_to_older_gateway() {
         let gateway = |name, created, listeners| {
             let metadata = json!({"name": name, "namespace": "shop", "creationTimestamp": created});
             json!({"kind": "Gateway", "metadata": metadata, "spec": {"listeners": listeners}})
@@ -324,13 +350,19 @@ mod tests {
             );
             json!({"type": "MeshGateway", "mesh": "default", "name": name, "creationTime": "2026-03", "selectors": selectors, "conf": conf})
         };
-        let (proxies, warnings) = choose(&[
+        let gateways = [
             gateway("a", "2026-02", json!([{"port": 81}, {"port": 80}])),
             gateway("b", "2026-01", json!([{"port": 80}])),
             gateway("c", "2026-02", json!([{"port": 80, "protocol": "UDP"}])),
             mesh_gateway("d", "edge", 81),
             mesh_gateway("e", ANY, 82),
-        ]);
+        ];
+        let mut held = PortOwners::from([(80, "Gateway shop/a".to_owned())]);
+        let (proxies, _) = choose(&gateways, &mut held);
+        let names = Vec::from_iter(proxies.iter().map(|proxy| &*proxy.name));
+        assert_eq!(names, ["a.shop", "c.shop"]);
+
+        let (proxies, warnings) = choose(&gateways, &mut PortOwners::new());
         let names = Vec::from_iter(proxies.iter().map(|proxy| &*proxy.name));
         assert_eq!(names, ["b.shop", "c.shop", "d-proxy"]);
         let [warning] = &Vec::from_iter(warnings)[..] else {

@@ -15,6 +15,10 @@ use torii_global::node_dir::NodeDir;
 use crate::commands::join_token::{JoinRole, JoinToken};
 use crate::error::Failure;
 
+/// What a first start creates, besides the context file.
+const OWN_FILES: [&str; 7] = [
+    HOST_FILE, CA_FILE, TOKEN_FILE, "global", "zone", "proxies", "local-ca",
+];
 const HOST_FILE: &str = "host.json";
 /// The CA of the control plane that the host has joined.
 pub(super) const CA_FILE: &str = "ca.crt";
@@ -27,16 +31,16 @@ pub(super) const TOKEN_FILE: &str = "token";
 pub(super) enum Role {
     /// The first global node, and the zone with this name.
     First(String),
-    /// A part of the installation whose REST API has these URLs.
-    Joined(JoinRole, Vec<String>),
+    /// A part of another host's installation.
+    Joined(JoinRole),
 }
 
 impl Role {
     /// Returns the name of the zone whose control plane runs here.
     pub(super) fn zone(&self) -> Option<&str> {
         match self {
-            Self::First(zone) | Self::Joined(JoinRole::Zone(zone), _) => Some(zone),
-            Self::Joined(JoinRole::Node(_) | JoinRole::Proxy(_), _) => None,
+            Self::First(zone) | Self::Joined(JoinRole::Zone(zone)) => Some(zone),
+            Self::Joined(JoinRole::Node(_) | JoinRole::Proxy(_)) => None,
         }
     }
 }
@@ -45,9 +49,9 @@ impl fmt::Display for Role {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::First(zone) => write!(f, "an installation with the zone {zone}"),
-            Self::Joined(JoinRole::Zone(name), _) => write!(f, "the zone {name}"),
-            Self::Joined(JoinRole::Node(name), _) => write!(f, "the global node {name}"),
-            Self::Joined(JoinRole::Proxy(proxy), _) => write!(f, "the proxy {}", proxy.name),
+            Self::Joined(JoinRole::Zone(name)) => write!(f, "the zone {name}"),
+            Self::Joined(JoinRole::Node(name)) => write!(f, "the global node {name}"),
+            Self::Joined(JoinRole::Proxy(proxy)) => write!(f, "the proxy {}", proxy.name),
         }
     }
 }
@@ -58,6 +62,10 @@ pub(super) struct Host {
     pub(super) role: Role,
     /// The address of the control planes. A node takes it from its join token instead.
     pub(super) address: IpAddr,
+    /// The URLs of the control plane that the host has joined.
+    pub(super) joined: Vec<String>,
+    /// The ID of the join token that it has used last.
+    pub(super) join_token_id: Option<String>,
 }
 
 /// The data directory, as an absolute path.
@@ -98,7 +106,15 @@ impl DataDir {
         let path = self.file(HOST_FILE);
         let host = fs::read(&path).and_then(|json| Ok(serde_json::from_slice(&json)?));
         match host {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {
+                match OWN_FILES.iter().find(|name| self.file(name).exists()) {
+                    Some(name) => Err(Failure::Usage(format!(
+                        "{} exists, but not from `torii run`: choose another --data-dir",
+                        self.file(name).display()
+                    ))),
+                    None => Ok(None),
+                }
+            }
             Err(source) => Err(Failure::Read { path, source }),
             Ok(host) => Ok(Some(host)),
         }
@@ -111,38 +127,38 @@ impl DataDir {
     }
 
     /// Exchanges the join token for the host's own, and saves that. A node does this itself when it starts.
-    pub(super) async fn join(&self, host: &Host, token: &JoinToken) -> Result<(), Failure> {
+    pub(super) async fn join(&self, host: &mut Host, token: &JoinToken) -> Result<(), Failure> {
         // Find out whether the directory is writable while the token is still unused.
+        self.save(host)?;
+        // The connections of a zone or proxy do not use an HTTP proxy either.
+        let client = RestClient::via(&token.target()?, &ConnectVia::Direct)?;
+        match &token.role {
+            JoinRole::Node(_) => self.write(TOKEN_FILE, token.token.expose())?,
+            JoinRole::Zone(_) => self.write(TOKEN_FILE, &client.redeem_join_token().await?)?,
+            JoinRole::Proxy(proxy) => {
+                self.write(&proxy.file(TOKEN_FILE), &client.redeem_join_token().await?)?;
+            }
+        }
         self.write(CA_FILE, &token.ca)?;
-        let own = async {
-            let file = match &token.role {
-                JoinRole::Node(_) => return self.write(TOKEN_FILE, token.token.expose()),
-                JoinRole::Zone(_) => TOKEN_FILE.to_owned(),
-                JoinRole::Proxy(proxy) => proxy.file(TOKEN_FILE),
-            };
-            // The connections of a zone or proxy do not use an HTTP proxy either.
-            let client = RestClient::via(&token.target()?, &ConnectVia::Direct)?;
-            self.write(&file, &client.redeem_join_token().await?)
-        };
-        own.await.inspect_err(|_| self.remove_own_files())?;
+        (host.joined, host.join_token_id) = (token.addresses.clone(), token.id());
         self.save(host)
     }
 
-    /// Forgets a node that has failed to join, so that another token can be used.
+    /// Undoes a first start that has failed before the host could hold anything of value.
     pub(super) fn remove_if_unused(&self, host: &Host) {
-        if matches!(host.role, Role::Joined(JoinRole::Node(_), _))
-            && !NodeDir::exists(&self.file("global/node"))
-        {
-            self.remove_own_files();
+        let is_used = match host.role {
+            // The zone gets its token from the first write to the global node.
+            Role::First(_) => self.file(TOKEN_FILE).exists(),
+            Role::Joined(JoinRole::Node(_)) => NodeDir::exists(&self.file("global/node")),
+            Role::Joined(JoinRole::Zone(_) | JoinRole::Proxy(_)) => host.join_token_id.is_some(),
+        };
+        if is_used {
+            return;
         }
-    }
-
-    fn remove_own_files(&self) {
-        // Some do not exist, and the directories may hold files of the user.
-        for name in [HOST_FILE, CA_FILE, TOKEN_FILE] {
-            let _ = fs::remove_file(self.file(name));
+        // Some do not exist, and the directory may hold files of the user.
+        for path in OWN_FILES.map(|name| self.file(name)) {
+            let _ = fs::remove_file(&path).or_else(|_| fs::remove_dir_all(&path));
         }
-        let _ = fs::remove_dir(self.file("global"));
         let _ = fs::remove_dir(&self.0);
     }
 }

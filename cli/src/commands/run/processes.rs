@@ -52,11 +52,10 @@ impl Processes {
         gateway_address: Option<IpAddr>,
         host: &Host,
     ) -> Result<Self, Failure> {
-        let urls = match &host.role {
-            Role::First(_) => &[][..],
-            Role::Joined(_, urls) => urls,
-        };
-        let urls = urls.iter().filter_map(|url| url.parse::<http::Uri>().ok());
+        let urls = host
+            .joined
+            .iter()
+            .filter_map(|url| url.parse::<http::Uri>().ok());
         Ok(Self {
             has_zone_token: watch::Sender::new(dir.file(TOKEN_FILE).exists()),
             dir,
@@ -76,12 +75,12 @@ impl Processes {
     pub(super) fn global(&self, host: &Host) -> Option<Server> {
         let own = match &host.role {
             Role::First(_) => vec![format!("--address={}", self.address), "--http".to_owned()],
-            Role::Joined(JoinRole::Node(_), urls) => {
-                let peer = urls.first()?.parse::<http::Uri>().ok()?;
+            Role::Joined(JoinRole::Node(_)) => {
+                let peer = host.joined.first()?.parse::<http::Uri>().ok()?;
                 let peer = format!("--join={}", peer.authority()?);
                 vec![peer, self.path_flag("token-file", TOKEN_FILE)]
             }
-            Role::Joined(JoinRole::Zone(_) | JoinRole::Proxy(_), _) => return None,
+            Role::Joined(JoinRole::Zone(_) | JoinRole::Proxy(_)) => return None,
         };
         let flags = [own, vec![self.path_flag("data-dir", "global")]].concat();
         Some(self.server("the global node", "global", flags))
@@ -91,7 +90,7 @@ impl Processes {
     pub(super) fn zone(&self, host: &Host) -> Option<Server> {
         let (globals, ca) = match host.role {
             Role::First(_) => (self.own_url("grpcs", KDS_PORT), "global/node/ca.crt"),
-            Role::Joined(..) => (self.joined_urls("grpcs", KDS_PORT), CA_FILE),
+            Role::Joined(_) => (self.joined_urls("grpcs", KDS_PORT), CA_FILE),
         };
         let flags = vec![
             format!("--name={}", host.role.zone()?),
@@ -124,7 +123,7 @@ impl Processes {
         // Only a proxy with a loopback address may have backends on its own host.
         let address = self
             .gateway_address
-            .map_or(Ipv4Addr::LOCALHOST.into(), loopback);
+            .map_or(IpAddr::V4(Ipv4Addr::LOCALHOST), loopback);
         let dataplane = proxy.file("dataplane.json");
         self.dir
             .write(&dataplane, &proxy.dataplane(address).to_string())?;

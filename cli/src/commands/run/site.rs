@@ -172,7 +172,7 @@ impl SiteArgs {
         };
         let needs_port_80 =
             from.has_tls && from.port == 443 || matches!(certificate, Some(Certificate::Acme(_)));
-        let redirect_port = self.http_port.or(needs_port_80.then_some(80));
+        let redirect_port = self.http_port.or_else(|| needs_port_80.then_some(80));
         if redirect_port == Some(from.port) {
             return Err(Failure::Usage(format!(
                 "--from and the redirect both use port {}: choose another --http-port",

@@ -108,7 +108,8 @@ systemctl() {
     fi
     instance=${2#*@} log=$HOME/../logs/$2.log pid_file=$HOME/../$2.pid
     unit=$root/systemd/$(echo "$2" | sed 's/@.*/@/').service
-    setting() { sed -n "s/%i/$instance/; s/^$1=//p" "$unit"; }
+    # The hosts share /run.
+    setting() { sed -n "s/%i/$instance/; s/torii-run/&-$(basename "${HOME%/home}")/; s/^$1=//p" "$unit"; }
     case $1 in
     start) ;;
     reload) exec env MAINPID="$(cat "$pid_file")" sh -c "$(setting ExecReload)" ;;

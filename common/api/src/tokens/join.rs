@@ -10,7 +10,7 @@ use axum::response::Response;
 use bytes::Bytes;
 use http::header::AUTHORIZATION;
 use jiff::Timestamp;
-use torii_api_types::tokens::{HostJoinRequest, JoinGrant, RedeemRequest};
+use torii_api_types::tokens::{HostJoinRequest, JoinGrant};
 use torii_auth::token::TEN_YEARS;
 use torii_auth::{Identity, JoinClaims, token};
 use torii_resource::{Mode, Violations};
@@ -162,45 +162,37 @@ pub(crate) async fn issue(request: AuthenticatedRequest) -> Response {
 /// Exchanges the caller's join token for the token of its zone or proxy.
 #[utoipa::path(
     post, path = "/torii/tokens/redeem", operation_id = "redeemJoinToken", tag = "Tokens",
-    request_body = RedeemRequest,
     security(("joinToken" = [])),
     responses(
         (status = 200, description = "The token.", body = String, content_type = "text/plain"),
-        (status = 415),
-        (status = 400, description = "The request is invalid. Malformed JSON gets no body."),
+        (status = 400, description = "The join token is for a global node."),
         (status = 404, description = "The mesh or signing key does not exist."),
         (status = 409, description = "The join token was already used."),
     ),
 )]
-pub(crate) async fn exchange(request: AuthenticatedRequest) -> Response {
-    respond(&request, async {
-        let (token, grant) = presented_grant(&request).ok_or_else(|| {
-            Problem::bad_request("the join token is for a global node, not for a zone or a proxy")
-        })?;
-        let Some(body) = parse_body::<RedeemRequest>(&request)? else {
-            return Ok(None);
-        };
-        let nonce = uuid::Uuid::parse_str(&body.nonce)
-            .map_err(|_| Problem::invalid_field(title::REQUEST, "nonce", "must be a UUID"))?;
-        let (key, by) = (nonce.to_string(), request.identity.to_string());
-        if redeem(&request.api.store, token, &key, &by).await? == JoinTokenState::Consumed {
-            return Err(Problem::conflict(
-                "the join token was already used. If you did not expect this, find the token that it was exchanged for with `torii tokens list`, and revoke it. Issue a new join token with `torii generate join-token`",
-            ));
+pub(crate) async fn exchange(request: AuthenticatedRequest) -> Result<String, Problem> {
+    let (token, grant) = presented_grant(&request).ok_or_else(|| {
+        Problem::bad_request("the join token is for a global node, not for a zone or a proxy")
+    })?;
+    // Every request has its own key. One that could be repeated would outlast a revocation of its result.
+    let (key, by) = (uuid::Uuid::new_v4(), request.identity.to_string());
+    if redeem(&request.api.store, token, &key.to_string(), &by).await? != JoinTokenState::Unused {
+        return Err(Problem::conflict(
+            "the join token was already used. If you did not expect this, find the token that it was exchanged for with `torii tokens list`, and revoke it. Issue a new join token with `torii generate join-token`",
+        ));
+    }
+    // The grant was validated when the join token was issued.
+    let lifetime = |text: &str| parse_lifetime(text, Some(TEN_YEARS), &mut Violations::new());
+    match grant {
+        JoinGrant::Zone(zone) => {
+            let lifetime = lifetime(&zone.valid_for);
+            sign::zone_token(&request, zone, lifetime).await
         }
-        // The grant was validated when the join token was issued.
-        let lifetime = |text| parse_lifetime(text, Some(TEN_YEARS), &mut Violations::new());
-        let issued = match &grant {
-            JoinGrant::Zone(zone) => {
-                sign::zone_token(&request, zone.clone(), lifetime(&zone.valid_for)).await
-            }
-            JoinGrant::Dataplane(proxy) => {
-                sign::dataplane_token(&request, proxy.clone(), lifetime(&proxy.valid_for)).await
-            }
-        };
-        issued.map(Some)
-    })
-    .await
+        JoinGrant::Dataplane(proxy) => {
+            let lifetime = lifetime(&proxy.valid_for);
+            sign::dataplane_token(&request, proxy, lifetime).await
+        }
+    }
 }
 
 /// Returns the join token that has authenticated the request, and what it grants.

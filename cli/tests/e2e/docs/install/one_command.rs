@@ -115,6 +115,10 @@ async fn bad_input_gives_one_message_and_changes_nothing() {
             "--key must be",
         ),
         (format!("{site} --envoy /absent"), "Envoy not found"),
+        (
+            format!("{site} --gateway-address 10.0.0.99"),
+            "Correct --gateway-address",
+        ),
         (format!("{site} --address 10.0.0.99"), "Correct --address"),
         (format!("sudo -H -u torii {site}"), "needs privileges"),
         (
@@ -124,6 +128,10 @@ async fn bad_input_gives_one_message_and_changes_nothing() {
     ] {
         refuses("global-a", &command, expected).await;
     }
+    let failed = format!(
+        "TORII_GLOBAL_BACKUP_DIR=/tmp {site} --data-dir /tmp/data || test ! -e /tmp/data/host.json"
+    );
+    hosts.run("global-a", &failed).await;
     let in_use = format!("{site} --http-port 3000");
     refuses("workstation", &in_use, "0.0.0.0:3000: the port is in use").await;
 
@@ -158,7 +166,7 @@ async fn bad_input_gives_one_message_and_changes_nothing() {
     let issue =
         "torii generate join-token zone west > used; torii generate join-token zone west > unused
         torii generate join-token zone west --valid-for 1s > expired
-        scp used unused expired shop.crt west-cp:; scp used unused west-orders:
+        scp used unused expired shop.crt west-cp:; scp used unused west-orders:; scp used west-ingress:
         while [ $(torii tokens list | grep -c ' join ') = 3 ]; do sleep 0.2; done";
     hosts.run("global-a", issue).await;
     let join = "torii run --join-token-file";
@@ -170,11 +178,15 @@ async fn bad_input_gives_one_message_and_changes_nothing() {
     refuses("west-cp", &format!("{join} other"), "certificate").await;
     let joins = |token| {
         format!(
-            "{join} {token} > ../logs/run.log 2>&1 & until [ -e ~/.local/share/torii/run/host.json ]; do sleep 0.1; done"
+            "{join} {token} > ../logs/run.log 2>&1 & until [ -e ~/.local/share/torii/run/ca.crt ]; do sleep 0.1; done"
         )
     };
     hosts.run("west-cp", &joins("used")).await;
     refuses("west-orders", &format!("{join} used"), "already used").await;
     // The server has not seen the token that named another CA.
     hosts.run("west-orders", &joins("unused")).await;
+
+    let foreign =
+        format!("mkdir own; echo mine > own/token; {join} used --data-dir own || cat own/token");
+    assert_eq!(hosts.run("west-ingress", &foreign).await, "mine\n");
 }
