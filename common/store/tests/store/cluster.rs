@@ -206,9 +206,14 @@ async fn node_with_corrupt_data_rejoins_with_new_id() {
         write_with_retry(&cluster.store(0), put(&format!("r{number}"), "1")).await;
     }
     let corrupted = cluster.follower().await;
-    cluster.stop(corrupted).await;
     let config = cluster.config(corrupted);
     let snapshot = config.data_dir.join("snapshots/current.snapshot");
+    // The writes needed only the other follower.
+    eventually("the follower has a snapshot", async || {
+        snapshot.exists().then_some(())
+    })
+    .await;
+    cluster.stop(corrupted).await;
     let mut bytes = std::fs::read(&snapshot).unwrap();
     let middle = bytes.len() / 2;
     bytes[middle] ^= 1;
