@@ -1056,6 +1056,7 @@ paths:
       tags:
       - ACMEStatus
       summary: Creates or replaces one ACMEStatus.
+      description: Always fails, because the kind is read-only on this control plane.
       operationId: putACMEStatus
       parameters:
       - $ref: "#/components/parameters/nameInPath"
@@ -1070,28 +1071,6 @@ paths:
               $ref: openapi-schemas.yaml#/components/schemas/ACMEStatus
         required: true
       responses:
-        "200":
-          description: The resource was replaced, or is unchanged.
-          headers:
-            ETag:
-              $ref: "#/components/headers/ETag"
-            X-Torii-Revision:
-              $ref: "#/components/headers/X-Torii-Revision"
-          content:
-            application/json:
-              schema:
-                $ref: openapi-schemas.yaml#/components/schemas/WriteResponse
-        "201":
-          description: The resource was created.
-          headers:
-            ETag:
-              $ref: "#/components/headers/ETag"
-            X-Torii-Revision:
-              $ref: "#/components/headers/X-Torii-Revision"
-          content:
-            application/json:
-              schema:
-                $ref: openapi-schemas.yaml#/components/schemas/WriteResponse
         "400":
           $ref: "#/components/responses/BadRequest"
         "401":
@@ -1120,6 +1099,7 @@ paths:
       tags:
       - ACMEStatus
       summary: Deletes one ACMEStatus.
+      description: Always fails, because the kind is read-only on this control plane.
       operationId: deleteACMEStatus
       parameters:
       - $ref: "#/components/parameters/nameInPath"
@@ -1128,15 +1108,6 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
       responses:
-        "200":
-          description: The resource was deleted.
-          headers:
-            X-Torii-Revision:
-              $ref: "#/components/headers/X-Torii-Revision"
-          content:
-            application/json:
-              schema:
-                $ref: openapi-schemas.yaml#/components/schemas/WriteResponse
         "400":
           $ref: "#/components/responses/BadRequest"
         "401":
@@ -18142,7 +18113,7 @@ paths:
               schema:
                 type: string
         "400":
-          description: The request is invalid. Malformed JSON gets no body.
+          description: The request is invalid.
           content:
             application/json:
               schema:

@@ -940,6 +940,7 @@ paths:
       tags:
       - ACMEStatus
       summary: Creates or replaces one ACMEStatus.
+      description: Always fails, because the kind is read-only on this control plane.
       operationId: putACMEStatus
       parameters:
       - $ref: "#/components/parameters/nameInPath"
@@ -954,28 +955,6 @@ paths:
               $ref: openapi-schemas.yaml#/components/schemas/ACMEStatus
         required: true
       responses:
-        "200":
-          description: The resource was replaced, or is unchanged.
-          headers:
-            ETag:
-              $ref: "#/components/headers/ETag"
-            X-Torii-Revision:
-              $ref: "#/components/headers/X-Torii-Revision"
-          content:
-            application/json:
-              schema:
-                $ref: openapi-schemas.yaml#/components/schemas/WriteResponse
-        "201":
-          description: The resource was created.
-          headers:
-            ETag:
-              $ref: "#/components/headers/ETag"
-            X-Torii-Revision:
-              $ref: "#/components/headers/X-Torii-Revision"
-          content:
-            application/json:
-              schema:
-                $ref: openapi-schemas.yaml#/components/schemas/WriteResponse
         "400":
           $ref: "#/components/responses/BadRequest"
         "401":
@@ -1004,6 +983,7 @@ paths:
       tags:
       - ACMEStatus
       summary: Deletes one ACMEStatus.
+      description: Always fails, because the kind is read-only on this control plane.
       operationId: deleteACMEStatus
       parameters:
       - $ref: "#/components/parameters/nameInPath"
@@ -1012,15 +992,6 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
       responses:
-        "200":
-          description: The resource was deleted.
-          headers:
-            X-Torii-Revision:
-              $ref: "#/components/headers/X-Torii-Revision"
-          content:
-            application/json:
-              schema:
-                $ref: openapi-schemas.yaml#/components/schemas/WriteResponse
         "400":
           $ref: "#/components/responses/BadRequest"
         "401":
@@ -4869,6 +4840,7 @@ paths:
       tags:
       - IssuerMetadata
       summary: Creates or replaces one IssuerMetadata.
+      description: Always fails, because the kind is read-only on this control plane.
       operationId: putIssuerMetadata
       parameters:
       - $ref: "#/components/parameters/nameInPath"
@@ -4883,28 +4855,6 @@ paths:
               $ref: openapi-schemas.yaml#/components/schemas/IssuerMetadata
         required: true
       responses:
-        "200":
-          description: The resource was replaced, or is unchanged.
-          headers:
-            ETag:
-              $ref: "#/components/headers/ETag"
-            X-Torii-Revision:
-              $ref: "#/components/headers/X-Torii-Revision"
-          content:
-            application/json:
-              schema:
-                $ref: openapi-schemas.yaml#/components/schemas/WriteResponse
-        "201":
-          description: The resource was created.
-          headers:
-            ETag:
-              $ref: "#/components/headers/ETag"
-            X-Torii-Revision:
-              $ref: "#/components/headers/X-Torii-Revision"
-          content:
-            application/json:
-              schema:
-                $ref: openapi-schemas.yaml#/components/schemas/WriteResponse
         "400":
           $ref: "#/components/responses/BadRequest"
         "401":
@@ -4933,6 +4883,7 @@ paths:
       tags:
       - IssuerMetadata
       summary: Deletes one IssuerMetadata.
+      description: Always fails, because the kind is read-only on this control plane.
       operationId: deleteIssuerMetadata
       parameters:
       - $ref: "#/components/parameters/nameInPath"
@@ -4941,15 +4892,6 @@ paths:
       - $ref: "#/components/parameters/Idempotency-Key"
       - $ref: "#/components/parameters/Prefer"
       responses:
-        "200":
-          description: The resource was deleted.
-          headers:
-            X-Torii-Revision:
-              $ref: "#/components/headers/X-Torii-Revision"
-          content:
-            application/json:
-              schema:
-                $ref: openapi-schemas.yaml#/components/schemas/WriteResponse
         "400":
           $ref: "#/components/responses/BadRequest"
         "401":
@@ -17544,7 +17486,7 @@ paths:
               schema:
                 type: string
         "400":
-          description: The request is invalid. Malformed JSON gets no body.
+          description: The request is invalid.
           content:
             application/json:
               schema:

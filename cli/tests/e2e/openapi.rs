@@ -35,8 +35,10 @@ const ACCEPT_GLOBAL: &str = "acceptGlobal";
 const HAND_OVER: &str = "handOver";
 
 /// Operations without a checked successful response. Schemathesis skips the path of the document
-/// itself, and the deployment has no zone ingress, zone egress or OIDC provider.
-const NEVER_SUCCEED: [&str; 10] = [
+/// itself, and the deployment has no zone ingress, zone egress or OIDC provider. Only a new host can
+/// redeem a join token, which `docs/install/one_command.rs` tests.
+const NEVER_SUCCEED: [&str; 12] = [
+    "getIssuerMetadata",
     "getOpenApiDocument",
     "getZoneEgressClusters",
     "getZoneEgressConfigDump",
@@ -45,6 +47,7 @@ const NEVER_SUCCEED: [&str; 10] = [
     "getZoneIngressConfigDump",
     "getZoneIngressStats",
     "logIn",
+    "redeemJoinToken",
     "startBrowserLogin",
     "startDeviceLogin",
 ];

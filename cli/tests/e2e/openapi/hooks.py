@@ -90,6 +90,9 @@ def make_valid(case):
             body = {"mesh": "default", "name": "example"}
         case "issueZoneToken":
             body = {"zone": "example", "scope": ["ingress"]}
+        case "issueHostJoinToken":
+            grant = {"dataplane": {"mesh": "default", "name": "example"}} if labels() else {"zone": {"zone": "example", "scope": ["cp"]}}
+            body = {"grant": grant, "validFor": "1h"}
         case "issueUserToken":
             body = {"name": "example", "validFor": "1h"}
         case "revokeTokens":

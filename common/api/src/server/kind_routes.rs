@@ -25,6 +25,7 @@ use utoipa::openapi::{
 
 use crate::api::Api;
 use crate::authn::request::AuthenticatedRequest;
+use crate::resources::ownership;
 use crate::resources::{item, read};
 use crate::server::http_errors::{self, RequestRejection};
 use crate::server::openapi::parameters;
@@ -154,7 +155,7 @@ fn operation(kind: &Descriptor, plural: &str, verb: Verb, mode: &Mode) -> Operat
         operation.operation_id = Some(format!("{prefix}{name}_{}", plural.replace('-', "_")));
         operation.deprecated = Some(Deprecated::True);
     }
-    if matches!(verb, Verb::Put | Verb::Delete) && !kind.sync.writable_in(mode) {
+    if matches!(verb, Verb::Put | Verb::Delete) && ownership::check_kind(mode, kind).is_err() {
         let note = "Always fails, because the kind is read-only on this control plane.";
         operation.description = Some(note.to_owned());
         operation

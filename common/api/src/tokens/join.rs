@@ -16,7 +16,7 @@ use torii_auth::{Identity, JoinClaims, token};
 use torii_resource::{Mode, Violations};
 use torii_store::{Error as StoreError, IdempotencyKey, Proposal, Store, View};
 
-use super::{parse_body, parse_lifetime, reject_violations, respond, sign};
+use super::{parse_lifetime, reject_violations, respond, sign};
 use crate::authn::request::AuthenticatedRequest;
 use crate::server::problem::{Problem, title};
 
@@ -112,15 +112,14 @@ fn parse_entry(value: &Bytes) -> Option<(&str, i64)> {
     responses(
         (status = 200, description = "The join token.", body = String, content_type = "text/plain"),
         (status = 415),
-        (status = 400, description = "The request is invalid. Malformed JSON gets no body."),
+        (status = 400, description = "The request is invalid."),
         (status = 409, description = "The other kind of control plane issues this token."),
     ),
 )]
 pub(crate) async fn issue(request: AuthenticatedRequest) -> Response {
     respond(&request, async {
-        let Some(body) = parse_body::<HostJoinRequest>(&request)? else {
-            return Ok(None);
-        };
+        let body: HostJoinRequest = serde_json::from_slice(&request.body)
+            .map_err(|error| Problem::bad_request(error.to_string()))?;
         let mut violations = Violations::new();
         let lifetime = parse_lifetime(&body.valid_for, None, &mut violations);
         if lifetime > MAX_LIFETIME {
