@@ -29,7 +29,8 @@ TEST := .ci/test
 
 define HELP
 make demo        run three global nodes, two zones and two gateways on this host
-                 (CHECK=1: inject failures, verify that the gateways keep serving, and exit)
+                 (CHECK=1: inject failures, verify that the gateways keep serving, and exit;
+                 GUIDES=1: run the deployment that the how-to guides start from)
 make test        run the tests and list the skipped ones (ARGS='-p torii-index NAME' selects tests)
 make build       build target/debug/torii; `make build-kube` also builds torii-kube
 make verify      check formatting, links, dependencies, lints and rustdoc; changes nothing
@@ -116,7 +117,7 @@ build-kube:
 	$(BUILD) -p torii-kube
 
 demo: build envoy
-	$(OUT)/debug/torii demo $(if $(CHECK),--check)
+	$(OUT)/debug/torii demo $(if $(CHECK),--check) $(if $(GUIDES),--guides)
 
 # nextest does not run doctests.
 test: envoy

@@ -6,29 +6,34 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use clap::Args;
+use torii_agent::find_envoy;
 use torii_runtime::StopSignals;
 
+use self::shop::Shop;
 use crate::error::{Exit, Failure};
 use crate::output::error::print_stderr;
 use crate::output::progress::Progress;
 use crate::output::{Terminal, print, status};
-use torii_local::{LocalDeployment, LocalOptions, StartupObserver};
+use torii_local::{LocalDeployment, LocalError, LocalOptions, StartupObserver};
 
 const DEADLINE: Duration = Duration::from_secs(60);
 
 mod activity;
 mod check;
-mod cross_zone;
+mod cross_mesh;
 pub(super) mod hints;
+mod shop;
 
 const EXAMPLES: &str = "\
 Starts a three-node global control plane and the zones east and west, each with an application and an Envoy gateway.
+They serve a shop: one Gateway and three HTTPRoutes, with a redirect and a traffic split that crosses zones over mTLS.
 Every component is a separate process on a loopback address. Ctrl-C stops them all and removes their files.
 The demo sends a few requests per second to each gateway, and prints a login link for the web console.
 
 Examples:
   torii demo
   torii demo --check            inject failures; exit with 0 if the gateways keep serving
+  torii demo --guides           run the deployment of the how-to guides
   torii demo --dir my-demo      keep files and logs in a directory";
 
 /// Run a local demo: a replicated global control plane, two zones and two gateways
@@ -38,6 +43,10 @@ pub(crate) struct Demo {
     /// Inject a series of failures, verify that the gateways keep serving, and exit
     #[arg(long)]
     check: bool,
+
+    /// In place of the shop, run the deployment that the how-to guides and examples start from
+    #[arg(long, conflicts_with = "check")]
+    guides: bool,
 
     /// Envoy binary [default: envoy on PATH, or .envoy/bin/envoy in this or a parent directory]
     #[arg(long, value_name = "PATH", env = "TORII_ENVOY")]
@@ -82,17 +91,18 @@ impl Demo {
                 return Ok(Exit::Code(130));
             }
         };
-        let Some(mut deployment) = outcome? else {
+        let Some((mut deployment, shop)) = outcome? else {
             return Ok(Exit::Success);
         };
         let failure = tokio::select! {
-            error = activity::supervise(&deployment) => Some(error),
-            never = activity::send_traffic(&deployment) => match never {},
+            error = activity::supervise(&deployment, shop.as_ref()) => Some(error),
+            never = activity::send_traffic(&deployment, shop.as_ref()) => match never {},
             name = signals.next() => {
                 print_stderr(&format!("{name}: stopping all processes"));
                 None
             }
         };
+        drop(shop);
         if failure.is_some() {
             keep_files(&mut deployment);
         }
@@ -104,16 +114,18 @@ impl Demo {
         failure.map_or(Ok(Exit::Success), |error| Err(error.into()))
     }
 
-    /// Starts the deployment and returns it. With `--check`, runs the check, stops the deployment
-    /// and returns `None`.
+    /// Starts the deployment and its shop, and returns them. With `--check`, runs the check, stops
+    /// them and returns `None`.
     async fn start(
         &self,
         progress: &SharedProgress,
         terminal: Terminal,
-    ) -> Result<Option<LocalDeployment>, Failure> {
+    ) -> Result<Option<(LocalDeployment, Option<Shop>)>, Failure> {
         let observer = progress.clone();
         let options = LocalOptions {
-            envoy: self.envoy.clone(),
+            envoy: Some(find_envoy(self.envoy.as_deref()).map_err(LocalError::from)?),
+            // The shop starts its own.
+            gateways: self.guides,
             dir: self.dir.clone(),
             net: Some(self.net),
             // Browsers do not trust the cluster's CA, so the console uses plain HTTP on loopback.
@@ -124,42 +136,51 @@ impl Demo {
         };
         let started = LocalDeployment::start(options).await;
         let mut deployment = started.inspect_err(|_| progress.with(Progress::failed))?;
-        let served = self.print_status(&deployment, progress, terminal).await;
-        let checked = match served {
-            Ok(()) if self.check => check::check(&deployment, progress)
-                .await
-                .map_err(Failure::from),
-            other => other,
-        };
-        if let Err(failure) = checked {
+        let served = self.serve(&deployment, progress, terminal).await;
+        let shop = served.inspect_err(|_| {
             progress.with(Progress::failed);
             keep_files(&mut deployment);
-            return Err(failure);
-        }
+        })?;
         if !self.check {
-            print(&hints::render(&deployment).await?)?;
-            return Ok(Some(deployment));
+            print(&hints::render(&deployment, shop.as_ref()).await?)?;
+            return Ok(Some((deployment, shop)));
         }
+        drop(shop);
         deployment.stop().await;
         progress.with(Progress::done);
         print("all checks passed")?;
         Ok(None)
     }
 
-    async fn print_status(
+    /// Starts the shop unless `--guides` is given, prints the status, and runs any check.
+    async fn serve(
         &self,
         deployment: &LocalDeployment,
         progress: &SharedProgress,
         terminal: Terminal,
-    ) -> Result<(), Failure> {
+    ) -> Result<Option<Shop>, Failure> {
+        let shop = if self.guides {
+            None
+        } else {
+            Some(Shop::start(deployment, progress).await?)
+        };
         progress.step("fetching the status from the global control plane");
         let document = check::wait_until_synced(deployment).await?;
         progress.with(Progress::done);
         print(&format!(
             "\n{}",
             status::render(&document, terminal.color_stdout)
-        ))
+        ))?;
+        if let Some(shop) = shop.as_ref().filter(|_| self.check) {
+            check::check(deployment, shop, progress).await?;
+        }
+        Ok(shop)
     }
+}
+
+/// Returns the hostname that the gateways serve.
+fn host(shop: Option<&Shop>) -> &'static str {
+    shop.map_or("foo.example.com", |_| shop::HOST)
 }
 
 /// Returns the path of this binary, for starting child processes.

@@ -130,7 +130,7 @@ function save(results) {
 }
 
 async function main() {
-  const demo = await Demo.start();
+  const demo = await Demo.start("--guides");
   const results = { console_zones: ZONES, console_routes: ROUTES };
   const [page, kib] = await firstLoad(demo);
   results.first_load_kib = kib;

@@ -16,6 +16,8 @@ const TIMEOUT_MS = 1000 * Number(process.env.TORII_CONSOLE_TIMEOUT ?? 120);
 /** The demo uses the addresses 127.0.NET.x. The tests in Rust choose from 16 upward. */
 const NET = process.env.TORII_CONSOLE_NET ?? "9";
 const GATEWAY = "/gui/gateway?mesh=default&name=edge-gateway";
+/** The page of the Gateway that the demo has without `--guides`. */
+const SHOP = "/gui/gateway?mesh=default&name=edge.shop";
 const SERVICE = "demo-app_kuma-demo_svc_5000";
 
 async function waitUntil(description, check) {
@@ -87,10 +89,11 @@ class Demo {
     return demo;
   }
 
-  static async start() {
+  /** Starts the demo with these flags. Without any, it runs the shop. */
+  static async start(...flags) {
     const demo = await Demo.create();
     demo.output = "";
-    const child = demo.spawn(["demo", "--net", NET, "--dir", path.join(demo.dir, "demo")], "pipe");
+    const child = demo.spawn(["demo", ...flags, "--net", NET, "--dir", path.join(demo.dir, "demo")], "pipe");
     for (const stream of [child.stdout, child.stderr]) stream.on("data", (data) => (demo.output += data));
     [demo.link] = await waitUntil("the demo prints a login link", () => {
       if (child.exitCode !== null) throw Error(`the demo exited:\n${demo.output}`);
@@ -197,4 +200,4 @@ class Demo {
   }
 }
 
-module.exports = { Demo, GATEWAY, NET, SERVICE, findProcesses, gatewayProxy, get, route, rule, serviceProxy, stopAll, waitUntil };
+module.exports = { Demo, GATEWAY, NET, SERVICE, SHOP, findProcesses, gatewayProxy, get, route, rule, serviceProxy, stopAll, waitUntil };

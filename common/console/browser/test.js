@@ -68,7 +68,7 @@ async function edit(from, to) {
 describe("console", () => {
   before(async () => {
     fs.mkdirSync(SCREENSHOTS, { recursive: true });
-    demo = await Demo.start();
+    demo = await Demo.start("--guides");
     page = await demo.logIn(demo.link);
     await demo.addRoutes();
   });
@@ -490,4 +490,5 @@ describe("console", () => {
   });
 });
 
+require("./shop.js");
 require("./sso.js");

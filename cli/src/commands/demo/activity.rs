@@ -7,26 +7,41 @@ use futures::future::{join_all, select_all};
 use tokio::time::sleep;
 use torii_local::{LocalDeployment, LocalError, LocalZone, Server};
 
+use super::shop::Shop;
 use crate::output::error::print_stderr;
 
 /// How long a killed process stays down. Status takes up to 15 s to report failing requests.
 pub(super) const RESTART_DELAY: Duration = Duration::from_secs(25);
 /// One in this many requests has a host that no route matches.
 const UNROUTED_EVERY: u32 = 25;
+/// Paths of the requests, in turn.
+const PATHS: [&str; 7] = [
+    "/",
+    "/checkout",
+    "/checkout",
+    "/",
+    "/checkout",
+    "/cart",
+    "/checkout",
+];
 
-/// Sends 3 to 9 requests per second to each gateway.
-pub(super) async fn send_traffic(deployment: &LocalDeployment) -> Infallible {
+/// Sends 3 to 9 requests per second to each gateway: for the shop, or else for the guides' one route.
+pub(super) async fn send_traffic(deployment: &LocalDeployment, shop: Option<&Shop>) -> Infallible {
+    let paths: &[&str] = if shop.is_some() { &PATHS } else { &["/"] };
     let started = Instant::now();
     let send = async |zone: &LocalZone| {
         let url = deployment.layout().gateway_url(zone.index);
-        for number in (0..UNROUTED_EVERY).cycle() {
+        for (number, path) in (0..UNROUTED_EVERY).cycle().zip(paths.iter().cycle()) {
             let host = if number == 0 {
                 "unknown.example.com"
             } else {
-                "foo.example.com"
+                super::host(shop)
             };
             // Failures are expected while the user has broken something.
-            let _ = deployment.probe().get(&url, Some(host)).await;
+            let _ = deployment
+                .probe()
+                .get(&format!("{url}{path}"), Some(host))
+                .await;
             let phase = started.elapsed().as_secs_f64() / 15.0 + zone.index as f64;
             sleep(Duration::from_secs_f64(1.0 / (6.0 + 3.0 * phase.sin()))).await;
         }
@@ -36,9 +51,13 @@ pub(super) async fn send_traffic(deployment: &LocalDeployment) -> Infallible {
 }
 
 /// Restarts the processes that are killed. Returns when one exits in any other way.
-pub(super) async fn supervise(deployment: &LocalDeployment) -> LocalError {
+pub(super) async fn supervise(deployment: &LocalDeployment, shop: Option<&Shop>) -> LocalError {
+    let proxies = shop
+        .into_iter()
+        .flat_map(|shop| shop.gateways.iter().chain(&shop.mesh_proxies));
     let servers = deployment
         .servers()
+        .chain(proxies)
         .map(|server| Box::pin(restart_when_killed(server)));
     select_all(servers).await.0
 }

@@ -2,9 +2,10 @@
 
 use torii_api_types::status::{ProxyState, Status};
 
-use torii_local::{LocalDeployment, LocalError, ProbeResponse, route_with_header, wait_until};
+use torii_local::{LocalDeployment, LocalError, ProbeResponse, wait_until};
 
-use super::cross_zone::CrossZoneCheck;
+use super::cross_mesh::CrossMeshCheck;
+use super::shop::{self, Shop, ZONES};
 use super::{DEADLINE, SharedProgress};
 
 const HEADER: &str = "x-torii-demo";
@@ -14,19 +15,16 @@ const ROUNDS: usize = 20;
 /// Injects each failure in turn and verifies the gateways' responses.
 pub(super) async fn check(
     deployment: &LocalDeployment,
+    shop: &Shop,
     progress: &SharedProgress,
 ) -> Result<(), LocalError> {
     progress.step("sending requests through both gateways");
     verify_all_gateways(deployment, None).await?;
 
-    let [first, second] = two_zones(deployment)?;
-    progress.step(&format!(
-        "calling a service in zone {second} from zone {first}"
-    ));
-    let cross_zone = CrossZoneCheck::start(deployment, [first, second]).await?;
-    cross_zone.verify_cross_zone().await?;
+    let zones = ZONES.map(|(zone, _)| zone);
     progress.step("calling another mesh's gateway over mTLS");
-    cross_zone.verify_cross_mesh().await?;
+    let cross_mesh = CrossMeshCheck::start(deployment, zones).await?;
+    cross_mesh.verify().await?;
 
     progress.step("adding a response header to the route");
     update_route(deployment, "one").await?;
@@ -47,13 +45,13 @@ pub(super) async fn check(
         server.stop().await;
     }
     verify_all_gateways(deployment, Some("two")).await?;
-    cross_zone.verify_cross_zone().await?;
-    cross_zone.verify_cross_mesh().await?;
+    shop::wait_until_served(deployment).await?;
+    cross_mesh.verify().await?;
 
-    progress.step("draining the cross-zone and cross-mesh proxies");
-    cross_zone.stop().await?;
+    progress.step("draining the cross-mesh proxies");
+    cross_mesh.stop().await?;
 
-    let [restarted, _] = two_zones(deployment)?;
+    let [restarted, _] = zones;
     progress.step(&format!(
         "restarting zone {restarted} while the global is down"
     ));
@@ -61,17 +59,16 @@ pub(super) async fn check(
     deployment.wait_zone_ready(restarted).await?;
     verify_all_gateways(deployment, Some("two")).await?;
 
-    let [_, other] = two_zones(deployment)?;
-    for zone in [restarted, other] {
+    for (zone, gateway) in zones.into_iter().zip(&shop.gateways) {
         progress.step(&format!(
             "restarting Envoy in zone {zone} while the global is down"
         ));
-        let gateway = deployment.gateway(zone)?;
         gateway.kill9().await;
         gateway.start().await?;
         wait_for_gateway(deployment, zone, Some("two")).await?;
     }
     verify_all_gateways(deployment, Some("two")).await?;
+    shop::wait_until_served(deployment).await?;
 
     progress
         .step("restarting the global and verifying that state is preserved and changes propagate");
@@ -86,28 +83,21 @@ pub(super) async fn check(
     wait_until_synced(deployment).await?;
     update_route(deployment, "three").await?;
     wait_until_synced(deployment).await?;
-    deployment.check().await
-}
-
-fn two_zones(deployment: &LocalDeployment) -> Result<[&str; 2], LocalError> {
-    match deployment.zones() {
-        [first, second, ..] => Ok([first.control_plane.name(), second.control_plane.name()]),
-        _ => Err(LocalError::Unexpected(
-            "the check needs two zones".to_owned(),
-        )),
+    for proxy in shop.gateways.iter().chain(&shop.mesh_proxies) {
+        proxy.check().await?;
     }
+    deployment.check().await
 }
 
 /// Applies the route with a new header value and verifies it in every zone.
 async fn update_route(deployment: &LocalDeployment, value: &str) -> Result<(), LocalError> {
     deployment
-        .apply_and_wait(&route_with_header(HEADER, value))
+        .apply_and_wait(&shop::route_with_header(HEADER, value))
         .await?;
     for zone in deployment.zones() {
         let name = zone.control_plane.name();
         // `--wait` reported the change as served, so the first response must include it.
-        let response = deployment
-            .request(name, "/")
+        let response = shop::request(deployment, name, "/")
             .await
             .map_err(LocalError::Unexpected)?;
         verify_response(name, &response, Some(value)).map_err(LocalError::Unexpected)?;
@@ -123,8 +113,7 @@ async fn verify_all_gateways(
     for _ in 0..ROUNDS {
         for zone in deployment.zones() {
             let name = zone.control_plane.name();
-            let response = deployment
-                .request(name, "/")
+            let response = shop::request(deployment, name, "/")
                 .await
                 .map_err(LocalError::Unexpected)?;
             verify_response(name, &response, value).map_err(LocalError::Unexpected)?;
@@ -141,7 +130,7 @@ async fn wait_for_gateway(
 ) -> Result<(), LocalError> {
     let description = format!("the gateway in zone {zone} responds again");
     wait_until(&description, DEADLINE, || async {
-        let response = deployment.request(zone, "/").await?;
+        let response = shop::request(deployment, zone, "/").await?;
         verify_response(zone, &response, value)
     })
     .await
@@ -165,11 +154,11 @@ fn verify_response(
     ))
 }
 
-/// Waits until every zone is connected and every gateway has acknowledged its configuration, then
+/// Waits until every zone is connected and every proxy has acknowledged its configuration, then
 /// returns the status.
 pub(super) async fn wait_until_synced(deployment: &LocalDeployment) -> Result<Status, LocalError> {
     wait_until(
-        "every gateway has acknowledged its configuration",
+        "every proxy has acknowledged its configuration",
         DEADLINE,
         || async {
             let status = deployment
@@ -184,13 +173,11 @@ pub(super) async fn wait_until_synced(deployment: &LocalDeployment) -> Result<St
                     .find(|reported| reported.name == name && reported.connected == Some(true));
                 let reported =
                     reported.ok_or_else(|| format!("zone {name} is not reported as connected"))?;
-                let ready = reported
-                    .proxies
-                    .iter()
-                    .filter(|proxy| proxy.state == ProxyState::Acknowledged);
-                if ready.count() < usize::from(zone.gateway.is_some()) {
+                let proxies = &reported.proxies;
+                let mut states = proxies.iter().map(|proxy| &proxy.state);
+                if proxies.is_empty() || states.any(|state| *state != ProxyState::Acknowledged) {
                     return Err(format!(
-                        "the gateway in zone {name} has not acknowledged its configuration"
+                        "a proxy in zone {name} has not acknowledged its configuration"
                     ));
                 }
             }

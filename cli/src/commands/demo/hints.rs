@@ -7,29 +7,47 @@ use torii_local::LocalDeployment;
 use torii_runtime::settings::loopback;
 
 use super::activity::RESTART_DELAY;
+use super::shop::{self, Shop};
 use crate::error::Failure;
 
 /// Port of plain HTTP on a control plane.
 const HTTP_PORT: u16 = 5681;
 
 /// Returns commands that the user can run as printed.
-pub(super) async fn render(deployment: &LocalDeployment) -> Result<String, Failure> {
+pub(super) async fn render(
+    deployment: &LocalDeployment,
+    shop: Option<&Shop>,
+) -> Result<String, Failure> {
     let layout = deployment.layout();
+    let host = super::host(shop);
     let mut text =
-        "\nSend requests through the gateways. Each responds with the name of its zone:\n"
+        "\nSend requests through the gateways. A backend responds with the name of its zone:\n"
             .to_owned();
     for zone in deployment.zones() {
         let url = layout.gateway_url(zone.index);
-        text.push_str(&format!("  curl -H 'Host: foo.example.com' {url}/\n"));
+        text.push_str(&format!("  curl -H 'Host: {host}' {url}/\n"));
     }
+    let commands = if shop.is_some() {
+        let url = layout.gateway_url(0);
+        text.push_str(&format!(
+            "  curl -H 'Host: {host}' {url}/checkout   # nine in ten go from east to west\n"
+        ));
+        format!(
+            "  torii get httproutes\n  torii explain http://{host}:8080/checkout\n  torii apply --wait -f {}   # after you have edited it\n",
+            shop::routes_file(deployment).display()
+        )
+    } else {
+        String::new()
+    };
     text.push_str(&format!(
         "\nKill a process, and watch it fail and recover. The demo restarts it after {} s:\n",
         RESTART_DELAY.as_secs()
     ));
     for zone in deployment.zones().iter().take(1) {
-        for server in zone
-            .gateway
-            .iter()
+        let gateway = shop.and_then(|shop| shop.gateways.first());
+        for server in gateway
+            .into_iter()
+            .chain(&zone.gateway)
             .chain(&zone.app)
             .chain([&zone.control_plane])
         {
@@ -39,8 +57,7 @@ pub(super) async fn render(deployment: &LocalDeployment) -> Result<String, Failu
     }
     let context = layout.global_context();
     text.push_str(&format!(
-        "\nIn another terminal:\n  export TORII_CONFIG={}\n  torii console\n  torii status\n  torii get meshgatewayroute edge-gateway-route -o \
-         yaml\n  torii apply --wait -f …\n\nLogs are in {}\nCtrl-C stops everything.\n",
+        "\nIn another terminal:\n  export TORII_CONFIG={}\n  torii console\n  torii status\n{commands}\nLogs are in {}\nCtrl-C stops everything.\n",
         context.display(),
         layout.log_dir().display()
     ));

@@ -1,7 +1,7 @@
 //! Runs each how-to guide against a new deployment.
 //!
-//! The guides are written for `make demo`. To save time, a test starts only the nodes and zones
-//! that its guide uses.
+//! The guides are written for `make demo GUIDES=1`. To save time, a test starts only the nodes and
+//! zones that its guide uses.
 
 use torii_local::{LocalDeployment, LocalOptions};
 

@@ -1,7 +1,7 @@
-//! Cross-zone and cross-mesh requests for `torii demo --check`.
+//! Cross-mesh requests for `torii demo --check`.
 //!
-//! The mesh `shop` has a gateway in the first zone and a service in the second zone only. A client
-//! in the mesh `clients` calls that gateway.
+//! The mesh `stock` has a gateway in the first zone and a service in the second zone only. A client
+//! in the mesh `clients` calls that gateway. Only a MeshGateway has cross-mesh listeners.
 
 use torii_local::{HttpProbe, LocalDeployment, LocalError, Server, wait_until};
 
@@ -9,7 +9,7 @@ use super::DEADLINE;
 
 const MESHES: &str = "\
 type: Mesh
-name: shop
+name: stock
 mtls: {enabledBackend: ca, backends: [{name: ca, type: builtin}]}
 ---
 type: Mesh
@@ -17,28 +17,20 @@ name: clients
 mtls: {enabledBackend: ca, backends: [{name: ca, type: builtin}]}
 ---
 type: MeshGateway
-mesh: shop
+mesh: stock
 name: storefront
 selectors: [{match: {kuma.io/service: storefront}}]
-conf:
-  listeners:
-  - {port: 8095, protocol: HTTP, tags: {for: public}}
-  - {port: 8096, protocol: HTTP, crossMesh: true, hostname: shop.mesh, tags: {for: meshes}}
+conf: {listeners: [{port: 8096, protocol: HTTP, crossMesh: true, hostname: stock.mesh}]}
 ---
 type: MeshGatewayRoute
-mesh: shop
+mesh: stock
 name: storefront
 selectors: [{match: {kuma.io/service: storefront}}]
 conf: {http: {rules: [{matches: [{path: {match: PREFIX, value: /}}], backends: [{destination: {kuma.io/service: shelf}}]}]}}
 ";
-const INGRESS: &str = "\
-type: ZoneIngress
-name: ingress
-networking: {address: REMOTE_IP, port: 10001, advertisedAddress: REMOTE_IP, advertisedPort: 10001}
-";
 const BACKEND: &str = "\
 type: Dataplane
-mesh: shop
+mesh: stock
 name: shelf
 networking:
   address: REMOTE_IP
@@ -47,7 +39,7 @@ networking:
 ";
 const GATEWAY: &str = "\
 type: Dataplane
-mesh: shop
+mesh: stock
 name: storefront
 networking: {address: LOCAL_IP, gateway: {type: BUILTIN, tags: {kuma.io/service: storefront}}}
 ";
@@ -58,19 +50,17 @@ name: client
 networking:
   address: LOCAL_IP
   gateway: {type: DELEGATED, tags: {kuma.io/service: client}}
-  outbound: [{address: LOCAL_IP, port: 8097, tags: {kuma.io/service: storefront, kuma.io/mesh: shop}}]
+  outbound: [{address: LOCAL_IP, port: 8097, tags: {kuma.io/service: storefront, kuma.io/mesh: stock}}]
 ";
 
-/// Proxies and URLs for the cross-zone and cross-mesh requests. The proxies run until this value is
-/// dropped.
-pub(super) struct CrossZoneCheck {
+/// Proxies and the URL for the cross-mesh requests. The proxies run until this value is dropped.
+pub(super) struct CrossMeshCheck {
     proxies: Vec<Server>,
-    cross_zone_url: String,
     remote_zone: String,
-    cross_mesh_url: String,
+    url: String,
 }
 
-impl CrossZoneCheck {
+impl CrossMeshCheck {
     /// Starts the proxies in the two zones.
     pub(super) async fn start(
         deployment: &LocalDeployment,
@@ -83,7 +73,6 @@ impl CrossZoneCheck {
         let (local_ip, remote_ip) = (address(local)?, address(remote)?);
         deployment.apply(MESHES).await?;
         let documents = [
-            (remote, "ingress", INGRESS),
             (remote, "shelf", BACKEND),
             (local, "storefront", GATEWAY),
             (local, "client", CLIENT),
@@ -97,31 +86,16 @@ impl CrossZoneCheck {
         }
         Ok(Self {
             proxies,
-            cross_zone_url: format!("http://{local_ip}:8095/"),
-            cross_mesh_url: format!("http://{local_ip}:8097/"),
+            url: format!("http://{local_ip}:8097/"),
             remote_zone: remote.to_owned(),
         })
     }
 
-    /// Verifies that a service in the remote zone responds through its zone ingress.
-    pub(super) async fn verify_cross_zone(&self) -> Result<(), LocalError> {
-        self.verify(
-            "the service in the remote zone responds",
-            &self.cross_zone_url,
-        )
-        .await
-    }
-
     /// Verifies that an application can reach another mesh's gateway.
-    pub(super) async fn verify_cross_mesh(&self) -> Result<(), LocalError> {
-        self.verify("the cross-mesh gateway responds", &self.cross_mesh_url)
-            .await
-    }
-
-    async fn verify(&self, description: &str, url: &str) -> Result<(), LocalError> {
-        wait_until(description, DEADLINE, || async {
+    pub(super) async fn verify(&self) -> Result<(), LocalError> {
+        wait_until("the cross-mesh gateway responds", DEADLINE, || async {
             // A pooled connection to the TCP outbound would delay the proxy's shutdown.
-            let response = HttpProbe::new().get(url, Some("shop.mesh")).await?;
+            let response = HttpProbe::new().get(&self.url, Some("stock.mesh")).await?;
             let ok = response.status.is_success() && response.body == self.remote_zone;
             ok.then_some(())
                 .ok_or_else(|| format!("{} {:?}", response.status, response.body))
