@@ -6,7 +6,6 @@
 
 mod edge;
 mod kuma;
-mod rivals;
 mod routes;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -37,7 +36,6 @@ use crate::route::{ListenerKey, RouteParents};
 
 use edge::GatewayPolicies;
 use kuma::KumaAttachments;
-use rivals::RivalIndex;
 use routes::AttachedRoute;
 
 pub use kuma::KumaOriginLookup;
@@ -100,7 +98,6 @@ pub struct GatewayResolver {
     gateways: BTreeMap<NamespacedName, GatewayListeners>,
     parents: RouteParents,
     routes: BTreeMap<ResourceKey, AttachedRoute>,
-    rivals: RivalIndex,
     listener_routes: BTreeMap<ListenerKey, ListenerRoutes>,
     backends: BTreeMap<NamespacedName, GatewayBackends>,
     /// The number of routes of each Gateway that use a port.
@@ -235,7 +232,7 @@ impl GatewayResolver {
                     ACCEPTED,
                     false,
                     "InvalidParameters",
-                    "spec.parametersRef: is not supported: set spec.infrastructure.parametersRef on each Gateway",
+                    "spec.parametersRef: is supported only for a class in a Kubernetes cluster: remove it",
                 )
             } else {
                 ApiCondition::ok(ACCEPTED)

@@ -4,12 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use torii_resource::ResourceKey;
+use torii_resource::gateway_api::NamespacedName;
 use torii_resource::gateway_api::status::{
     ACCEPTED, ApiCondition, ObjectStatus, PARTIALLY_INVALID, ParentStatus,
 };
-use torii_resource::gateway_api::{NamespacedName, SourceMeta};
 
-use super::rivals::common_hostname;
 use super::{GatewayResolver, set_status};
 use crate::backend::{MeshServiceLookup, RouteBackends};
 use crate::edge::PolicyLevel;
@@ -29,64 +28,24 @@ pub(super) struct AttachedRoute {
     backends: Box<[BackendTarget]>,
 }
 
-/// Decides between an HTTPRoute and a GRPCRoute. The smaller one wins.
-type Age = (i64, String, RouteKind);
-
-fn age(meta: &SourceMeta) -> Option<Age> {
-    Some((
-        meta.created,
-        meta.name.to_string(),
-        RouteKind::of(&meta.key)?,
-    ))
-}
-
-impl AttachedRoute {
-    fn age(&self) -> Age {
-        let route = &self.route;
-        (route.created, route.name.to_string(), route.kind)
-    }
-}
-
 impl GatewayResolver {
-    /// Resolves the oldest route first, because a route depends on the listeners of older rivals.
+    /// Resolves the routes whose inputs have changed.
     pub(super) fn update_routes(&mut self, mesh: MeshServiceLookup<'_>) {
-        let dirty = std::mem::take(&mut self.route_inputs.dirty).into_iter();
-        let age_of = |key: &_| age(&SourceMeta::of(self.objects.routes.get(key)?));
-        let mut queue: BTreeSet<_> = dirty.map(|key| (age_of(&key), key)).collect();
-        while let Some((_, key)) = queue.pop_first() {
+        for key in std::mem::take(&mut self.route_inputs.dirty) {
             let (new, status) = self.resolve_route(&key, mesh).unzip();
             set_status(&mut self.statuses, &key, status);
             if self.routes.get(&key) == new.as_ref() {
                 continue;
             }
             self.dirty_statuses.extend(self.edge.keys_for(&key));
-            let old = self.routes.remove(&key);
-            for version in old.iter().chain(&new) {
-                let rivals = self.rivals_of(version.route.kind, &version.route.hostnames);
-                let rivals = rivals.map(|(key, rival)| (Some(rival.age()), key.clone()));
-                queue.extend(rivals.filter(|(age, _)| *age > Some(version.age())));
-            }
-            if let Some(old) = old {
-                self.rivals.remove(&key, &old.route);
+            if let Some(old) = self.routes.remove(&key) {
                 self.count_route(&old, false);
             }
             if let Some(new) = new {
-                self.rivals.insert(&key, &new.route);
                 self.count_route(&new, true);
                 self.routes.insert(key, new);
             }
         }
-    }
-
-    fn rivals_of(
-        &self,
-        kind: RouteKind,
-        hostnames: &[Arc<str>],
-    ) -> impl Iterator<Item = (&ResourceKey, &AttachedRoute)> {
-        self.rivals
-            .find(kind, hostnames)
-            .into_iter()
-            .filter_map(|key| self.routes.get_key_value(key))
     }
 
     fn resolve_route(
@@ -99,12 +58,7 @@ impl GatewayResolver {
             return None;
         };
         let mut reader = ObjectReader::new(&self.objects);
-        let mut attachments = attach(route, &self.parents, &mut reader);
-        for (_, rival) in self.rivals_of(route.spec.kind, &route.spec.hostnames) {
-            if Some(rival.age()) < age(&route.meta) {
-                yield_to(&mut attachments, &route.spec.hostnames, rival);
-            }
-        }
+        let attachments = attach(route, &self.parents, &mut reader);
         let (mut passes_through, mut gateways) = (BTreeMap::new(), BTreeSet::new());
         for attachment in &attachments {
             for listener in attachment.listeners.iter().flatten() {
@@ -254,34 +208,6 @@ impl GatewayResolver {
                 }
                 BackendTarget::Invalid => {}
             }
-        }
-    }
-}
-
-/// Detaches a route from the listeners on which an older rival has one of its `hostnames`.
-fn yield_to(own: &mut [ParentAttachment<'_>], hostnames: &[Arc<str>], rival: &AttachedRoute) {
-    for attachment in own {
-        let Ok(listeners) = &mut attachment.listeners else {
-            continue;
-        };
-        let mut lost = None;
-        listeners.retain(|listener| {
-            let is_shared = rival
-                .listeners
-                .iter()
-                .any(|((key, name), _)| (key, name) == (&attachment.parent.key, &listener.name));
-            let both = [hostnames, &rival.route.hostnames[..]];
-            let common = common_hostname(both, &listener.hostname).filter(|_| is_shared);
-            lost = common.cloned();
-            lost.is_none()
-        });
-        if let Some(hostname) = lost.filter(|_| listeners.is_empty()) {
-            let message = format!(
-                "the older {} {} also has the hostname {hostname} on this listener: use another hostname, or one route kind",
-                rival.route.kind.name(),
-                rival.route.name
-            );
-            attachment.listeners = Err(ApiFailure::new("HostnameConflict", message));
         }
     }
 }

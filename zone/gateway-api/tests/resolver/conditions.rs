@@ -228,55 +228,14 @@ fn broken_secret_keeps_its_certificate_but_deleted_one_does_not() {
 }
 
 #[test]
-fn older_route_keeps_common_hostname_against_other_http_kind() {
-    for (listener, older, newer, conflicts) in [
-        ("", "a.b.com", "a.b.com", true),
-        ("", "'*.com'", "a.b.com", true),
-        ("", "a.b.com", "'*.b.com'", true),
-        ("", "'*.b.com'", "'*.com'", true),
-        ("", "'*.b.com'", "b.com, ab.com", false),
-        ("", "", "a.b.com", false),
-        ("", "", "", false),
-        ("*.com", "a.com, x.org", "b.com, x.org", false),
-    ] {
-        let mut zone = zone();
-        let hostname = format!("port: 80, hostname: '{listener}'");
-        zone.put(
-            "Gateway infra/edge",
-            &GATEWAY.replace("port: 80", &hostname),
-        );
-        let spec = |hostnames| format!("{PARENT}\nhostnames: [{hostnames}]");
-        zone.put("GRPCRoute sales/calls 2", &spec(newer))
-            .put("HTTPRoute sales/pages 1", &spec(older));
-        let accepted = zone.condition("GRPCRoute sales/calls", ACCEPTED);
-        assert_eq!(accepted.holds(), !conflicts, "{older} and {newer}");
-        assert!(zone.condition("HTTPRoute sales/pages", ACCEPTED).holds());
-        zone.remove("HTTPRoute sales/pages");
-        assert!(zone.condition("GRPCRoute sales/calls", ACCEPTED).holds());
-    }
-}
-
-#[test]
-fn route_that_lost_conflict_takes_no_hostname_from_others() {
-    let mut zone = zone();
-    let spec = |hostnames| format!("{PARENT}\nhostnames: [{hostnames}]");
-    let ids = ["HTTPRoute s/a 1", "GRPCRoute s/b 2", "HTTPRoute s/c 3"];
-    zone.put(ids[2], &spec("b.com"))
-        .put(ids[1], &spec("a.com, b.com"))
-        .put(ids[0], &spec("a.com"));
-    let accepted = |zone: &Zone| [1, 2].map(|n| zone.condition(ids[n], ACCEPTED).holds());
-    assert_eq!(accepted(&zone), [false, true]);
-    zone.remove(ids[0]);
-    assert_eq!(accepted(&zone), [true, false]);
-}
-
-#[test]
-fn routes_of_same_age_are_ordered_by_namespace_and_name_as_one_text() {
+fn http_and_grpc_routes_share_hostname() {
     let mut zone = zone();
     let spec = format!("{PARENT}\nhostnames: [a.com]");
-    zone.put("HTTPRoute team/a", &spec)
-        .put("GRPCRoute team-b/a", &spec);
-    assert_eq!(zone.route().name.to_string(), "team-b/a");
+    zone.put("GRPCRoute sales/calls 2", &spec)
+        .put("HTTPRoute sales/pages 1", &spec);
+    for route in ["GRPCRoute sales/calls", "HTTPRoute sales/pages"] {
+        assert!(zone.condition(route, ACCEPTED).holds(), "{route}");
+    }
 }
 
 #[test]
