@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::net::{TcpListener, TcpStream, UdpSocket};
 use torii_local::{LocalDeployment, Server, wait_until};
+use torii_testing::stub_server::{StubReply, StubServer};
 
 use crate::{DEADLINE, with_envoy};
 
@@ -260,5 +261,53 @@ async fn tcp_and_udp_listeners_of_one_port_change_independently() {
     fixture.set_listeners(&both).await;
     wait_for("7102", || fixture.datagram()).await;
     assert_eq!(request(&mut open).await.unwrap(), first);
+    fixture.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Envoy"]
+async fn replaced_ca_ends_open_backend_connections() {
+    let fixture = Fixture::start().await;
+    let replies = [StubReply::respond(200, "trusted")];
+    let (backend, other) = (
+        StubServer::https(&replies).await,
+        StubServer::https(&replies).await,
+    );
+    let trust = async |server: &StubServer| {
+        let spec = serde_json::json!({"certificates": server.ca_pem});
+        fixture
+            .apply(&format!("type: CABundle\nname: ca.ns\nspec: {spec}"))
+            .await;
+    };
+    trust(&backend).await;
+    let resources = format!(
+        "{{type: BackendService, name: a.ns, spec: {{ports: [{{port: 80, endpoints: [{{address: 127.0.0.1, port: {}}}]}}]}}}}
+---
+{{type: BackendTLSPolicy, name: a.ns, spec: {{targetRefs: [{{group: '', kind: Service, name: a}}],
+  validation: {{hostname: torii.test, caCertificateRefs: [{{group: '', kind: ConfigMap, name: ca}}]}}}}}}",
+        backend.address.port()
+    );
+    fixture.apply(&resources).await;
+    fixture
+        .set_listeners(&format!(
+            "{{name: http, port: {HTTP_PORT}, protocol: HTTP}}"
+        ))
+        .await;
+    fixture.set_route("HTTPRoute", "a").await;
+    let get = || fixture.get(HTTP_PORT, "/page");
+    wait_for("trusted", get).await;
+
+    // Each worker of Envoy has its own connections, so one failure would prove nothing.
+    trust(&other).await;
+    wait_until("all requests fail", DEADLINE, || async {
+        for _ in 0..20 {
+            get().await.map_or(Ok(()), Err)?;
+        }
+        Ok(())
+    })
+    .await
+    .unwrap();
+    trust(&backend).await;
+    wait_for("trusted", get).await;
     fixture.stop().await;
 }

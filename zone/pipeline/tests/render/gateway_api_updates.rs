@@ -171,16 +171,15 @@ fn endpoint_changes_are_only_eds_updates() {
 }
 
 #[test]
-fn rotation_of_certificates_and_cas_is_only_sds_update() {
+fn rotation_is_only_sds_update_except_for_ca_of_backends() {
     let mut zone = Zone::new();
     for name in ["server", "client"] {
         let changed = zone.apply(&secret(name, P256.0, P256.1));
         assert_eq!(changed, [TypeUrl::Secret], "{name}");
     }
-    for name in ["clients", "servers"] {
-        let changed = zone.apply(&bundle(name, P256.0));
-        assert_eq!(changed, [TypeUrl::Secret], "{name}");
-    }
+    assert_eq!(zone.apply(&bundle("clients", P256.0)), [TypeUrl::Secret]);
+    let changed = zone.apply(&bundle("servers", P256.0));
+    assert_eq!(changed, [TypeUrl::Cluster, TypeUrl::Secret]);
 }
 
 #[test]

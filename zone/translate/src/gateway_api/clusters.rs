@@ -210,8 +210,8 @@ fn translate_service(
         endpoints: endpoints.filter(|_| cluster.is_some()),
         cluster,
         bundle: tls.and_then(|tls| {
-            let bundle = trust_bundle(&tls.source, tls.ca.as_ref()?);
-            Some((service::ca_name(tls), bundle))
+            let ca = tls.ca.as_ref()?;
+            Some((service::ca_name(tls, ca), trust_bundle(&tls.source, ca)))
         }),
         unusable: None,
         failure,

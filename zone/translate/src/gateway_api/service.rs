@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use sha2::{Digest as _, Sha256};
 use torii_gateway_api::{BackendTarget, ResolvedBackendTls, ResolvedListener, ResolvedService};
+use torii_ir::tls::CaBundle;
 use torii_ir::{self as ir, Diagnostics, NoEndpointsReason, SecretName, Upstream};
 use torii_resource::CompactMap;
 
@@ -75,9 +77,18 @@ pub(super) fn cluster(
     Some(cluster::with_policies(upstreams, spec, upstream, report))
 }
 
-/// Returns the SDS name of a policy's CA bundle.
-pub(super) fn ca_name(tls: &ResolvedBackendTls) -> SecretName {
-    SecretName::new(format!("backend_ca:{}", tls.source.resource.name))
+/// Returns the SDS name of a policy's CA bundle. It has a digest, so that another bundle changes the
+/// cluster. Envoy then drains the connections that it verified with the old one, which it does not do
+/// when only a secret changes.
+pub(super) fn ca_name(tls: &ResolvedBackendTls, ca: &CaBundle) -> SecretName {
+    let digest = Sha256::digest(ca.as_str());
+    let digest = digest[..8]
+        .iter()
+        .fold(0, |sum, byte| sum << 8 | u64::from(*byte));
+    SecretName::new(format!(
+        "backend_ca:{}:{digest:016x}",
+        tls.source.resource.name
+    ))
 }
 
 fn translate_tls(input: ApiInput<'_>, tls: &ResolvedBackendTls) -> ir::ServiceTls {
@@ -85,7 +96,7 @@ fn translate_tls(input: ApiInput<'_>, tls: &ResolvedBackendTls) -> ir::ServiceTl
     ir::ServiceTls {
         source: tls.source.clone(),
         sni: tls.hostname.clone(),
-        ca: tls.ca.as_ref().map(|_| ca_name(tls)),
+        ca: tls.ca.as_ref().map(|ca| ca_name(tls, ca)),
         skips_verification: tls.skips_verification,
         dns_names: tls.dns_names.clone(),
         uris: tls.uris.clone(),
