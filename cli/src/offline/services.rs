@@ -26,6 +26,10 @@ struct ServiceSpec {
     r#type: String,
     external_name: String,
     ports: Vec<BackendPort>,
+    session_affinity: Option<String>,
+    traffic_distribution: Option<String>,
+    #[serde(skip)]
+    annotations: BTreeMap<String, String>,
 }
 
 #[derive(Deserialize)]
@@ -67,7 +71,10 @@ impl ServiceManifests {
         let name = |name: &Value| NamespacedName::new(namespace, name.as_str().unwrap_or_default());
         match (object["apiVersion"].as_str(), object["kind"].as_str()) {
             (Some("v1"), Some("Service")) => {
-                let spec = Option::deserialize(&object["spec"])?.unwrap_or_default();
+                let spec = ServiceSpec {
+                    annotations: Option::deserialize(&meta["annotations"])?.unwrap_or_default(),
+                    ..Option::deserialize(&object["spec"])?.unwrap_or_default()
+                };
                 self.services.insert(name(&meta["name"]), spec);
             }
             (Some("discovery.k8s.io/v1"), Some("EndpointSlice")) => {
@@ -93,7 +100,13 @@ impl ServiceManifests {
             let spec = BackendService {
                 external_name: (spec.r#type == "ExternalName").then_some(spec.external_name),
                 ports: spec.ports,
-            };
+                ..BackendService::default()
+            }
+            .with_preferences(
+                spec.session_affinity,
+                spec.traffic_distribution,
+                &spec.annotations,
+            );
             let text =
                 json!({"type": "BackendService", "name": name.resource_name(), "spec": spec});
             let source = format!("Service {name}");

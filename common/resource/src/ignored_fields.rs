@@ -55,6 +55,20 @@ pub const MESH_METRICS: IgnoredField = ignored(
     "has no effect in Torii zones: use a MeshMetric to open a metrics port",
 );
 
+/// The session affinity of a Service, which gateways also report in `torii status`.
+pub const SERVICE_AFFINITY: IgnoredField = ignored(
+    &["BackendService"],
+    "spec.sessionAffinity",
+    "has no effect on gateways, which bypass kube-proxy: use a MeshLoadBalancingStrategy that hashes the client's address or a cookie",
+);
+
+/// The topology preference of a Service, which gateways also report in `torii status`.
+pub const SERVICE_DISTRIBUTION: IgnoredField = ignored(
+    &["BackendService"],
+    "spec.trafficDistribution",
+    "has no effect on gateways, which bypass kube-proxy and use all ready endpoints: to keep traffic in an availability zone, give each its own Gateway and Service",
+);
+
 /// The warning for the TLS options of Gateway API, which gateways also report in `torii status`.
 pub const NO_TLS_OPTIONS: &str = "has no effect, because the only TLS option is torii.io/acme on a listener: remove the others, or change the TLS settings with a ClientTrafficPolicy";
 
@@ -99,6 +113,8 @@ pub static IGNORED_FIELDS: &[IgnoredField] = &[
             names.all(|name| name == crate::edge::ACME_OPTION)
         },
     },
+    SERVICE_AFFINITY,
+    SERVICE_DISTRIBUTION,
     ignored(&["BackendTLSPolicy"], "spec.options", NO_TLS_OPTIONS),
     ignored(
         &["GatewayClass"],

@@ -7,6 +7,7 @@ use torii_resource::gateway_api::{
     self as api, BackendPort, MeshBackend, NamespacedName, SourceMeta,
 };
 use torii_resource::hostname;
+use torii_resource::ignored_fields::{SERVICE_AFFINITY, SERVICE_DISTRIBUTION};
 use torii_resource::namespace::{NAMESPACES_LABEL, NamespaceList};
 
 use crate::backend_tls::TlsPolicyTable;
@@ -321,7 +322,16 @@ pub(crate) fn resolve_service(
     }
     endpoints.sort();
     endpoints.dedup_by_key(|endpoint| (endpoint.address, endpoint.port));
+    let preferences = service.into_iter().flat_map(|service| {
+        [
+            (&service.spec.session_affinity, SERVICE_AFFINITY),
+            (&service.spec.traffic_distribution, SERVICE_DISTRIBUTION),
+        ]
+    });
     Some(ResolvedService {
+        ignored: preferences
+            .filter_map(|(value, field)| value.as_ref().map(|_| (field.path, field.reason)))
+            .collect(),
         source,
         is_http2: matches!(
             port.app_protocol.as_deref(),

@@ -363,6 +363,8 @@ pub struct ResolvedService {
     pub endpoints: Vec<BackendEndpoint>,
     /// The DNS name and the port of an `ExternalName` Service. They replace `endpoints`.
     pub external_address: Option<(String, u32)>,
+    /// What the Service asks of kube-proxy: the path and the warning of each field.
+    pub ignored: Vec<(&'static str, &'static str)>,
 }
 
 /// A valid BackendTLSPolicy.

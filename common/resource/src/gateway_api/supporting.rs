@@ -39,6 +39,33 @@ pub struct BackendService {
     pub external_name: Option<String>,
     /// The ports of the Service.
     pub ports: Vec<BackendPort>,
+    /// `ClientIP`, if the Service asks for it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub session_affinity: Option<String>,
+    /// The preference for nearby endpoints, such as `PreferSameZone`. Topology hints are `Auto`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub traffic_distribution: Option<String>,
+}
+
+impl BackendService {
+    /// Takes `spec.sessionAffinity`, `spec.trafficDistribution` and the annotations of a Service.
+    #[must_use]
+    pub fn with_preferences(
+        self,
+        affinity: Option<String>,
+        distribution: Option<String>,
+        annotations: &BTreeMap<String, String>,
+    ) -> Self {
+        let hints = ["topology-mode", "topology-aware-hints"]
+            .iter()
+            .filter_map(|name| annotations.get(&format!("service.kubernetes.io/{name}")))
+            .any(|mode| mode.eq_ignore_ascii_case("auto"));
+        Self {
+            session_affinity: affinity.filter(|affinity| affinity != "None"),
+            traffic_distribution: distribution.or_else(|| hints.then(|| "Auto".to_owned())),
+            ..self
+        }
+    }
 }
 
 impl JsonKind for BackendService {

@@ -28,7 +28,13 @@ pub(super) fn service_ports(service: Service) -> BackendService {
     BackendService {
         external_name: is_alias.then(|| spec.external_name.unwrap_or_default()),
         ports: Box::<[_]>::from_iter(ports).into(),
+        ..BackendService::default()
     }
+    .with_preferences(
+        spec.session_affinity,
+        spec.traffic_distribution,
+        &service.metadata.annotations.unwrap_or_default(),
+    )
 }
 
 /// The ports of an EndpointSlice, and its endpoints that can get traffic.

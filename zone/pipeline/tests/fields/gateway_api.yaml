@@ -122,6 +122,8 @@ cases:
 - - type: BackendService
     name: api.shop
     spec:
+      sessionAffinity: ClientIP
+      trafficDistribution: PreferSameZone
       ports:
       - name: http
         port: 80

@@ -204,6 +204,13 @@ fn translate_service(
     });
     let (upstreams, policies) = (&input.view.upstreams, spec.policy_source);
     locality::report_untagged_endpoints(upstreams, spec.destination, policies, &mut report);
+    for (field, reason) in &service.ignored {
+        let location = DiagnosticLocation {
+            xds_name: spec.name,
+            resource: &service.source.resource.key(),
+        };
+        report.note(location, *field, *reason);
+    }
     let tls = service.tls.as_deref();
     report_tls_options(tls.and_then(|tls| tls.options.as_ref()), &mut report);
     ClusterParts {
