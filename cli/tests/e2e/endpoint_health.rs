@@ -307,7 +307,7 @@ async fn unresolvable_backend_is_error_without_traffic_until_it_is_corrected() {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs Envoy"]
-async fn dead_external_name_service_is_reported() {
+async fn dead_external_name_service_and_host_are_reported() {
     let options = with_envoy().nodes(1).zones(&["east"]);
     let deployment = LocalDeployment::start(options).await.unwrap();
     let address = deployment.layout().zone_address(0);
@@ -326,7 +326,7 @@ async fn dead_external_name_service_is_reported() {
  spec: {gatewayClassName: torii, listeners: [{name: http, protocol: HTTP, port: 8090}]}}
 ---
 {apiVersion: gateway.networking.k8s.io/v1, kind: HTTPRoute, metadata: {name: partner, namespace: shop},
- spec: {parentRefs: [{name: edge}], rules: [{backendRefs: [{name: partner, port: 9}]}]}}";
+ spec: {parentRefs: [{name: edge}], rules: [{backendRefs: [{name: partner, port: 9}, {group: torii.io, kind: Host, name: localhost, port: 7}]}]}}";
     let dry_run = ["apply", "-f", "-", "--dry-run", "-o=json"];
     let preview = deployment.torii_in("east", &dry_run, resources).await;
     assert!(!preview.unwrap().contains("port 9"));
@@ -338,8 +338,10 @@ async fn dead_external_name_service_is_reported() {
         deployment.probe().get(&url, None).await?;
         let status = deployment.torii(&["status"], "").await;
         let status = status.map_err(|error| error.to_string())?;
-        let mut lines = status.lines();
-        let is_named = lines.any(|line| line.contains("partner") && line.contains("unreachable"));
+        let is_named = ["partner", "localhost_host_7"].iter().all(|name| {
+            let mut lines = status.lines();
+            lines.any(|line| line.contains(name) && line.contains("unreachable"))
+        });
         if is_named { Ok(()) } else { Err(status) }
     })
     .await

@@ -41,7 +41,9 @@ pub use policy::{
     BackendTLSPolicy, BackendValidation, GrantFrom, GrantTo, PolicyTarget, ReferenceGrant,
     SubjectAltName,
 };
-pub use reference::{BackendRef, MeshBackend, ObjectRef, ParentRef};
+pub use reference::{
+    BackendRef, HOST_KIND, MeshBackend, ObjectRef, ParentRef, host_references, parse_host,
+};
 pub use stream_route::{StreamRule, TCPRoute, TLSRoute, UDPRoute};
 pub use supporting::{
     BackendEndpoint, BackendPort, BackendService, CABundle, ConfigMapData, KubernetesNamespace,
@@ -53,7 +55,7 @@ pub use torii_core::gateway_api::{
 
 /// The API group of the kinds.
 pub const GROUP: &str = "gateway.networking.k8s.io";
-/// The API group of [`EDGE_KINDS`].
+/// The API group of [`EDGE_KINDS`] and [`HOST_KIND`].
 pub const EDGE_GROUP: &str = "torii.io";
 /// The only version of [`EDGE_KINDS`].
 pub const EDGE_VERSION: &str = "v1alpha1";

@@ -4,9 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use torii_resource::gateway_api::{
-    self as api, BackendPort, MeshBackend, NamespacedName, SourceMeta,
+    self as api, BackendPort, MeshBackend, NamespacedName, SourceMeta, parse_host,
 };
-use torii_resource::hostname;
 use torii_resource::ignored_fields::{SERVICE_AFFINITY, SERVICE_DISTRIBUTION};
 use torii_resource::namespace::{NAMESPACES_LABEL, NamespaceList};
 
@@ -60,6 +59,7 @@ impl RouteBackends<'_, '_> {
             reference.kind.as_deref().unwrap_or("Service"),
         ) {
             ("", "Service") => self.service(name, reference.port),
+            (api::EDGE_GROUP, api::HOST_KIND) => self.host(reference),
             (api::MESH_GROUP, kind) => self.mesh_service(kind, name, reference.port),
             (_, kind) => Err(unsupported_kind(kind)),
         };
@@ -84,6 +84,9 @@ impl RouteBackends<'_, '_> {
             port,
             usage,
         };
+        if used.is_host() {
+            return Err(not_found("a Service needs a namespace".to_owned()));
+        }
         let service = &used.service;
         let (port_name, app_protocol) = match objects.services.find(service, false) {
             Some(found) if found.spec.external_name.is_some() => {
@@ -141,22 +144,57 @@ impl RouteBackends<'_, '_> {
         })
     }
 
-    /// The owner of a Service can name any host, also a Service of another namespace. The classes of all
-    /// the route's Gateways must therefore allow the type.
+    fn host(&mut self, reference: &api::BackendRef) -> Result<BackendTarget, ApiFailure> {
+        let fail =
+            |reason, cause| ApiFailure::new(reason, format!("Host {:?} {cause}", reference.name));
+        if self.route.is_tenant && !self.allows_any_host() {
+            return Err(fail(
+                "RefNotPermitted",
+                "is not allowed, because whoever added it may not change all gateways: use a Service, or ask an administrator to label the GatewayClass of every parent with torii.io/allow-external-name=true",
+            ));
+        }
+        if self.usage == BackendUse::Udp {
+            return Err(fail(
+                "UnsupportedProtocol",
+                "cannot be used by a UDPRoute: use a Service with endpoints",
+            ));
+        }
+        let invalid = |cause| fail("BackendNotFound", cause);
+        if reference.namespace.is_some() {
+            return Err(invalid("is in no namespace: remove the namespace"));
+        }
+        let name = parse_host(&reference.name).ok_or_else(|| {
+            invalid("is not a DNS name or IP address: remove any scheme, port or path")
+        })?;
+        let target = BackendTarget::Service(ServicePortUse {
+            service: NamespacedName::new("", &name),
+            port: reference
+                .port
+                .filter(|port| (1..=65_535).contains(port))
+                .ok_or_else(|| invalid("needs a port"))?,
+            usage: self.usage,
+        });
+        self.used.insert(target.clone());
+        Ok(target)
+    }
+
+    /// Whoever names a host can reach any address, also a Service of another namespace. The classes of
+    /// all the route's Gateways must allow that.
+    fn allows_any_host(&self) -> bool {
+        !self.parents.is_empty()
+            && self
+                .parents
+                .iter()
+                .all(|parent| parent.allows_external_name)
+    }
+
     fn check_external_name(
         &self,
         name: &NamespacedName,
         service: &api::BackendService,
     ) -> Result<(), ApiFailure> {
-        let is_allowed = !self.parents.is_empty()
-            && self
-                .parents
-                .iter()
-                .all(|parent| parent.allows_external_name);
         let host = service.external_name.as_deref().unwrap_or_default();
-        let is_host = hostname::normalize(host.strip_suffix('.').unwrap_or(host))
-            .is_some_and(|host| !host.starts_with('*'));
-        let (reason, cause) = if !is_allowed {
+        let (reason, cause) = if !self.allows_any_host() {
             (
                 "InvalidKind",
                 "which is not allowed: use an ExternalService, or ask an administrator to label the GatewayClass of every parent with torii.io/allow-external-name=true",
@@ -166,7 +204,7 @@ impl RouteBackends<'_, '_> {
                 "UnsupportedProtocol",
                 "which a UDPRoute cannot use: use a Service with endpoints",
             )
-        } else if !is_host {
+        } else if parse_host(host).is_none() {
             (
                 "BackendNotFound",
                 "but its externalName is not a DNS name: correct it",
@@ -257,7 +295,7 @@ impl RouteBackends<'_, '_> {
 
 pub(crate) fn unsupported_kind(kind: &str) -> ApiFailure {
     let message = format!(
-        "unsupported kind {kind:?}: use Service, or MeshService, MeshMultiZoneService, MeshExternalService or ExternalService with the group kuma.io"
+        "unsupported kind {kind:?}: use Service, Host with the group torii.io, or MeshService, MeshMultiZoneService, MeshExternalService or ExternalService with the group kuma.io"
     );
     ApiFailure::new("InvalidKind", message)
 }
@@ -296,8 +334,15 @@ pub(crate) fn resolve_service(
 ) -> Option<ResolvedService> {
     let assumed = BackendPort::default();
     let service = objects.services.find(&used.service, false);
-    let external_name = service.and_then(|service| service.spec.external_name.clone());
+    let external_name = match service {
+        _ if used.is_host() => Some(used.service.name.to_string()),
+        service => service.and_then(|service| service.spec.external_name.clone()),
+    };
     let (source, port) = match service {
+        _ if used.is_host() => (
+            placeholder(api::HOST_KIND, &used.service).field("name"),
+            &assumed,
+        ),
         Some(service) if external_name.is_some() => {
             let port = find_port(&service.spec, used).map_or(&assumed, |(_, port)| port);
             (service.field("spec.externalName"), port)

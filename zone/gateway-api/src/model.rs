@@ -324,10 +324,10 @@ pub enum BackendUse {
     Udp,
 }
 
-/// A port of a Service, as routes of one protocol use it. Displayed as `NAMESPACE/NAME:PORT`.
+/// A port of a Service or host, as routes of one protocol use it. Displayed as `NAMESPACE/NAME:PORT`.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ServicePortUse {
-    /// The Service.
+    /// The Service. Without a namespace, the DNS name or IP address of a host.
     pub service: NamespacedName,
     /// The port of the Service.
     pub port: u32,
@@ -336,11 +336,34 @@ pub struct ServicePortUse {
 }
 
 impl ServicePortUse {
+    /// Returns whether this is a backend of the kind `Host`.
+    pub fn is_host(&self) -> bool {
+        self.service.namespace.is_empty()
+    }
+
     /// Returns the `kuma.io/service` of the port, which policies select and which its sidecars have
     /// as their identity.
     pub fn mesh_name(&self) -> String {
         let NamespacedName { namespace, name } = &self.service;
+        if self.is_host() {
+            return format!("{name}_host_{}", self.port);
+        }
         format!("{name}_{namespace}_svc_{}", self.port)
+    }
+
+    /// The inverse of [`Self::mesh_name`].
+    pub fn from_mesh_name(name: &str, usage: BackendUse) -> Option<Self> {
+        let (rest, port) = name.rsplit_once('_')?;
+        let (name, namespace) = match rest.rsplit_once('_')? {
+            (host, "host") => (host, ""),
+            (service, "svc") => service.split_once('_')?,
+            _ => return None,
+        };
+        Some(Self {
+            service: NamespacedName::new(namespace, name),
+            port: port.parse().ok()?,
+            usage,
+        })
     }
 }
 
@@ -361,7 +384,7 @@ pub struct ResolvedService {
     pub tls: Option<Arc<ResolvedBackendTls>>,
     /// The ready endpoints, or the terminating ones that still serve if none is ready. Sorted.
     pub endpoints: Vec<BackendEndpoint>,
-    /// The DNS name and the port of an `ExternalName` Service. They replace `endpoints`.
+    /// The name and the port of a host or an `ExternalName` Service. They replace `endpoints`.
     pub external_address: Option<(String, u32)>,
     /// What the Service asks of kube-proxy: the path and the warning of each field.
     pub ignored: Vec<(&'static str, &'static str)>,

@@ -8,7 +8,7 @@ use clap::Args;
 use http::Uri;
 use serde_json::{Value, json};
 use torii_auth::local_ca::{self, CA_CERTIFICATE};
-use torii_resource::gateway_api::GLOBAL_CLASS;
+use torii_resource::gateway_api::{EDGE_GROUP, GLOBAL_CLASS, HOST_KIND, MESH_GROUP};
 use torii_resource::hostname;
 use torii_runtime::clock;
 
@@ -279,14 +279,12 @@ impl Site {
             listeners[0]["tls"] = tls;
         }
         listeners.extend(self.redirect_port.map(|port| listener("http", port)));
-        let mut service = json!({
-            "match": {"port": 80, "protocol": "http"},
-            "endpoints": [{"address": to.host, "port": to.port}],
-        });
-        let mut rule = json!({"backendRefs": [{"group": "kuma.io", "kind": "MeshExternalService", "name": "app"}]});
-        if to.has_tls {
-            service["tls"] = json!({"enabled": true});
-        }
+        let backend = if to.has_tls {
+            json!({"group": MESH_GROUP, "kind": "MeshExternalService", "name": "app"})
+        } else {
+            json!({"group": EDGE_GROUP, "kind": HOST_KIND, "name": to.host, "port": to.port})
+        };
+        let mut rule = json!({"backendRefs": [backend]});
         // A server with its own certificate expects its own name.
         if to.has_tls && to.host.parse::<IpAddr>().is_err() {
             rule["filters"] = json!([{"type": "URLRewrite", "urlRewrite": {"hostname": to.host}}]);
@@ -298,8 +296,15 @@ impl Site {
                 json!({"gatewayClassName": GLOBAL_CLASS, "listeners": listeners}),
             ),
             route("app", main, rule),
-            json!({"type": "MeshExternalService", "mesh": "default", "name": "app", "spec": service}),
         ];
+        if to.has_tls {
+            let service = json!({
+                "match": {"port": 80, "protocol": "http"},
+                "endpoints": [{"address": to.host, "port": to.port}],
+                "tls": {"enabled": true},
+            });
+            documents.push(json!({"type": "MeshExternalService", "mesh": "default", "name": "app", "spec": service}));
+        }
         if self.redirect_port.is_some() {
             let redirect = json!({"scheme": "https", "port": from.port, "statusCode": 308});
             let rule =

@@ -7,7 +7,7 @@ use serde_json::Value;
 use torii_auth::{AccessVerb, Permissions, Target};
 use torii_resource::edge::{self, ACME_OPTION, ClientTrafficPolicy, DataReference, EdgeTarget};
 use torii_resource::gateway_api::label::{GENERATION, TENANT};
-use torii_resource::gateway_api::{ConfigMapData, EDGE_KINDS, OpaqueSecret, TLSSecret};
+use torii_resource::gateway_api::{self, ConfigMapData, EDGE_KINDS, OpaqueSecret, TLSSecret};
 use torii_resource::kinds::Secret;
 use torii_resource::labels::Labels;
 use torii_resource::meta::label::CLUSTER;
@@ -68,10 +68,11 @@ pub(crate) fn admit(
         Author::Tenant => true,
         Author::Reader => stored.is_some_and(edge::is_tenant),
     };
-    if is_tenant
-        && (EDGE_KINDS.contains(&resource.key.kind.as_str())
-            || !ordered_secrets(&resource.key, &resource.spec).is_empty())
-    {
+    let is_limited = || {
+        EDGE_KINDS.contains(&resource.key.kind.as_str())
+            || !ordered_secrets(&resource.key, &resource.spec).is_empty()
+    };
+    if is_tenant && is_limited() || has_host_of_tenant(resource, stored, is_tenant) {
         resource.labels.insert(TENANT, "true");
     }
     // A reader must learn nothing about a Secret. The rejection of a cluster's object would reach
@@ -84,6 +85,25 @@ pub(crate) fn admit(
         Ok(())
     } else {
         Err(Problem::invalid(title::PROCESS, violations))
+    }
+}
+
+/// An administrator who edits a tenant's route does not thereby allow its hosts, and a tenant who applies
+/// an unchanged route does not withdraw them.
+fn has_host_of_tenant(resource: &Resource, stored: Option<&Resource>, is_tenant: bool) -> bool {
+    let hosts = |resource: &Resource| {
+        let spec = serde_json::from_slice(&resource.spec).unwrap_or_default();
+        let references = gateway_api::host_references(&spec);
+        Vec::from_iter(references.iter().map(|own| own["name"].clone()))
+    };
+    match stored {
+        _ if !gateway_api::is_kind(resource.key.kind.as_str()) => false,
+        Some(stored) if edge::is_tenant(stored) && !is_tenant => {
+            let refused = hosts(stored);
+            hosts(resource).iter().any(|host| refused.contains(host))
+        }
+        Some(stored) if !edge::is_tenant(stored) && stored.spec == resource.spec => false,
+        _ => is_tenant && !hosts(resource).is_empty(),
     }
 }
 

@@ -17,11 +17,12 @@ pub mod label {
     /// `metadata.generation`. If absent, the revision of the resource's last change is used.
     pub const GENERATION: &str = "torii.io/generation";
     /// Marks an object whose author may not change all gateways. It cannot target Kuma's gateways,
-    /// and its URLs cannot reach private networks.
+    /// its URLs cannot reach private networks, and its backends cannot be hosts.
     pub const TENANT: &str = "torii.io/tenant";
     /// Makes `torii apply` store a Secret or ConfigMap for edge policies, instead of skipping it.
     pub const POLICY_DATA: &str = "torii.io/policy-data";
-    /// On a GatewayClass: `true` lets the routes of its Gateways use Services of the type `ExternalName`.
+    /// On a GatewayClass: `true` lets the routes of its Gateways use Services of the type `ExternalName`,
+    /// and lets tenants use hosts as backends.
     pub const ALLOW_EXTERNAL_NAME: &str = "torii.io/allow-external-name";
 }
 
@@ -76,6 +77,8 @@ pub struct SourceMeta {
     pub name: NamespacedName,
     /// Whether it was written at the global control plane.
     pub is_global: bool,
+    /// Whether it has the label [`label::TENANT`].
+    pub is_tenant: bool,
     /// When it was created, in Unix seconds, which is the resolution that Kubernetes has.
     pub created: i64,
     /// The version of its spec, which a status reports as `observedGeneration`.
@@ -115,6 +118,7 @@ impl SourceMeta {
             key: resource.key.clone(),
             name,
             is_global: resource.label(common::ORIGIN) == Some(ORIGIN_GLOBAL),
+            is_tenant: resource.label(label::TENANT).is_some(),
             created: number(label::CREATED)
                 .unwrap_or_else(|| Timestamp::as_second(resource.created.time)),
             generation: number(label::GENERATION).unwrap_or(revision),

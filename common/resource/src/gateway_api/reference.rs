@@ -1,12 +1,15 @@
 //! References from one object to another.
 
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
 use utoipa::ToSchema;
 
 use super::{GROUP, NamespacedName};
+use crate::hostname;
 use crate::tags::service_namespace;
 use crate::targetref::TargetKind;
 
@@ -60,26 +63,51 @@ impl ParentRef {
     }
 }
 
-/// A Service or a mesh service, and its share of the traffic.
+/// A Service, a mesh service or a host, and its share of the traffic.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "camelCase")]
 pub struct BackendRef {
-    /// Empty for a Service, or `kuma.io`.
+    /// Empty for a Service, `kuma.io` or `torii.io`.
     pub group: String,
-    /// `Service` (the default), or `MeshService` or `ExternalService` in the group `kuma.io`.
+    /// `Service` (the default), `Host` in the group `torii.io`, or `MeshService` or `ExternalService`
+    /// in the group `kuma.io`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub kind: Option<String>,
-    /// Name of the Service, or the `kuma.io/service` tag of a mesh service. Required.
+    /// Name of the Service, the DNS name or IP address of a Host, or the `kuma.io/service` tag of a
+    /// mesh service. Required.
     pub name: String,
     /// Defaults to the namespace of the route. Another one needs a ReferenceGrant.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub namespace: Option<String>,
-    /// The port of a Service.
+    /// The port of a Service or Host.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub port: Option<u32>,
     /// Relative to the other backends of the rule. Defaults to 1. A mirror has none.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub weight: Option<u32>,
+}
+
+/// The kind of a [`BackendRef`] whose name is a DNS name or an IP address. Its group is `torii.io`.
+pub const HOST_KIND: &str = "Host";
+
+/// Returns the references of the kind [`HOST_KIND`] in any field of a spec.
+pub fn host_references(spec: &Value) -> Vec<&Value> {
+    match spec {
+        Value::Object(_) if spec["kind"] == HOST_KIND => vec![spec],
+        Value::Object(fields) => fields.values().flat_map(host_references).collect(),
+        Value::Array(items) => items.iter().flat_map(host_references).collect(),
+        _ => Vec::new(),
+    }
+}
+
+/// Returns a DNS name in lower case, or an IP address in its canonical form. Returns `None` for
+/// anything that names no single host, such as a wildcard or `0.0.0.0`.
+pub fn parse_host(host: &str) -> Option<String> {
+    if let Ok(address) = host.parse::<IpAddr>() {
+        return (!address.is_unspecified()).then(|| address.to_string());
+    }
+    let name = hostname::normalize(host.strip_suffix('.').unwrap_or(host))?;
+    (!name.starts_with('*')).then(|| host.to_ascii_lowercase())
 }
 
 /// A reference to a service in a mesh.

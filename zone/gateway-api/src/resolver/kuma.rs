@@ -180,6 +180,9 @@ fn find_service(
             .mesh_name();
             Some((MeshBackend::Tag(tag), Some(name.namespace.clone())))
         }
+        (api::EDGE_GROUP, api::HOST_KIND, _) => {
+            return Err("spec.external.backendRef: a MeshGateway cannot use a Host: use a MeshExternalService".into());
+        }
         (api::MESH_GROUP, ..) => MeshBackend::parse(kind, &name, reference.port),
         _ => None,
     };

@@ -239,6 +239,31 @@ fn http_and_grpc_routes_share_hostname() {
 }
 
 #[test]
+fn host_backend_needs_plain_name_and_port() {
+    for (fields, reason) in [
+        ("name: App.Internal, port: 3000", "ResolvedRefs"),
+        ("name: 10.0.0.1, port: 3000", "ResolvedRefs"),
+        ("name: 'fd00::1', port: 3000", "ResolvedRefs"),
+        ("name: app.internal", "BackendNotFound"),
+        ("name: 'app.internal:3000', port: 3000", "BackendNotFound"),
+        ("name: '*.internal', port: 3000", "BackendNotFound"),
+        ("name: app, namespace: sales, port: 3000", "BackendNotFound"),
+    ] {
+        let mut zone = zone();
+        let backend = format!("{{group: torii.io, kind: Host, {fields}}}");
+        zone.put(
+            ROUTE,
+            &format!("{PARENT}\nrules: [{{backendRefs: [{backend}]}}]"),
+        );
+        assert_eq!(
+            zone.condition(ROUTE, RESOLVED_REFS).reason,
+            reason,
+            "{fields}"
+        );
+    }
+}
+
+#[test]
 fn status_names_invalid_hostname_and_every_missing_backend() {
     let mut zone = zone();
     let backends = "{name: shop, port: 80, filters: [{type: CORS}]}, {name: gone, port: 80}";

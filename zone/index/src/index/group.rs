@@ -336,6 +336,11 @@ impl GatewayGroup {
         let api = api.map(|listener| listener.port);
         let listeners: BTreeSet<u32> = specs.map(|spec| spec.port).chain(api).collect();
         let mesh = &*tables.mesh;
+        let backends = self
+            .api_gateway
+            .iter()
+            .flat_map(|own| own.services.values());
+        let hosts = backends.filter_map(|service| service.external_address.as_ref());
         let non_local: BTreeSet<(IpAddr, u32)> = self
             .services
             .keys()
@@ -345,6 +350,7 @@ impl GatewayGroup {
                 let remotes = remotes.map(|remote| (&*remote.address, remote.port));
                 tables.externals.addresses(service).chain(remotes)
             })
+            .chain(hosts.map(|(host, port)| (host.as_str(), *port)))
             .flat_map(|(host, port)| {
                 context
                     .hosts

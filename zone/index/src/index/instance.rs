@@ -4,7 +4,6 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use torii_gateway_api::{BackendUse, ServicePortUse};
-use torii_resource::gateway_api::NamespacedName;
 use torii_resource::tags::SERVICE;
 use torii_resource::{ResourceKey, kinds};
 
@@ -63,20 +62,14 @@ impl Index {
         })
     }
 
-    /// Like [`Self::instance`], for the Kubernetes Services that the Gateway of `proxy` routes to.
+    /// Like [`Self::instance`], for the Kubernetes Services and hosts that the Gateway of `proxy` routes to.
     pub fn service_instance(
         &self,
         proxy: &ProxyId,
         service: &str,
         address: SocketAddr,
     ) -> Option<Instance> {
-        let (name, rest) = service.split_once('_')?;
-        let (namespace, port) = rest.split_once("_svc_")?;
-        let first = ServicePortUse {
-            service: NamespacedName::new(namespace, name),
-            port: port.parse().ok()?,
-            usage: BackendUse::Http,
-        };
+        let first = ServicePortUse::from_mesh_name(service, BackendUse::Http)?;
         let last = ServicePortUse {
             usage: BackendUse::TlsPassthrough,
             ..first.clone()

@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use torii_resource::ResourceKey;
 use torii_resource::edge::ACME_OPTION;
 use torii_resource::gateway_api::{
-    CABundle, ConfigMapData, OpaqueSecret, TLSSecret, label as source,
+    CABundle, ConfigMapData, OpaqueSecret, TLSSecret, host_references, label as source,
 };
 use torii_resource::labels::{ORIGIN_GLOBAL, ORIGIN_ZONE};
 use torii_resource::meta::label;
@@ -179,7 +179,9 @@ fn document(key: &WatchedKey, spec: Value, cache: &ClusterCache, cluster: &Clust
         // The object's own labels are not copied, so its author cannot change this one.
         let orders_certificate = items(&spec["listeners"])
             .any(|listener| !listener["tls"]["options"][ACME_OPTION].is_null());
-        if (key.kind.is_edge() || orders_certificate) && *key.namespace != cluster.namespace {
+        let is_limited =
+            key.kind.is_edge() || orders_certificate || !host_references(&spec).is_empty();
+        if is_limited && *key.namespace != cluster.namespace {
             labels[source::TENANT] = "true".into();
         }
         let is_class = key.kind == WatchedKind::GatewayClass;

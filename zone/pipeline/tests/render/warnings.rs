@@ -164,6 +164,24 @@ fn preferences_of_used_service_cause_warnings() {
 }
 
 #[test]
+fn host_that_is_the_gateway_itself_is_skipped() {
+    use crate::gateway_api_updates::{gateway, route};
+    for (port, skipped) in [(80, 1), (81, 0)] {
+        let host = format!("port: {port}, group: torii.io, kind: Host");
+        let documents = [
+            gateway("listeners: [{name: http, port: 80, protocol: HTTP}]"),
+            route("HTTPRoute", "app", "http", "", &["$IP"]).replace("port: 80", &host),
+        ];
+        let documents = documents.join("\n---\n").replace("$IP", "10.0.0.1");
+        let errors = render_gateway_proxy(&parse_resources(&documents).0, "gw").errors;
+        let loops = errors
+            .iter()
+            .filter(|error| error.reason.contains("itself listens on"));
+        assert_eq!(loops.count(), skipped, "{errors:?}");
+    }
+}
+
+#[test]
 fn link_local_external_name_is_skipped() {
     use crate::gateway_api_updates::{gateway, route};
     let label = "name: torii\nlabels: {torii.io/allow-external-name: 'true'}";

@@ -17,6 +17,33 @@ fn keys(second: &str) -> String {
 }
 
 #[tokio::test]
+async fn route_with_host_backend_is_marked_if_a_tenant_wrote_it() {
+    let fixture = with_teams().await;
+    let route = "{type: HTTPRoute, name: www.blog, spec: {parentRefs: [{name: edge}], hostnames: [blog.example.com],
+      rules: [{backendRefs: [{group: torii.io, kind: Host, name: app.internal, port: 80}]}]}}";
+    let is_labeled = || is_tenant(&fixture.stored("HTTPRoute", "", "www.blog").unwrap());
+    User::admin(&fixture).applies(route).await;
+    assert!(!is_labeled());
+    let bo = User::new(&fixture, "bo", &["team-blog"]);
+    bo.applies(route).await;
+    assert!(!is_labeled());
+    let other = route.replace("app.internal", "db.internal");
+    bo.applies(&other).await;
+    assert!(is_labeled());
+
+    let admin = User::admin(&fixture);
+    admin.applies(&other.replace("80}", "80, weight: 2}")).await;
+    assert!(is_labeled());
+    admin.applies(route).await;
+    assert!(!is_labeled());
+
+    for invalid in ["'http://app'", "0.0.0.0", "app, namespace: blog"] {
+        let response = admin.apply(&route.replace("app.internal", invalid)).await;
+        assert!(response.text().contains("a Host needs"), "{invalid}");
+    }
+}
+
+#[tokio::test]
 async fn route_editor_writes_policies_of_routes_as_a_tenant() {
     let fixture = with_teams().await;
     let (admin, bo) = (

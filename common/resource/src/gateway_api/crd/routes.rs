@@ -13,6 +13,7 @@ use super::shape::{
 use super::values::{
     core_reference, distinct_sections, dns_name, gateway_reference, hostname, local_reference, port,
 };
+use crate::gateway_api::{EDGE_GROUP, HOST_KIND, parse_host};
 
 /// Maximum number of matches in all rules of a route.
 const MAX_MATCHES: usize = 128;
@@ -130,6 +131,15 @@ fn filtered_rule(filter: fn() -> CrdShape) -> CrdShape {
 
 fn backend() -> CrdShape {
     let backend = core_reference("Service").with("port", port());
+    // Torii's own kind, which the CRDs cannot check.
+    let backend = backend.rule(|backend| {
+        let is_host = backend["group"] == EDGE_GROUP && backend["kind"] == HOST_KIND;
+        let has_name = backend["name"].as_str().and_then(parse_host).is_some();
+        require(
+            !is_host || has_name && has(backend, "port") && !has(backend, "namespace"),
+            "a Host needs a DNS name or IP address in name, a port, and no namespace, as in {name: app.internal, port: 3000}",
+        )
+    });
     backend.rule(|backend| {
         let is_service = backend["group"] == "" && backend["kind"] == "Service";
         require(

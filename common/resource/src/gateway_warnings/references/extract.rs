@@ -210,6 +210,7 @@ fn of_object(resource: &Resource, catalog: &Catalog<'_>) -> Fields<Reference> {
         is_global: catalog.is_global(resource),
         // Equal references of two versions must compare equal.
         generation: 0,
+        is_tenant: false,
         ..SourceMeta::of(resource)
     };
     let namespace = &*from.name.namespace;

@@ -168,7 +168,10 @@ async fn only_the_entries_that_policies_read_are_forwarded() {
 #[tokio::test]
 async fn tenant_label_depends_only_on_namespace_and_spec() {
     let acme = "listeners: [{ tls: { options: { torii.io/acme: letsencrypt } } }]";
+    let host = "rules: [{ filters: [{ requestMirror: { backendRef: { kind: Host, name: a } } }] }]";
     for (kind, id, spec, is_tenant) in [
+        (kind("HTTPRoute"), "a/x", host, true),
+        (kind("HTTPRoute"), "system/x", host, false),
         (authorization(), "a/x", "{}", true),
         (authorization(), "system/x", "{}", false),
         (kind("ACMECertificate"), "a/x", "{}", true),

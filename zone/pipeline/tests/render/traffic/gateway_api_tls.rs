@@ -269,6 +269,30 @@ fn external_name_service_needs_label_of_class() {
 
 #[test]
 #[ignore = "needs Envoy"]
+fn host_backend_of_tenant_needs_label_of_class() {
+    for (is_allowed, expected) in [(true, [200, 200]), (false, [200, 500])] {
+        let mut network = Network::new();
+        let _app = App::start(network.address(7000));
+        let label =
+            format!("name: torii\nlabels: {{torii.io/allow-external-name: '{is_allowed}'}}");
+        let class = gateway("listeners: [{name: http, port: 8080, protocol: HTTP}]");
+        let routes = [("admin", ""), ("team", "torii.io/tenant: 'true'")].map(|(name, labels)| {
+            format!(
+                "type: HTTPRoute\nname: {name}.ns\nlabels: {{{labels}}}\nspec: {{parentRefs: [{{name: edge}}], hostnames: [{name}.test],
+                  rules: [{{backendRefs: [{{group: torii.io, kind: Host, name: '$IP', port: 7000}}]}}]}}"
+            )
+        });
+        let mut documents = vec![class.replacen("name: torii", &label, 1)];
+        documents.extend(routes);
+        start(&mut network, &documents);
+        let statuses = ["admin", "team"]
+            .map(|name| network.status(8080, "GET /", &[&format!("host: {name}.test")]));
+        assert_eq!(statuses, expected);
+    }
+}
+
+#[test]
+#[ignore = "needs Envoy"]
 fn backend_tls_policy_verifies_server_and_presents_client_certificate() {
     let mut network = Network::new();
     https_app(&network, 7000, true);
