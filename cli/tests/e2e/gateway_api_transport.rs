@@ -311,3 +311,57 @@ async fn replaced_ca_ends_open_backend_connections() {
     wait_for("trusted", get).await;
     fixture.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Envoy"]
+async fn metric_names_have_no_hostnames() {
+    let fixture = Fixture::start().await;
+    fixture.start_backend(7101).await;
+    let named =
+        format!("{{name: named, port: {HTTP_PORT}, protocol: HTTP, hostname: '*.shop.test'}}");
+    fixture
+        .set_listeners(&format!(
+            "{{name: http, port: {HTTP_PORT}, protocol: HTTP}}, {named}"
+        ))
+        .await;
+    let route = |name: &str, hostnames: &str, host: &str| {
+        format!(
+            "{{type: HTTPRoute, name: {name}.ns, spec: {{parentRefs: [{{name: edge}}], hostnames: [{hostnames}],
+              rules: [{{backendRefs: [{{group: torii.io, kind: Host, name: {host}, port: 7101}}]}}]}}}}"
+        )
+    };
+    fixture
+        .apply(&route("named", "www.shop.test", "app.shop.localhost"))
+        .await;
+    fixture
+        .apply(&route("all", "", &fixture.address.to_string()))
+        .await;
+    wait_for("7101", || fixture.get(HTTP_PORT, "/")).await;
+
+    let policy = "{type: MeshMetric, mesh: default, name: all, labels: {kuma.io/origin: zone},
+      spec: {default: {backends: [{type: Prometheus, prometheus: {port: 8197, path: /metrics}}]}}}";
+    fixture.apply(policy).await;
+    let scraped = wait_until("metrics are served", DEADLINE, || {
+        fixture.get(8197, "/metrics")
+    });
+    let metrics = scraped.await.unwrap();
+    let names = metrics
+        .lines()
+        .filter_map(|line| line.strip_prefix("# TYPE "));
+    let names = Vec::from_iter(names);
+    assert!(
+        names
+            .iter()
+            .any(|name| name.starts_with("envoy_cluster_upstream_rq_total "))
+    );
+    let is_generated = |name: &&str| {
+        ["shop", "edge", "_host_7101"]
+            .iter()
+            .any(|part| name.contains(part))
+    };
+    assert_eq!(
+        Vec::from_iter(names.into_iter().filter(is_generated)),
+        [""; 0]
+    );
+    fixture.stop().await;
+}

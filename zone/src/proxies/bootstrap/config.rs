@@ -143,11 +143,17 @@ pub(crate) fn build_bootstrap(request: &BootstrapRequest, settings: &Settings<'_
     document
 }
 
-/// Returns patterns for the stats of the virtual clusters that select the requests to retry
-/// (decision 012). Envoy puts all remaining requests in the virtual cluster `other`.
-fn excluded_stats() -> [Value; 2] {
-    [Retry::SAFE_METHOD_CONDITION, "other"]
-        .map(|name| json!({ "contains": format!(".vcluster.{name}.") }))
+/// Returns patterns for the stats that Envoy must not create (decision 012).
+fn excluded_stats() -> [Value; 4] {
+    // The virtual clusters select the requests to retry. Envoy puts all remaining requests in `other`.
+    let virtual_cluster = |name| json!({ "contains": format!(".vcluster.{name}.") });
+    [
+        virtual_cluster(Retry::SAFE_METHOD_CONDITION),
+        virtual_cluster("other"),
+        // The names of these resources have hostnames, which Envoy does not turn into tags.
+        json!({ "safeRegex": { "regex": r"http\.[^.]*\.rds\..*" } }),
+        json!({ "prefix": "extension_config_discovery." }),
+    ]
 }
 
 fn admin(port: u32) -> Value {

@@ -811,6 +811,7 @@ sections:
 
 not_compared:
   'Limits: Client connections': The proxy's bootstrap sets it, which does not depend on routes.
+  "Listeners: Envoy's stats for each": The proxy's bootstrap sets it, which does not depend on routes.
   "Listeners: Envoy's traffic stats": The proxy's bootstrap sets it, which does not depend on routes.
   'Listeners: A listener that Envoy rejects': The zone's xDS server decides it, from Envoy's response.
   'Endpoint selection: An instance or ingress that lost': It orders the endpoints of a mesh service, whichever route uses it.
