@@ -14,7 +14,7 @@ use tokio::sync::watch;
 use torii_api::{AdmissionHooks, PlannedWrite, Problem, ProjectedState, title};
 use torii_resource::kinds::{ExternalService, Mesh, RateLimit, Secret, Zone};
 use torii_resource::{Kind as _, ResourceKey};
-use torii_store::{Change, Membership};
+use torii_store::{Change, Membership, View};
 
 use crate::status::gossip::SharedStatus;
 
@@ -70,6 +70,10 @@ impl AdmissionHooks for GlobalAdmissionHooks {
             }
             _ => Ok(mesh_defaults::delete_superseded_policies(write)),
         }
+    }
+
+    fn kuma_zones(&self, view: &View) -> Vec<String> {
+        crate::zones::kuma_zones(view)
     }
 
     fn before_delete(&self, key: &ResourceKey, after: &ProjectedState<'_>) -> Result<(), Problem> {

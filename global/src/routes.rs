@@ -12,6 +12,7 @@ use torii_api::admin::blocked::blocked_problem;
 use torii_api::admin::expiry::{self, CredentialKind, ExpiringCredential};
 use torii_api::admin::{last_backup, mtls_expiry, problems};
 use torii_api::inspect::{self, InsightSnapshot};
+use torii_api::resources::kuma_zones;
 use torii_api::rest_certificate;
 use torii_api::status::{Observation, StatusEvaluator, StatusSource, changes_of};
 use torii_api::{AuthenticatedRequest, Problem, Routes, UrlPath, inspect::proxy_query};
@@ -283,6 +284,11 @@ impl StatusSource for GlobalRouteState {
             .extend(schedules.filter_map(|node| last_backup::schedule_problem(&view, &node.name)));
         problems.extend(problems::template_warnings(&view));
         problems.extend(out_of_scope::problems(&view));
+        let kuma = zones
+            .iter()
+            .filter(|zone| zone.kind == ZoneKind::Kuma && zone.connected == Some(true));
+        let kuma: Vec<_> = kuma.map(|zone| zone.name.clone()).collect();
+        problems.extend(kuma_zones::problems(&view, &kuma));
         problems.extend(zones::withheld_secret_problems(&view));
         problems.extend(
             self.reconcile_status

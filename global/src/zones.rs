@@ -44,4 +44,4 @@ pub(crate) use resync::resync;
 pub(crate) use secret_placement::{secret_placements, withheld_secret_problems};
 pub(crate) use server::router;
 pub(crate) use state::KdsServerState;
-pub(crate) use zone_type::{accept_kuma, zone_type_keys};
+pub(crate) use zone_type::{accept_kuma, kuma_zones, zone_type_keys};

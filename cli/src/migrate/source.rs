@@ -6,13 +6,10 @@ use jiff::Timestamp;
 use serde_json::Value;
 use torii_resource::format::{self, FormatError};
 use torii_resource::meta::label;
+use torii_resource::name::split_hash;
 use torii_resource::{ResourceKey, Scope, registry};
 
 use super::text;
-
-/// Length and characters of the hash that KDS appends to a name (kds §4.7).
-const HASH_BYTES: usize = 16;
-const HASH_CHARACTERS: &str = "2456789bcdfvwxz";
 
 /// A document as Kuma or Kubernetes printed it, with the metadata that both formats have.
 #[derive(Clone)]
@@ -113,12 +110,6 @@ impl KumaDocument {
     pub(super) fn spec(&self) -> &Value {
         self.value.get("spec").unwrap_or(&self.value)
     }
-}
-
-fn split_hash(name: &str) -> Option<(&str, &str)> {
-    let (name, hash) = name.rsplit_once('-')?;
-    let is_hash = hash.len() == HASH_BYTES && hash.chars().all(|c| HASH_CHARACTERS.contains(c));
-    is_hash.then_some((name, hash))
 }
 
 /// Parses the output of `kumactl export`, `kumactl get` or `kubectl get`.

@@ -1,6 +1,7 @@
 //! Replays the recorded first connection of a Kuma 2.13.9 zone against a running Torii global
 //! control plane.
 
+mod differences;
 mod ingress;
 
 use std::collections::BTreeSet;

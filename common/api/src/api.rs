@@ -90,6 +90,11 @@ pub trait AdmissionHooks: Send + Sync {
         Ok(())
     }
 
+    /// Returns the names of the Kuma zones, connected or not, that sync from this control plane.
+    fn kuma_zones(&self, _view: &View) -> Vec<String> {
+        Vec::new()
+    }
+
     /// Returns the store metadata to write atomically with a request's changes.
     fn metadata_updates(
         &self,

@@ -10,6 +10,7 @@ pub(crate) mod gateway_warnings;
 pub(crate) mod history;
 pub(crate) mod item;
 pub(crate) mod kri;
+pub mod kuma_zones;
 pub(crate) mod owner_label;
 pub(crate) mod ownership;
 pub(crate) mod pagination;

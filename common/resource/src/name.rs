@@ -95,6 +95,14 @@ pub fn hashed(mesh: &str, name: &str, extra: &[&str]) -> String {
     format!("{}-{digest}", truncate(name))
 }
 
+/// Splits a name that has the form of a [`hashed`] one into the original name and the hash.
+pub fn split_hash(name: &str) -> Option<(&str, &str)> {
+    let (name, hash) = name.rsplit_once('-')?;
+    let is_hash = hash.len() + 1 == HASH_SUFFIX_BYTES
+        && hash.bytes().all(|byte| HASH_ALPHABET.contains(&byte));
+    is_hash.then_some((name, hash))
+}
+
 /// Returns whether a resource with this display name can be stored as `stored`: under that name or
 /// a [`hashed`] one.
 pub fn is_stored_name(stored: &str, display_name: &str) -> bool {

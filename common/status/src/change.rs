@@ -349,6 +349,14 @@ impl Change {
         for finding in findings {
             if write == WriteKind::Unchanged && !is_rerun && self.is_known(&finding.problem) {
                 verdict.warn(finding.problem);
+            } else if finding.problem.code == ProblemCode::DiffersInKumaZone
+                && (write == WriteKind::Changed || is_rerun)
+            {
+                // It is only a warning in the status, because imported resources have always run so.
+                verdict.add(ReportedProblem {
+                    severity: Severity::Error,
+                    ..finding.problem
+                });
             } else {
                 verdict.findings.push(finding);
             }

@@ -6,6 +6,7 @@
 //! - [`StatusTracker`] keeps the state of every resource, and evaluates only those that a change
 //!   affects.
 //! - [`Change`] applies the same evaluation to the resources of one write.
+//! - [`kuma_differences`] finds the resources that mean something else in a Kuma zone.
 //!
 //! Pure: no I/O, clock or randomness.
 
@@ -13,6 +14,7 @@ mod change;
 mod conditions;
 mod evaluate;
 mod evidence;
+pub mod kuma_differences;
 mod scope;
 mod tracker;
 

@@ -8,7 +8,8 @@ use bytes::Bytes;
 use tonic::Status;
 
 use torii_kds::scope::Variant;
-use torii_resource::ResourceKey;
+use torii_resource::kinds::Zone;
+use torii_resource::{Kind as _, ResourceKey};
 use torii_store::{
     AdminOperation, Change, Error as StoreError, KeyPrecondition, Op, Outcome, Proposal, Store,
     View,
@@ -29,6 +30,13 @@ fn record_key(zone: &str) -> ResourceKey {
 /// Returns whether the zone last connected as a Torii zone.
 pub(super) fn was_torii(view: &View, zone: &str) -> bool {
     view.get(&record_key(zone)).is_some()
+}
+
+/// Returns the names of the Zones that last connected as Kuma zones.
+pub(crate) fn kuma_zones(view: &View) -> Vec<String> {
+    let names = view.list(Zone::DESCRIPTOR.name).map(|zone| &zone.key.name);
+    let names = names.filter(|zone| !was_torii(view, zone) && hold::state(view, zone).is_some());
+    names.cloned().collect()
 }
 
 /// Returns the keys of all records. Restoring an older backup must not drop them.

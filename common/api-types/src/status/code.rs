@@ -84,6 +84,8 @@ problem_codes! {
         CredentialInvalid,
         /// A reconciler cannot finish its work.
         ReconcilerBlocked,
+        /// A connected Kuma zone does not do what a resource says.
+        DiffersInKumaZone,
     }
     NoEffect {
         /// No running proxy serves a gateway or route.

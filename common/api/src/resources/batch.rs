@@ -387,7 +387,8 @@ impl ParsedBatch {
         before: &View,
         is_dry_run: bool,
     ) {
-        let mut warnings = gateway_warnings::for_intents(request, &self.intents).await;
+        let mut warnings = super::kuma_zones::warnings(request, &self.intents).await;
+        warnings.extend(gateway_warnings::for_intents(request, &self.intents).await);
         warnings.extend(edge_policies::warnings(
             request,
             before,

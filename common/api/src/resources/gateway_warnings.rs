@@ -110,7 +110,7 @@ pub(crate) async fn for_references(
 }
 
 /// Returns the resource as it will be stored, or `None` for a delete.
-fn project(view: &View, intent: &WriteIntent) -> Option<Resource> {
+pub(super) fn project(view: &View, intent: &WriteIntent) -> Option<Resource> {
     let WriteOp::Put(written) = &intent.op else {
         return None;
     };

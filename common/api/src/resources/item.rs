@@ -62,6 +62,7 @@ pub(crate) async fn put(
         Some(&labels),
         written.outcome,
     ));
+    warnings.extend(super::kuma_zones::warnings(request, &intents).await);
     let related = gateway_warnings::for_intents(request, &intents).await;
     warnings.extend(related.into_iter().take(MAX_LISTED));
     warnings.extend(

@@ -147,8 +147,7 @@ impl JsonKind for MeshFaultInjection {
 
     fn warnings(spec: &Self::Spec) -> Violations {
         check_spec(|checker| {
-            let reason =
-                "'from' field is deprecated, use 'rules' with SPIFFE-based 'matches' instead";
+            let reason = "'from' field is deprecated; keep it while the mesh has a Kuma zone, and otherwise use 'rules' with SPIFFE-based 'matches'";
             checker.reject_if(!spec.from.is_empty(), "from", reason);
             checker.deprecated_target(spec.target_ref.as_ref());
         })

@@ -172,7 +172,8 @@ impl JsonKind for MeshTrafficPermission {
 
     fn warnings(spec: &Self::Spec) -> Violations {
         check_spec(|checker| {
-            let reason = "'from' field is deprecated and will be removed in 3.0, use 'rules' with spiffeID instead";
+            // In a Kuma zone, an Exact spiffeID matches no certificate of the Mesh's mtls backend.
+            let reason = "'from' field is deprecated and will be removed in 3.0; keep it while the mesh has a Kuma zone, and otherwise use 'rules' with spiffeID";
             checker.reject_if(!spec.from.is_empty(), "from", reason);
             checker.each("from", &spec.from, |item, checker| {
                 warn_about_clients(&item.target_ref, &mut checker.at("targetRef"))

@@ -391,3 +391,23 @@ fn route_that_turns_off_another_fails_unless_written_with_gateway() {
         assert_eq!(status.done, done, "{status:?}");
     }
 }
+
+#[test]
+fn difference_in_kuma_zone_fails_only_write_of_that_resource() {
+    let (differing, other) = (parse(TIMEOUT), parse(SECRET));
+    let problem = ReportedProblem::warning(ProblemCode::DiffersInKumaZone, "differs");
+    let reports = Reports::new([
+        east_with_problem(problem.about(&differing.key)),
+        kuma_west(),
+    ]);
+    for (resources, done) in [
+        (&[(&differing, Changed)][..], false),
+        (&[(&differing, Unchanged)], false),
+        (&[(&differing, Unchanged), (&other, Changed)], true),
+        (&[(&differing, Deleted)], true),
+        (&[(&other, Changed)], true),
+    ] {
+        let status = reports.judge(&reports.write(resources));
+        assert_eq!((status.done, status.settled), (done, true), "{status:?}");
+    }
+}

@@ -1,23 +1,14 @@
-//! The known differences between a Torii zone and a Kuma zone.
+//! The differences in defaults and details, and those that depend on more than the specs.
 
 use std::collections::BTreeSet;
 
 use serde_json::Value;
 use torii_resource::meta::label;
 
-use super::{Subject, find, gateway_matches, has, refers_by_name};
-use crate::migrate::{items, text};
+use super::unsupported::{BY_NAME, names_destination_service, names_resource};
+use super::{ANY_KIND, DifferenceRule, HTTP_ROUTE, find, gateway_matches, has, items, text};
 
 const ROUTES: &[&str] = &["MeshHTTPRoute", "MeshTCPRoute"];
-const HTTP_ROUTE: &[&str] = &["MeshHTTPRoute"];
-const ANY_KIND: &[&str] = &[];
-
-/// The kinds that a difference concerns, when it applies, and its description.
-pub(super) type DifferenceRule = (
-    &'static [&'static str],
-    fn(&Subject<'_>) -> bool,
-    &'static str,
-);
 
 pub(super) const RULES: &[DifferenceRule] = &[
     (
@@ -47,6 +38,11 @@ pub(super) const RULES: &[DifferenceRule] = &[
     ),
     (
         &["MeshGateway"],
+        |subject| find(subject.spec, "protocol", &|protocol| protocol == "HTTPS"),
+        "strict-transport-security lacks includeSubDomains; to keep it, set the header to 'max-age=31536000; includeSubDomains' with a ResponseHeaderModifier or responseHeader filter on the routes",
+    ),
+    (
+        &["MeshGateway"],
         |subject| subject.mesh.gateway_routes > 0,
         "a listener or hostname without routes answers 404; Kuma may close the connection or stop updating the gateway",
     ),
@@ -73,40 +69,12 @@ pub(super) const RULES: &[DifferenceRule] = &[
     (
         HTTP_ROUTE,
         |subject| {
-            subject
-                .rules()
-                .any(|rule| has(rule, "requestRedirect") && has(rule, "backendRefs"))
-        },
-        "a redirect wins over backendRefs; Kuma's gateways forward the request",
-    ),
-    (
-        HTTP_ROUTE,
-        |subject| {
             find(subject.spec, "urlRewrite", &|rewrite| {
                 has(rewrite, "replacePrefixMatch")
                     && (has(rewrite, "hostname") || rewrite["hostToBackendHostname"] == true)
             })
         },
         "the hostname is also rewritten when the path equals the prefix; Kuma's gateways keep it then",
-    ),
-    (
-        HTTP_ROUTE,
-        |subject| {
-            find(subject.spec, "requestMirror", &|mirror| {
-                has(mirror, "port") || has(mirror, "labels")
-            })
-        },
-        "a mirror with a port or labels goes to that service; Kuma's gateways take its name as a service tag",
-    ),
-    (
-        HTTP_ROUTE,
-        |subject| {
-            find(subject.spec, "queryParams", &|list| {
-                let is_regex = |parameter: &Value| parameter["type"] == "RegularExpression";
-                items(list).len() > 1 && items(list).iter().any(is_regex)
-            })
-        },
-        "every query parameter must match; Kuma's gateways lose some next to a regular expression",
     ),
     (
         HTTP_ROUTE,
@@ -162,8 +130,24 @@ pub(super) const RULES: &[DifferenceRule] = &[
     ),
     (
         ANY_KIND,
-        |subject| subject.is_synced && refers_by_name(subject.spec),
-        "a reference by name also finds the resource of that name in each proxy's own zone; in multi-zone Kuma it finds nothing",
+        |subject| {
+            subject.is_synced && names_destination_service(subject.spec) && !names_resource(subject)
+        },
+        BY_NAME,
+    ),
+    (
+        ANY_KIND,
+        |subject| {
+            let selects_any_zone = |backend: &Value| {
+                let labels = &backend["labels"];
+                backend["kind"] == "MeshService" && labels.is_object() && !has(labels, label::ZONE)
+            };
+            find(subject.spec, "backendRef", &selects_any_zone)
+                || find(subject.spec, "backendRefs", &|list| {
+                    items(list).iter().any(selects_any_zone)
+                })
+        },
+        "labels select the oldest MeshService of all zones, so a new zone's proxies keep using the old zone, and fail when it stops; use a MeshMultiZoneService",
     ),
     (
         &["HostnameGenerator"],
@@ -183,11 +167,6 @@ pub(super) const RULES: &[DifferenceRule] = &[
                 && has(target, "tags")
         },
         "applies only to the listeners with these tags where Envoy allows it; Kuma applies it to all hostnames of their port",
-    ),
-    (
-        &["MeshRetry"],
-        |subject| find(subject.spec, "numRetries", &|retries| *retries == 0),
-        "numRetries: 0 turns off retries; in Kuma a less specific policy still applies",
     ),
     (
         &["MeshRetry"],
@@ -228,31 +207,9 @@ pub(super) const RULES: &[DifferenceRule] = &[
         "gateway routes use the hash policies of their own backends; Kuma uses any one backend's for the whole listener",
     ),
     (
-        &["MeshExternalService"],
-        |subject| !subject.mesh.uses_egress,
-        "is reached directly, because the mesh has no routing.zoneEgress; in Kuma it is unreachable",
-    ),
-    (
         &["MeshIdentity", "MeshTrust"],
         |_| true,
         "is stored and sent to Kuma zones, but not implemented: a Torii sidecar that a MeshIdentity selects denies all clients",
-    ),
-    (
-        &["MeshTLS", "MeshTrafficPermission"],
-        |subject| !subject.mesh.has_mtls,
-        "the mesh has no mTLS, so a sidecar that must deny some clients denies all; Kuma ignores the policy",
-    ),
-    (
-        &[
-            "MeshFaultInjection",
-            "MeshRateLimit",
-            "MeshTimeout",
-            "MeshTrafficPermission",
-        ],
-        |subject| {
-            subject.mesh.has_mtls && find(subject.spec, "spiffeID", &|id| id["type"] == "Exact")
-        },
-        "an Exact spiffeID matches certificates of the Mesh's mtls backend, and can allow more clients; in Kuma it matches none of them",
     ),
     (
         &["MeshTimeout"],
@@ -270,19 +227,14 @@ pub(super) const RULES: &[DifferenceRule] = &[
         "a gateway counts only the requests that it forwards; Kuma also limits redirects",
     ),
     (
+        &["MeshRateLimit"],
+        |subject| subject.selects_gateways() && has(subject.spec, "requestRate"),
+        "/a and /a/... of one gateway rule share a bucket; Kuma counts them separately",
+    ),
+    (
         &["MeshFaultInjection", "MeshRateLimit", "MeshTimeout"],
         |subject| has(subject.spec, "sni"),
         "matches on sni are not applied",
-    ),
-    (
-        &["MeshRetry"],
-        |subject| {
-            has(subject.spec, "retriableResponseHeaders")
-                || find(subject.spec, "retryOn", &|list| {
-                    items(list).contains(&"Canceled".into())
-                })
-        },
-        "retriableResponseHeaders and the gRPC status Canceled cause retries; Kuma ignores them",
     ),
     (
         &["MeshLoadBalancingStrategy"],
@@ -336,10 +288,5 @@ pub(super) const RULES: &[DifferenceRule] = &[
         &["FaultInjection"],
         |subject| subject.mesh.has("MeshGateway"),
         "also applies to gateways",
-    ),
-    (
-        &["TrafficPermission"],
-        |subject| has(&subject.spec["sources"], label::MESH),
-        "kuma.io/mesh in a source restricts cross-mesh listeners; Kuma ignores it",
     ),
 ];
