@@ -1,11 +1,13 @@
-//! Derives safe requests from the matches of MeshGatewayRoutes and MeshHTTPRoutes.
+//! Derives safe requests for one listener from the matches of routes, and from the paths that other
+//! policies name.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use regex_syntax::hir::{Class, Hir, HirKind};
 use serde::Serialize;
-use serde_json::Value;
+use serde_json::{Value, json};
+use torii_resource::hostname::covers;
 use torii_resource::http_path::encode_segment;
 
 use super::source::KumaDocument;
@@ -58,46 +60,188 @@ impl RequestList {
     }
 }
 
-/// Returns a request for each match and hostname, and then requests at the edges of the matches.
-pub(crate) fn from_routes(documents: &[KumaDocument]) -> RequestList {
-    let mut listener_hosts: BTreeMap<_, BTreeSet<_>> = BTreeMap::new();
-    for gateway in documents
-        .iter()
-        .filter(|document| document.kind() == "MeshGateway")
-    {
-        let listeners = items(&gateway.spec()["conf"]["listeners"]).iter();
-        let hosts = listener_hosts.entry(&gateway.key.mesh).or_default();
-        hosts.extend(listeners.map(|listener| example_host(text(&listener["hostname"]))));
-    }
-    let (mut requests, mut edges, mut not_covered) = (Vec::new(), Vec::new(), BTreeSet::new());
-    for route in documents {
-        for section in http_sections(route) {
-            let mut hosts: BTreeSet<_> = items(&section["hostnames"])
-                .iter()
-                .map(|name| example_host(text(name)))
-                .collect();
-            if hosts.is_empty() {
-                let listeners = listener_hosts.get(&route.key.mesh).cloned();
-                hosts = listeners.unwrap_or_else(|| [String::new()].into());
-            }
-            for condition in items(&section["rules"])
-                .iter()
-                .flat_map(|rule| items(&rule["matches"]))
-            {
-                for host in &hosts {
-                    match matching_request(condition, host) {
-                        Ok(request) => {
-                            edges.extend(edge_requests(&request));
-                            requests.push(request);
-                        }
-                        Err(reason) => drop(not_covered.insert(format!("{}: {reason}", route.key))),
-                    }
+/// The kinds that [`from_resources`] reads.
+pub(crate) const KINDS: [&str; 6] = [
+    "MeshGateway",
+    "MeshGatewayRoute",
+    "MeshHTTPRoute",
+    "MeshProxyPatch",
+    "ProxyTemplate",
+    "TrafficRoute",
+];
+
+/// What the two URLs say about the listener under test.
+pub(crate) struct TestedListener<'a> {
+    pub(crate) is_https: bool,
+    pub(crate) ports: [u16; 2],
+    /// The host to use for the wildcards that match it.
+    pub(crate) host: Option<&'a str>,
+}
+
+impl TestedListener<'_> {
+    /// Returns the hostname patterns of the listeners that fit best, by mesh. A load balancer can change
+    /// the port and the protocol, so neither has to match.
+    fn hostnames<'a>(&self, documents: &'a [KumaDocument]) -> BTreeMap<&'a str, BTreeSet<&'a str>> {
+        let mut by_fit: BTreeMap<_, BTreeMap<_, BTreeSet<_>>> = BTreeMap::new();
+        for gateway in documents
+            .iter()
+            .filter(|document| document.kind() == "MeshGateway")
+        {
+            for listener in items(&gateway.spec()["conf"]["listeners"]) {
+                let protocol = text(&listener["protocol"]);
+                if ["HTTP", "HTTPS"].contains(&protocol) {
+                    let has_port = self.ports.iter().any(|port| listener["port"] == *port);
+                    let fit = ((protocol == "HTTPS") == self.is_https, has_port);
+                    let hostname = listener["hostname"]
+                        .as_str()
+                        .filter(|name| !name.is_empty());
+                    let meshes = by_fit.entry(fit).or_default();
+                    meshes
+                        .entry(gateway.key.mesh.as_str())
+                        .or_default()
+                        .insert(hostname.unwrap_or("*"));
                 }
             }
         }
+        by_fit.pop_last().unwrap_or_default().1
     }
+
+    fn example_host(&self, pattern: &str) -> String {
+        match self.host.filter(|host| covers(pattern, host)) {
+            Some(host) => host.to_owned(),
+            None if pattern == "*" => String::new(),
+            None => pattern.replace('*', PLACEHOLDER),
+        }
+    }
+}
+
+/// Returns a request for each match of a route and each of its hostnames that the listener serves, then
+/// for the paths that other policies name, and then requests at the edges of all these.
+pub(crate) fn from_resources(
+    documents: &[KumaDocument],
+    listener: &TestedListener<'_>,
+) -> RequestList {
+    let served = listener.hostnames(documents);
+    // Without a MeshGateway, nothing is known about the listener.
+    let unknown = BTreeSet::from_iter(served.is_empty().then_some("*"));
+    let hosts = |mesh: &str, hostnames: &[Value]| -> BTreeSet<String> {
+        let mut wanted: Vec<_> = hostnames.iter().map(text).collect();
+        wanted.extend(wanted.is_empty().then_some("*"));
+        let served = served.get(mesh).unwrap_or(&unknown);
+        let pairs = served
+            .iter()
+            .flat_map(|own| wanted.iter().map(move |name| (*own, *name)));
+        let narrower = pairs.filter_map(|(own, name)| {
+            covers(own, name)
+                .then_some(name)
+                .or_else(|| covers(name, own).then_some(own))
+        });
+        narrower
+            .map(|pattern| listener.example_host(pattern))
+            .collect()
+    };
+    let (mut requests, mut not_covered) = (Vec::new(), BTreeSet::new());
+    let mut add = |source: &KumaDocument, condition: &Value, hosts: &BTreeSet<String>| {
+        for host in hosts {
+            match matching_request(condition, host) {
+                Ok(request) => requests.push(request),
+                Err(reason) => drop(not_covered.insert(format!("{}: {reason}", source.key))),
+            }
+        }
+    };
+    let mut route_hosts: BTreeMap<&str, BTreeSet<String>> = BTreeMap::new();
+    for route in documents {
+        for section in http_sections(route) {
+            let hosts = hosts(&route.key.mesh, items(&section["hostnames"]));
+            for condition in conditions(section) {
+                add(route, condition, &hosts);
+            }
+            route_hosts
+                .entry(&route.key.mesh)
+                .or_default()
+                .extend(hosts);
+        }
+    }
+    for policy in documents {
+        let conditions = named_conditions(policy);
+        if !conditions.is_empty() {
+            let mut hosts = hosts(&policy.key.mesh, &[]);
+            hosts.extend(
+                route_hosts
+                    .get(policy.key.mesh.as_str())
+                    .into_iter()
+                    .flatten()
+                    .cloned(),
+            );
+            for condition in &conditions {
+                add(policy, condition, &hosts);
+            }
+        }
+    }
+    let edges: Vec<_> = requests.iter().flat_map(edge_requests).collect();
     requests.extend(edges);
     RequestList::new(requests, not_covered.into_iter().collect())
+}
+
+fn conditions(section: &Value) -> impl Iterator<Item = &Value> {
+    items(&section["rules"])
+        .iter()
+        .flat_map(|rule| items(&rule["matches"]))
+}
+
+/// Returns a match, in the form of a MeshHTTPRoute, for what a patch or a route for sidecars names.
+fn named_conditions(policy: &KumaDocument) -> Vec<Value> {
+    let spec = policy.spec();
+    let exact = |path: &str| json!({"path": {"value": path}});
+    match policy.kind() {
+        "MeshHTTPRoute" => {
+            let to = items(&spec["to"]).iter();
+            let to = to.filter(|to| to["targetRef"]["kind"] != "Mesh");
+            to.flat_map(conditions).cloned().collect()
+        }
+        "TrafficRoute" => {
+            let paths = items(&spec["conf"]["http"])
+                .iter()
+                .map(|rule| &rule["match"]["path"]);
+            let conditions = paths.filter_map(|path| match path.get("regex") {
+                Some(regex) => Some(json!({"path": {"type": "RegularExpression", "value": regex}})),
+                None => path
+                    .get("exact")
+                    .or_else(|| path.get("prefix"))
+                    .map(text)
+                    .map(exact),
+            });
+            conditions.collect()
+        }
+        "MeshProxyPatch" | "ProxyTemplate" => paths_in_patch(spec).into_iter().map(exact).collect(),
+        _ => Vec::new(),
+    }
+}
+
+/// Returns the words that look like paths. A patch can hold any Envoy message, and Lua code.
+fn paths_in_patch(value: &Value) -> BTreeSet<&str> {
+    match value {
+        Value::String(text) => {
+            // Leaves out PEM blocks, in which a line of a key can start with a slash.
+            let parts = text.split("-----").step_by(4);
+            let words = parts.flat_map(|part| {
+                part.split(|c: char| !c.is_ascii_alphanumeric() && !"/-_.~".contains(c))
+            });
+            let paths = words.filter(|word| word.starts_with('/') && !word.starts_with("//"));
+            paths.map(|path| path.trim_end_matches('.')).collect()
+        }
+        Value::Object(fields) => {
+            // The other fields of a JSON Patch operation point into the Envoy message.
+            let is_operation = fields.contains_key("op");
+            let fields = fields
+                .iter()
+                .filter(|(name, _)| !is_operation || *name == "value");
+            fields
+                .flat_map(|(_, value)| paths_in_patch(value))
+                .collect()
+        }
+        _ => items(value).iter().flat_map(paths_in_patch).collect(),
+    }
 }
 
 /// Returns the parts of a route that have `hostnames` and `rules` for gateways.
@@ -109,13 +253,6 @@ fn http_sections(route: &KumaDocument) -> Vec<&Value> {
             .filter(|to| to["targetRef"]["kind"] == "Mesh")
             .collect(),
         _ => Vec::new(),
-    }
-}
-
-fn example_host(hostname: &str) -> String {
-    match hostname {
-        "*" => String::new(),
-        _ => hostname.replace('*', PLACEHOLDER),
     }
 }
 

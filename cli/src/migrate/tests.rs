@@ -1,5 +1,7 @@
 //! Tests of import plans, derived requests and comparisons.
 
+mod recorded;
+mod requests;
 mod zones;
 
 use http::{HeaderMap, StatusCode};
@@ -12,7 +14,7 @@ use super::imported::{secret, secret_data};
 use super::options::{ImportOptions, StoredResources};
 use super::plan::ImportPlan;
 use super::source::parse_export;
-use super::{access_log, items, losses, requests, text};
+use super::{access_log, items, losses, text};
 
 const MESH: &str = "{type: Mesh, name: default}";
 const GATEWAY: &str = "{type: MeshGateway, mesh: default, name: edge, selectors: [{match: {kuma.io/service: edge}}], \
@@ -364,39 +366,6 @@ fn differences_depend_on_the_rest_of_the_installation() {
     assert_eq!(differs(&[route]), [false, false]);
     assert_eq!(differs(&[route, GATEWAY]), [true, false]);
     assert_eq!(differs(&[route, "{type: Zone, name: east}"]), [false, true]);
-}
-
-#[test]
-fn requests_satisfy_matches_and_are_safe() {
-    let routes = r"
-type: MeshHTTPRoute
-name: new
-spec:
-  to:
-    - targetRef: {kind: Mesh}
-      hostnames: [shop.test]
-      rules:
-        - matches:
-            - path: {type: RegularExpression, value: '^/v\d{2}/(cart|order)s?$'}
-              queryParams: [{type: Exact, name: q, value: a b}]
-              headers: [{type: Present, name: x-a}, {type: Absent, name: x-b}]
-            - {method: DELETE, path: {type: Exact, value: /all}}
----
-type: MeshGatewayRoute
-name: old
-conf: {http: {rules: [{matches: [{method: HEAD, path: {match: PREFIX, value: /api}}]}]}}";
-    let documents = parse_export("", &format!("{routes}\n---\n{GATEWAY}"), "").unwrap();
-    let list = requests::from_routes(&documents);
-    let requests: Vec<_> = list.requests.iter().map(ToString::to_string).collect();
-    let matching = [
-        "GET shop.test/v00/cart?q=a%20b [x-a: torii-verify]",
-        "HEAD torii-verify.example.com/api",
-    ];
-    assert_eq!(requests[..2], matching);
-    assert!(requests.contains(&"HEAD torii-verify.example.com/apitorii-verify".to_owned()));
-    assert!(!requests.iter().any(|request| request.contains("/all")));
-    let reason = "MeshHTTPRoute default/new: DELETE is not a safe method";
-    assert_eq!(list.not_covered, [reason]);
 }
 
 #[test]

@@ -22,7 +22,7 @@ use torii_resource::registry;
 use crate::commands::connect;
 use crate::error::{Exit, Failure};
 use crate::migrate::compare::{AnswerDifference, GatewayAnswer, compare};
-use crate::migrate::requests::{self, RequestList, SafeRequest};
+use crate::migrate::requests::{self, RequestList, SafeRequest, TestedListener};
 use crate::migrate::{access_log, source::KumaDocument};
 use crate::output::table::TextTable;
 use crate::output::{OutputFormat, Terminal, error, print, print_document};
@@ -59,8 +59,8 @@ pub(super) struct VerifyMigration {
     #[arg(value_name = "NEW_URL")]
     new: Url,
 
-    /// Derive the requests from the routes in this file or directory (repeatable) [default: from the
-    /// routes in the control plane]
+    /// Derive the requests from the gateways, routes and patches in this file or directory
+    /// (repeatable) [default: from those in the control plane]
     #[arg(short = 'f', long = "file", value_name = "FILE")]
     files: Vec<PathBuf>,
 
@@ -68,6 +68,11 @@ pub(super) struct VerifyMigration {
     /// JSON lines with `method`, `path` and `authority`
     #[arg(long, value_name = "FILE", conflicts_with = "files")]
     access_log: Option<PathBuf>,
+
+    /// Hostname for the listeners and routes that have none, or a wildcard that matches it. With HTTPS,
+    /// the certificate must be valid for it [default: the host of OLD_URL]
+    #[arg(long, value_name = "NAME")]
+    host: Option<String>,
 
     /// Maximum number of different requests
     #[arg(long, value_name = "NUMBER", default_value_t = 1000, value_parser = value_parser!(u32).range(1..))]
@@ -142,7 +147,8 @@ impl VerifyMigration {
         pace.set_missed_tick_behavior(MissedTickBehavior::Delay);
         for mut request in requests {
             if request.host.is_empty() {
-                request.host = self.old.host_str().unwrap_or_default().to_owned();
+                let host = self.host().or_else(|| self.old.host_str());
+                request.host = host.unwrap_or_default().to_owned();
             }
             let (mut from_old, mut from_new) = (Vec::new(), Vec::new());
             for _ in 0..SAMPLES {
@@ -174,6 +180,11 @@ impl VerifyMigration {
         })
     }
 
+    /// Returns the hostname for requests that may have any.
+    fn host(&self) -> Option<&str> {
+        self.host.as_deref().or_else(|| self.old.domain())
+    }
+
     async fn requests(&self, terminal: Terminal) -> Result<RequestList, Failure> {
         if let Some(path) = &self.access_log {
             return read_access_log(path).map_err(|source| Failure::Read {
@@ -184,14 +195,19 @@ impl VerifyMigration {
         let mut documents = super::read_exports(&self.files, SYSTEM_NAMESPACE, terminal)?;
         if self.files.is_empty() {
             let client = connect(&self.connection, terminal)?;
-            let kinds = ["MeshGateway", "MeshGatewayRoute", "MeshHTTPRoute"];
-            for kind in kinds.into_iter().filter_map(registry::by_name) {
+            for kind in requests::KINDS.into_iter().filter_map(registry::by_name) {
                 for item in client.list(&kind.descriptor, None).await? {
                     documents.push(KumaDocument::new(String::new(), item, SYSTEM_NAMESPACE));
                 }
             }
         }
-        Ok(requests::from_routes(&documents))
+        let listener = TestedListener {
+            is_https: self.old.scheme() == "https",
+            ports: [&self.old, &self.new]
+                .map(|url| url.port_or_known_default().unwrap_or_default()),
+            host: self.host(),
+        };
+        Ok(requests::from_resources(&documents, &listener))
     }
 
     /// Fails if the gateway does not accept connections, instead of reporting that for each request.
