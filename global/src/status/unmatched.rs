@@ -18,10 +18,17 @@ pub(crate) fn remove_matched_elsewhere(zones: &mut [ReportedZone], view: &View) 
         let reference = (problem.resource.clone(), problem.field.clone());
         *reports.entry(reference).or_default() += 1;
     }
-    reports.retain(|(resource, _), count| {
+    reports.retain(|(resource, field), count| {
         let selection = resource.as_ref().and_then(|key| receiving_zones(key, view));
         selection.is_some_and(|selection| {
-            let receivers = zones.iter().filter(|zone| selection.contains(&zone.name));
+            // A zone can try a patch's modifications only on the proxies that the patch selects.
+            let patch = resource
+                .as_ref()
+                .filter(|_| field.starts_with("spec.default.appendModifications["));
+            let receivers = zones.iter().filter(|zone| {
+                selection.contains(&zone.name)
+                    && patch.is_none_or(|key| zone.policy_effects.contains_key(key))
+            });
             receivers.filter(|zone| zone.reports_proxies()).count() > *count
         })
     });

@@ -18,6 +18,11 @@ pub enum Category {
     Endpoints,
     /// A TCP listener has no route.
     NoRoutes,
+    /// A patch for proxies of many shapes matches nothing on this one. That is a problem unless another
+    /// proxy has [`Self::PatchMatched`].
+    PatchUnmatched,
+    /// Such a patch matches something.
+    PatchMatched,
 }
 
 /// A problem in a proxy's input resources. The rest of its configuration is still served.

@@ -142,12 +142,7 @@ pub fn render_egress(
             &mut report,
         );
     }
-    let (errors, notes) = report.finish();
-    Rendered {
-        resources: snapshot,
-        errors,
-        notes,
-    }
+    Rendered::new(snapshot, report)
 }
 
 /// Returns the diagnostic for an ExternalService that is unreachable because the egress has no

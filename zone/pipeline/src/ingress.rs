@@ -82,10 +82,5 @@ pub fn render_ingress(view: &IngressView, identity: Option<&ProxyIdentity>) -> R
             reason,
         );
     }
-    let (errors, notes) = report.finish();
-    Rendered {
-        resources: snapshot,
-        errors,
-        notes,
-    }
+    Rendered::new(snapshot, report)
 }

@@ -16,7 +16,10 @@ pub(crate) mod sidecar;
 mod slots;
 mod virtual_host;
 
-use torii_ir::{DiagnosticLocation, Diagnostics, Patch, PatchTarget, Patches};
+use torii_ir::{Category, DiagnosticLocation, Diagnostics, Patch, PatchTarget, Patches};
+use torii_proto::torii::status::v1::Severity;
+use torii_resource::JsonKind as _;
+use torii_resource::kinds::MeshProxyPatch;
 
 use torii_render::{TypeUrl, XdsSnapshot};
 
@@ -25,6 +28,8 @@ use edit::SnapshotEditor;
 use effect::Effect;
 pub(crate) use origin::ResourceOrigins;
 pub(crate) use removed::report_removed;
+
+const ALL_RESOURCES: &str = "all resources";
 
 /// Applies the patches to `snapshot`, and reports those that fail or have no effect.
 pub(crate) fn apply(
@@ -41,23 +46,54 @@ pub(crate) fn apply(
     let generated = snapshot.clone();
     let mut edit = SnapshotEditor::new(snapshot, origins);
     for patch in &patches.patches {
-        apply_reported(&mut edit, patch, report);
+        let is_matched = apply_reported(&mut edit, patch, report)
+            || edit.is_sidecar() && sidecar::may_match_any_outbound(&patch.target);
+        report_match(patch, is_matched, report);
     }
     slots::keep_enforced(&generated, snapshot, origins, &patches.source, report);
 }
 
-fn apply_reported(edit: &mut SnapshotEditor<'_>, patch: &Patch, report: &mut Diagnostics) {
+/// Applies a patch, and returns whether it matched something or failed.
+fn apply_reported(edit: &mut SnapshotEditor<'_>, patch: &Patch, report: &mut Diagnostics) -> bool {
     let location = DiagnosticLocation {
-        xds_name: "all resources",
+        xds_name: ALL_RESOURCES,
         resource: &patch.source.resource.key(),
     };
-    match apply_one(edit, patch).map(Effect::reason) {
+    let result = apply_one(edit, patch);
+    let is_matched = result != Ok(Effect::NoMatch);
+    match result.map(Effect::reason) {
         Err(reason) => report.error(location, &patch.value_field, reason),
         Ok(Some(reason)) if !patch.for_other_proxies => {
             report.note(location, &*patch.source.field, reason);
         }
         Ok(_) => {}
     }
+    is_matched
+}
+
+/// Records whether a modification of a MeshProxyPatch matches, if other proxies may differ in that.
+fn report_match(patch: &Patch, is_matched: bool, report: &mut Diagnostics) {
+    if !patch.for_other_proxies || patch.source.resource.kind != MeshProxyPatch::DESCRIPTOR.name {
+        return;
+    }
+    let location = DiagnosticLocation {
+        xds_name: ALL_RESOURCES,
+        resource: &patch.source.resource.key(),
+    };
+    let (category, reason) = if is_matched {
+        (Category::PatchMatched, "")
+    } else {
+        (
+            Category::PatchUnmatched,
+            "has no effect: 'match' selects no resource of any proxy that the policy selects. Run `torii inspect proxy MESH/NAME` to list a proxy's resources",
+        )
+    };
+    report.note_in(
+        (category, Severity::Warning),
+        location,
+        &*patch.source.field,
+        reason,
+    );
 }
 
 fn apply_one(edit: &mut SnapshotEditor<'_>, patch: &Patch) -> Result<Effect, String> {

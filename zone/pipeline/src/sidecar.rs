@@ -112,12 +112,7 @@ impl OwnResources {
         report.extend_errors(&self.errors);
         report.extend_notes(&self.notes);
         outbounds.replay_diagnostics(&mut report);
-        let (errors, notes) = report.finish();
-        Rendered {
-            resources,
-            errors,
-            notes,
-        }
+        Rendered::new(resources, report)
     }
 }
 

@@ -12,7 +12,7 @@ use imbl::ordmap::DiffItem;
 use prost::Message;
 use xxhash_rust::xxh3::xxh3_64;
 
-use torii_ir::Diagnostic;
+use torii_ir::{Category, Diagnostic, Diagnostics};
 use torii_proto::envoy::config::cluster::v3::Cluster;
 use torii_proto::envoy::config::core::v3::TypedExtensionConfig;
 use torii_proto::envoy::config::endpoint::v3::ClusterLoadAssignment;
@@ -422,6 +422,27 @@ pub struct Rendered {
     pub errors: Vec<Diagnostic>,
     /// Warnings about configuration that is served, such as a backend without endpoints. Sorted.
     pub notes: Vec<Diagnostic>,
+    /// Whether each patch for proxies of many shapes matches this one. Sorted.
+    pub patch_matches: Vec<Diagnostic>,
+}
+
+impl Rendered {
+    /// Combines a proxy's resources with what was reported while they were rendered.
+    pub fn new(resources: XdsSnapshot, report: Diagnostics) -> Self {
+        let (errors, notes) = report.finish();
+        let (patch_matches, notes) = notes.into_iter().partition(|note| {
+            matches!(
+                note.category,
+                Category::PatchMatched | Category::PatchUnmatched
+            )
+        });
+        Self {
+            resources,
+            errors,
+            notes,
+            patch_matches,
+        }
+    }
 }
 
 #[cfg(test)]

@@ -206,6 +206,7 @@ impl ErrorKey {
             Category::NoEffect => ProblemCode::NoMatchingListener,
             Category::Endpoints => ProblemCode::NoEndpoints,
             Category::NoRoutes => ProblemCode::ListenerWithoutRoutes,
+            Category::PatchUnmatched | Category::PatchMatched => ProblemCode::TargetNotFound,
         }
     }
 
@@ -269,7 +270,22 @@ impl ConfigErrors {
     }
 
     fn problems(&self) -> impl Iterator<Item = Problem> {
-        self.affected.iter().map(|(error, affected)| {
+        let matched = self
+            .affected
+            .keys()
+            .filter(|error| error.category == Category::PatchMatched);
+        let matched: BTreeSet<_> = matched
+            .map(|error| (&error.resource, &error.field))
+            .collect();
+        let reported = self
+            .affected
+            .iter()
+            .filter(move |(error, _)| match error.category {
+                Category::PatchMatched => false,
+                Category::PatchUnmatched => !matched.contains(&(&error.resource, &error.field)),
+                _ => true,
+            });
+        reported.map(|(error, affected)| {
             let first = affected.first().map(ToString::to_string);
             let others = affected.len().saturating_sub(1);
             Problem {

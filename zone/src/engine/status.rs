@@ -36,7 +36,11 @@ impl Engine {
     pub(super) fn record_results(&mut self, results: &[RenderedProxy]) -> bool {
         let mut errors_changed = false;
         for RenderedProxy { id, rendered, .. } in results {
-            let errors = rendered.errors.iter().chain(&rendered.notes);
+            let errors = rendered
+                .errors
+                .iter()
+                .chain(&rendered.notes)
+                .chain(&rendered.patch_matches);
             errors_changed |= self.config_errors.set(id, errors.cloned().collect());
         }
         self.status.send_if_modified(|status| {

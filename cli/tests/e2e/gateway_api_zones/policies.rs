@@ -70,4 +70,22 @@ pub(super) async fn apply_and_check(deployment: &LocalDeployment) {
     )
     .await
     .unwrap();
+    check_unmatched_patch(deployment).await;
+}
+
+/// A patch for the whole mesh is reported although `west`, which has no gateway, cannot try it.
+async fn check_unmatched_patch(deployment: &LocalDeployment) {
+    let patch = "{type: MeshProxyPatch, mesh: default, name: login, spec: {targetRef: {kind: Mesh, proxyTypes: [Gateway]}, \
+        default: {appendModifications: [{cluster: {operation: Add, value: 'name: extra'}}, \
+        {listener: {operation: Remove, match: {name: missing}}}]}}}";
+    deployment.apply(patch).await.unwrap();
+    let reported = wait_until("the modification is reported", DEADLINE, || async {
+        let status = deployment.torii(&["status"], "").await.unwrap();
+        let is_reported = |index| status.contains(&format!("appendModifications[{index}]"));
+        let is_expected = !is_reported(0) && is_reported(1);
+        is_expected.then_some(()).ok_or(status)
+    });
+    reported.await.unwrap();
+    let delete = ["delete", "meshproxypatch", "login"];
+    deployment.torii(&delete, "").await.unwrap();
 }

@@ -17,9 +17,10 @@ const KUMA_GLOBAL: &str = "127.0.0.1:6585";
 const TORII_GLOBAL: &str = "10.0.0.11:5685";
 
 /// `web` and `admin` run in east, and `orders` in west.
-const ANSWERS: [(&str, &str); 4] = [
+const ANSWERS: [(&str, &str); 5] = [
     ("/web", "200 web"),
     ("/orders/1", "200 orders"),
+    ("/orders/private", "401 log in"),
     ("/admin", "403 RBAC: access denied"),
     ("/other", "404 "),
 ];
@@ -47,7 +48,30 @@ type: MeshGateway
 mesh: default
 name: edge
 selectors: [{match: {kuma.io/service: edge}}]
-conf: {listeners: [{port: 8080, protocol: HTTP}]}
+conf:
+  listeners:
+    - {port: 8080, protocol: HTTP}
+    - {port: 8443, protocol: HTTPS, hostname: shop.test, tls: {mode: TERMINATE, certificates: [{secret: shop}]}}
+---
+type: MeshProxyPatch
+mesh: default
+name: login
+spec:
+  targetRef: {kind: Mesh, proxyTypes: [Gateway]}
+  default:
+    appendModifications:
+      - httpFilter:
+          operation: AddFirst
+          match: {listenerName: 'edge-5c75xw87847wvc4c:HTTP:8080'}
+          value: |
+            name: envoy.filters.http.lua
+            typedConfig:
+              '@type': type.googleapis.com/envoy.extensions.filters.http.lua.v3.Lua
+              defaultSourceCode:
+                inlineString: |
+                  function envoy_on_request(handle)
+                    if handle:headers():get(':path') == '/orders/private' then handle:respond({[':status'] = '401'}, 'log in') end
+                  end
 ---
 type: MeshHTTPRoute
 mesh: default
@@ -64,6 +88,13 @@ spec:
         - matches: [{path: {type: PathPrefix, value: /admin}}]
           default: {backendRefs: [{kind: MeshService, name: admin}]}
 ";
+
+/// Creates the Secret of the HTTPS listener, and its CA in `shop-ca.crt`.
+const CERTIFICATE: &str = "\
+openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=ca -keyout shop-ca.key -out shop-ca.crt &&
+openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=shop.test -CA shop-ca.crt -CAkey shop-ca.key -keyout shop.key -out shop.crt \
+  -addext subjectAltName=DNS:shop.test -addext basicConstraints=CA:FALSE &&
+echo \"{type: Secret, mesh: default, name: shop, data: $(cat shop.key shop.crt | base64 -w0)}\" | kumactl apply -f -";
 
 /// Written in the zone east.
 const DENY: &str = r#"{"type": "MeshTrafficPermission", "mesh": "default", "name": "deny-admin", "labels": {"kuma.io/origin": "zone"},
@@ -146,6 +177,7 @@ async fn start_kuma(site: &mut KumaSite, global: &watch::Sender<&'static str>) {
     site.until("kumactl get mesh default").await;
     site.write("resources.yaml", RESOURCES);
     site.write("deny.json", DENY);
+    site.runner.run(CERTIFICATE).await;
     site.runner.run("kumactl apply -f resources.yaml").await;
     for (name, services) in [
         ("gateway", "edge"),
@@ -277,7 +309,7 @@ async fn stop_zone(site: &mut KumaSite, zone: &str, proxies: &[&str]) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs Kuma, Envoy, root, nftables, curl"]
+#[ignore = "needs Kuma, Envoy, root, nftables, curl, openssl"]
 async fn guide_changes_no_answer() {
     KumaSite::run("migration::guide_changes_no_answer", async |site| {
         Box::pin(migrate(site)).await;
@@ -332,6 +364,9 @@ async fn migrate(site: &mut KumaSite) {
     guide.run(site, "east-2-gateway.yaml").await;
     wait_for_answers(site, NEW_GATEWAY).await;
     guide.run(site, "torii migrate verify").await;
+    let verify = "torii migrate verify https://10.1.0.20:8443 https://10.1.0.21:8443 \
+                  --gateway-ca-file shop-ca.crt --ignore-header strict-transport-security";
+    site.runner.run(verify).await;
     load_balancer.send_replace(NEW_GATEWAY);
     stop_zone(site, "east", &["gateway", "web", "ingress"]).await;
     let delete = guide.run(site, "torii delete zone").await;

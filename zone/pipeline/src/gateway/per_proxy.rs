@@ -121,12 +121,7 @@ impl PerProxyRenderer {
             patch::report_removed(gateway, patches, &generated, &snapshot, &mut report);
         }
         self.last = Some(last);
-        let (errors, notes) = report.finish();
-        Rendered {
-            resources: snapshot,
-            errors,
-            notes,
-        }
+        Rendered::new(snapshot, report)
     }
 
     /// Converts a rendered snapshot to its ECDS form, in which updates preserve connections and

@@ -58,15 +58,24 @@ impl<'p> SnapshotEditor<'p> {
         Self { snapshot, origins }
     }
 
+    pub(super) fn is_sidecar(&self) -> bool {
+        self.origins.is_sidecar
+    }
+
     /// Returns the matching resources of one type, sorted by name.
     pub(super) fn matching(
         &self,
         type_url: TypeUrl,
         matcher: PatchMatch<'_>,
     ) -> Vec<Arc<XdsResource>> {
+        let unhashed = without_hash(matcher.name).filter(|_| !self.is_sidecar());
         self.snapshot
             .of_type(type_url)
-            .filter(|resource| matcher.name.is_empty() || resource.name == matcher.name)
+            .filter(|resource| {
+                matcher.name.is_empty()
+                    || resource.name == matcher.name
+                    || unhashed.as_ref() == Some(&resource.name)
+            })
             .filter(|resource| {
                 matcher.origin.is_empty()
                     || self.origins.get(type_url, &resource.name) == matcher.origin
@@ -178,6 +187,14 @@ impl<'p> SnapshotEditor<'p> {
         }
         Ok((combined, bodies))
     }
+}
+
+/// Returns the name in Torii of a gateway's listener or route configuration that a Kuma zone names
+/// `GATEWAY-HASH:PROTOCOL:PORT...` (kds §4.7). One patch then serves the zones of both.
+fn without_hash(name: &str) -> Option<String> {
+    let (gateway, rest) = name.split_once(':')?;
+    let (gateway, _) = torii_resource::name::split_hash(gateway)?;
+    Some(format!("{gateway}:{rest}"))
 }
 
 /// Returns the network filter list of each of the listener's filter chains.

@@ -25,7 +25,7 @@ const SIDECAR: [(&str, &str); 5] = [
 /// The origins of one proxy's resources. The default is for a gateway.
 #[derive(Debug, Default)]
 pub(crate) struct ResourceOrigins {
-    is_sidecar: bool,
+    pub(super) is_sidecar: bool,
     /// Origins of the resources that patches added.
     added: BTreeMap<(TypeUrl, String), &'static str>,
 }

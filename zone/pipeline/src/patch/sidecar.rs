@@ -6,7 +6,7 @@
 use torii_ir::{Diagnostics, PatchTarget, Patches, ResourceOperation};
 
 use super::edit::SnapshotEditor;
-use super::{ResourceOrigins, apply_reported};
+use super::{ResourceOrigins, apply_reported, report_match};
 use torii_render::{TypeUrl, XdsResource, XdsSnapshot};
 
 /// Patches the resources that belong to no outbound, and adds the new clusters and listeners.
@@ -34,7 +34,9 @@ pub(crate) fn patch_outbound(
     let mut edit = SnapshotEditor::new(&mut snapshot, &mut origins);
     let patches = all.iter().flat_map(|patches| &patches.patches);
     for patch in patches.filter(|patch| !adds_resource(&patch.target)) {
-        apply_reported(&mut edit, patch, report);
+        if apply_reported(&mut edit, patch, report) && !may_match_any_outbound(&patch.target) {
+            report_match(patch, true, report);
+        }
     }
     // Endpoints stay even if their cluster is removed, because they are updated without it.
     resources.retain_mut(|(type_url, resource)| {
@@ -44,6 +46,26 @@ pub(crate) fn patch_outbound(
         }
         patched.is_some() || *type_url == TypeUrl::Endpoint
     });
+}
+
+/// Returns whether a patch selects outbounds without naming one. It counts as matched, because
+/// recording that for each outbound would take memory for every pair of a sidecar and a service.
+pub(super) fn may_match_any_outbound(target: &PatchTarget) -> bool {
+    let selector = match target {
+        PatchTarget::Resource => return false,
+        PatchTarget::VirtualHost { name, .. } if !name.is_empty() => return false,
+        PatchTarget::Cluster { clusters, .. } => clusters,
+        PatchTarget::Listener { listeners, .. }
+        | PatchTarget::NetworkFilter { listeners, .. }
+        | PatchTarget::HttpFilter { listeners, .. } => listeners,
+        PatchTarget::VirtualHost {
+            route_configurations,
+            ..
+        } => route_configurations,
+    };
+    ["", "outbound"].contains(&selector.origin.as_str())
+        && selector.name.is_empty()
+        && selector.tags.is_empty()
 }
 
 fn adds_resource(target: &PatchTarget) -> bool {

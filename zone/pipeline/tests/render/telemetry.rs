@@ -6,6 +6,7 @@ use std::sync::Arc;
 use serde_json::{Value, json};
 
 use torii_index::{Index, ProxyId};
+use torii_ir::Category;
 use torii_pipeline::{SidecarRenderer, XdsInterner, render_sidecar};
 use torii_render::{AgentTelemetry, DataplaneFeatures, Rendered, TypeUrl, split_sidecar_listeners};
 
@@ -315,6 +316,64 @@ fn patched_outbounds_are_shared_by_replicas_and_updated_incrementally() {
                 cluster
             ));
         }
+    }
+}
+
+/// Returns a patch for the whole mesh with one modification.
+fn mesh_patch(modification: &str) -> String {
+    format!(
+        "type: MeshProxyPatch\nname: p\nspec: {{default: {{appendModifications: [{modification}]}}}}"
+    )
+}
+
+fn is_matched(rendered: &Rendered) -> bool {
+    assert!(!rendered.patch_matches.is_empty());
+    let mut results = rendered.patch_matches.iter();
+    results.any(|result| result.category == Category::PatchMatched)
+}
+
+#[test]
+fn patch_matches_gateway_by_names_of_both_products() {
+    let gateway = "type: MeshGateway\nname: edge\nselectors: [{match: {kuma.io/service: edge-gateway}}]\n\
+        conf: {listeners: [{port: 8080, protocol: HTTP}]}";
+    for (name, matches) in [
+        ("edge:HTTP:8080", true),
+        ("edge-5c75xw87847wvc4c:HTTP:8080", true),
+        ("edge-5c75xw87847wvc4c:HTTP:8081", false),
+        ("edge-internal-gateway:HTTP:8080", false),
+    ] {
+        for modification in [
+            format!("{{listener: {{operation: Remove, match: {{name: '{name}'}}}}}}"),
+            format!(
+                "{{httpFilter: {{operation: AddFirst, match: {{listenerName: '{name}'}}, value: 'name: mine'}}}}"
+            ),
+            format!(
+                "{{virtualHost: {{operation: Remove, match: {{routeConfigurationName: '{name}:*'}}}}}}"
+            ),
+        ] {
+            let documents = format!("{gateway}\n---\n{}", mesh_patch(&modification));
+            let rendered = render_gateway_proxy(&golden_resources(&documents), "gw");
+            assert_eq!(is_matched(&rendered), matches, "{modification}");
+        }
+    }
+}
+
+#[test]
+fn sidecar_records_whether_patch_matches_any_of_its_parts() {
+    for (selector, matches) in [
+        (format!("name: '{INBOUND}'"), true),
+        (format!("name: '{TCP}'"), true),
+        ("tags: {kuma.io/service: db}".to_owned(), true),
+        ("origin: outbound".to_owned(), true),
+        ("origin: gateway".to_owned(), false),
+        ("name: missing".to_owned(), false),
+        ("tags: {kuma.io/service: missing}".to_owned(), false),
+    ] {
+        let patch = mesh_patch(&format!(
+            "{{listener: {{operation: Remove, match: {{{selector}}}}}}}"
+        ));
+        let rendered = render(&index(&[&patch]), "web");
+        assert_eq!(is_matched(&rendered), matches, "{selector}");
     }
 }
 

@@ -65,3 +65,21 @@ fn problems_are_sorted_by_severity() {
     assert_eq!(severities, expected);
     assert!(list[0].reason.starts_with("is shadowed by second"));
 }
+
+#[test]
+fn patch_is_reported_while_it_matches_on_no_proxy() {
+    let result = |category, field: &str| Diagnostic {
+        category,
+        field: field.to_owned(),
+        ..error("all", Severity::Warning)
+    };
+    let fields =
+        |errors: &ConfigErrors| Vec::from_iter(errors.problems().map(|problem| problem.field));
+    let mut errors = ConfigErrors::default();
+    let unmatched = ["one", "two"].map(|field| result(Category::PatchUnmatched, field));
+    errors.set(&id("a"), unmatched.to_vec());
+    errors.set(&id("b"), vec![result(Category::PatchMatched, "one")]);
+    assert_eq!(fields(&errors), ["two"]);
+    errors.remove(&id("b"));
+    assert_eq!(fields(&errors), ["one", "two"]);
+}
