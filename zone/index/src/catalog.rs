@@ -175,7 +175,7 @@ impl ServiceCatalog {
     }
 
     /// Returns the destination tags of a backend of `route`, for a proxy in `zone`. If several
-    /// services match, the oldest one is used.
+    /// services match, the oldest one is used, as in Kuma, so that a new service never takes traffic.
     ///
     /// # Errors
     /// Returns the reason if the backend refers to a service or port that does not exist.
@@ -194,6 +194,25 @@ impl ServiceCatalog {
         };
         tags.insert(SERVICE.to_owned(), service);
         Ok(tags)
+    }
+
+    /// Returns the zone of the MeshService that a backend resolves to, if that is another zone although
+    /// the backend's labels also match a MeshService of `zone`.
+    pub fn zone_chosen_over_own(
+        &self,
+        backend: &BackendRef,
+        route: &ResourceIdentity,
+        zone: &str,
+    ) -> Option<&str> {
+        if backend.target.kind != TargetKind::MeshService || backend.target.labels.is_empty() {
+            return None;
+        }
+        let chosen = self.find(backend, route, zone).ok()?.identity.zone()?;
+        let matching = self.matching(&backend.target, route, zone);
+        let has_own = matching
+            .iter()
+            .any(|port| port.identity.zone() == Some(zone));
+        (has_own && chosen != zone).then_some(chosen)
     }
 
     fn find(

@@ -1,6 +1,7 @@
 //! Tests MeshServices, MeshExternalServices and MeshMultiZoneServices as destinations.
 
 mod disconnected;
+mod several_matches;
 
 use std::collections::BTreeMap;
 

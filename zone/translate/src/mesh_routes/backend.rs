@@ -22,6 +22,8 @@ pub(crate) struct RouteBackend {
     pub(crate) is_resource: bool,
     /// Whether it has labels that no service has.
     pub(crate) selects_nothing: bool,
+    /// The other zone that it leads to, although its labels also match a service of the proxy's zone.
+    zone_chosen_over_own: Option<String>,
     pub(crate) weight: u32,
 }
 
@@ -48,6 +50,10 @@ impl RouteBackend {
                         )
                 })
             },
+            zone_chosen_over_own: upstreams
+                .catalog
+                .zone_chosen_over_own(reference, &policy.identity, &upstreams.zone)
+                .map(str::to_owned),
             weight: reference.weight,
         }
     }
@@ -102,6 +108,16 @@ impl RouteBackend {
         upstreams: &UpstreamView,
         report: &mut Diagnostics,
     ) -> (Target, Option<ClusterRef<'a>>) {
+        if let Some(zone) = &self.zone_chosen_over_own {
+            let location = DiagnosticLocation {
+                xds_name,
+                resource: &self.policy.key,
+            };
+            let reason = format!(
+                "depends on zone {zone}, which has the oldest MeshService with these labels, although this zone has one too: use a MeshMultiZoneService, or add kuma.io/zone to the labels"
+            );
+            report.note(location, self.position.field(), reason);
+        }
         let mut references = Vec::new();
         let target = match &self.destination {
             Ok(tags) => backend::resolve(
