@@ -128,6 +128,8 @@ SUITES = [
     Suite("advisories", "make test-advisories", None, ("the RustSec database",)),
     # It checks the scripts of a release, which few commits change.
     Suite("release", "make test-release", None, ("root", "dpkg", "micromamba")),
+    # On a new host, building cert-manager and external-dns takes longer than the slot.
+    Suite("kubernetes-production", "make test-kubernetes SCENARIOS=production", None, (*CLUSTER, "Go")),
     # Its warm-up alone is longer than the slot.
     Suite("soak", "make test-soak MINUTES=60", None, ("root",)),
     # Each of these first builds Torii in another way, which takes longer than the slot.

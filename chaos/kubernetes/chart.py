@@ -23,8 +23,8 @@ def helm_settings(values, registry=PUBLIC):
     return [arg for value in [*images, *values] for arg in ("--set", value)]
 
 
-def install(cluster, *values, action="install", chart=None, registry=PUBLIC):
-    settings = helm_settings(values, registry)
+def install(cluster, *values, action="install", chart=None, registry=PUBLIC, flags=()):
+    settings = [*helm_settings(values, registry), *flags]
     chart = chart or REPO_ROOT / "deploy/helm/torii"
     cluster.helm(action, "torii", chart, "--namespace", SYSTEM_NAMESPACE, "--create-namespace", *settings)
 

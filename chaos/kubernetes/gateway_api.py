@@ -5,7 +5,7 @@ import os
 import pathlib
 import subprocess
 
-from chart import install, is_pod_ready
+from chart import code_blocks, install, is_pod_ready
 from cluster import TEST_DIR
 from registry import PUBLIC
 
@@ -20,12 +20,25 @@ def download(part):
     return pathlib.Path(os.environ[variable])
 
 
-def install_with_gateway_api(cluster):
+def integrations():
+    """Returns the directory from `install-integrations`. The first call must precede `enter_namespaces`."""
+    if "TORII_INTEGRATIONS" not in os.environ:
+        os.environ["TORII_INTEGRATIONS"] = subprocess.check_output([TEST_DIR / "install-integrations"], text=True).strip()
+    return pathlib.Path(os.environ["TORII_INTEGRATIONS"])
+
+
+def run_after_quickstart(cluster, blocks):
+    """Runs the quickstart from its application to its first request, then `blocks` in the same shell. Returns the output."""
+    quickstart = code_blocks("docs/tutorials/gateway-api.md", "sh")[2:5]
+    return cluster.run_command(["bash", "-euxc", "".join([f"REGISTRY={PUBLIC}/test\n", *quickstart, *blocks])]).stdout
+
+
+def install_with_gateway_api(cluster, *values, **options):
     """Installs the CRDs and the chart, without any mesh configuration, and returns the cluster."""
     cluster.kubectl(["apply", "--server-side", "-f", download("crds")])
     cluster.kubectl("wait --for=condition=Established crds --all --timeout=5m")
     # With the default request, a node with two CPUs has no room for all gateways that are running or draining.
-    install(cluster, "dataPlane.sidecarContainer.resources.requests.cpu=10m")
+    install(cluster, "dataPlane.sidecarContainer.resources.requests.cpu=10m", *values, **options)
     cluster.wait_until("the control plane is ready", lambda: is_pod_ready(cluster, "torii-control-plane-0"))
     cluster.wait_until(
         "the class is accepted",

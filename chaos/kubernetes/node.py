@@ -78,7 +78,8 @@ class Node:
             "hairpinMode": True,
             "ipam": {"type": "host-local", "ranges": ranges},
         }
-        self.write("cni/bridge.conflist", json.dumps({"cniVersion": "1.0.0", "name": "pods", "plugins": [bridge]}))
+        plugins = [bridge, {"type": "portmap", "capabilities": {"portMappings": True}}]
+        self.write("cni/bridge.conflist", json.dumps({"cniVersion": "1.0.0", "name": "pods", "plugins": plugins}))
         # A bridge without a fixed MAC address borrows one from a pod's interface and changes it when that pod is
         # deleted. The node is then unreachable for several seconds.
         self.cluster.run_command(self.command(*"ip link add cni0 address 02:00:00:00:00:01 type bridge".split()))

@@ -71,8 +71,15 @@ rules:
     resources: [endpointslices]
     verbs: [list, watch]
   - apiGroups: [apps]
-    resources: [deployments]
+    resources: [deployments, daemonsets]
     verbs: [get, list, watch, create, patch, delete]
+  - apiGroups: [policy]
+    resources: [poddisruptionbudgets]
+    verbs: [get, list, watch, create, patch, delete]
+  # For `accessLog` in GatewayParameters.
+  - apiGroups: [kuma.io]
+    resources: [meshaccesslogs]
+    verbs: [create, patch, delete]
   # For storing dataplane tokens in the gateways' namespaces.
   - apiGroups: [""]
     resources: [secrets]

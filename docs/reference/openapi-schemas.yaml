@@ -5983,17 +5983,19 @@ components:
                       type:
                       - string
                       - "null"
-                      description: Empty for a Service, or `kuma.io`.
+                      description: Empty for a Service, `kuma.io` or `torii.io`.
                     kind:
                       type:
                       - string
                       - "null"
-                      description: "`Service` (the default), or `MeshService` or `ExternalService` in the group `kuma.io`."
+                      description: "`Service` (the default), `Host` in the group `torii.io`, or `MeshService` or `ExternalService` in the group `kuma.io`."
                     name:
                       type:
                       - string
                       - "null"
-                      description: Name of the Service, or the `kuma.io/service` tag of a mesh service. Required.
+                      description: >-
+                        Name of the Service, the DNS name or IP address of a Host, or the
+                        `kuma.io/service` tag of a mesh service. Required.
                     namespace:
                       type:
                       - string
@@ -6004,7 +6006,7 @@ components:
                       - integer
                       - "null"
                       minimum: 0
-                      description: The port of a Service.
+                      description: The port of a Service or Host.
                     weight:
                       type:
                       - integer
@@ -6236,6 +6238,16 @@ components:
                   A port of a Service, with the endpoints that its slices list under the same
                   port name.
               description: The ports of the Service.
+            sessionAffinity:
+              type:
+              - string
+              - "null"
+              description: "`ClientIP`, if the Service asks for it. This field has no effect on gateways, which bypass kube-proxy: use a MeshLoadBalancingStrategy that hashes the client's address or a cookie."
+            trafficDistribution:
+              type:
+              - string
+              - "null"
+              description: "The preference for nearby endpoints, such as `PreferSameZone`. Topology hints are `Auto`. This field has no effect on gateways, which bypass kube-proxy and use all ready endpoints: to keep traffic in an availability zone, give each its own Gateway and Service."
           description: A Service and its EndpointSlices. It never leaves its zone.
       additionalProperties: false
       required:
@@ -9586,17 +9598,19 @@ components:
                                   type:
                                   - string
                                   - "null"
-                                  description: Empty for a Service, or `kuma.io`.
+                                  description: Empty for a Service, `kuma.io` or `torii.io`.
                                 kind:
                                   type:
                                   - string
                                   - "null"
-                                  description: "`Service` (the default), or `MeshService` or `ExternalService` in the group `kuma.io`."
+                                  description: "`Service` (the default), `Host` in the group `torii.io`, or `MeshService` or `ExternalService` in the group `kuma.io`."
                                 name:
                                   type:
                                   - string
                                   - "null"
-                                  description: Name of the Service, or the `kuma.io/service` tag of a mesh service. Required.
+                                  description: >-
+                                    Name of the Service, the DNS name or IP address of a Host, or the
+                                    `kuma.io/service` tag of a mesh service. Required.
                                 namespace:
                                   type:
                                   - string
@@ -9607,7 +9621,7 @@ components:
                                   - integer
                                   - "null"
                                   minimum: 0
-                                  description: The port of a Service.
+                                  description: The port of a Service or Host.
                                 weight:
                                   type:
                                   - integer
@@ -9787,17 +9801,19 @@ components:
                                   type:
                                   - string
                                   - "null"
-                                  description: Empty for a Service, or `kuma.io`.
+                                  description: Empty for a Service, `kuma.io` or `torii.io`.
                                 kind:
                                   type:
                                   - string
                                   - "null"
-                                  description: "`Service` (the default), or `MeshService` or `ExternalService` in the group `kuma.io`."
+                                  description: "`Service` (the default), `Host` in the group `torii.io`, or `MeshService` or `ExternalService` in the group `kuma.io`."
                                 name:
                                   type:
                                   - string
                                   - "null"
-                                  description: Name of the Service, or the `kuma.io/service` tag of a mesh service. Required.
+                                  description: >-
+                                    Name of the Service, the DNS name or IP address of a Host, or the
+                                    `kuma.io/service` tag of a mesh service. Required.
                                 namespace:
                                   type:
                                   - string
@@ -9808,7 +9824,7 @@ components:
                                   - integer
                                   - "null"
                                   minimum: 0
-                                  description: The port of a Service.
+                                  description: The port of a Service or Host.
                                 weight:
                                   type:
                                   - integer
@@ -9910,17 +9926,19 @@ components:
                           type:
                           - string
                           - "null"
-                          description: Empty for a Service, or `kuma.io`.
+                          description: Empty for a Service, `kuma.io` or `torii.io`.
                         kind:
                           type:
                           - string
                           - "null"
-                          description: "`Service` (the default), or `MeshService` or `ExternalService` in the group `kuma.io`."
+                          description: "`Service` (the default), `Host` in the group `torii.io`, or `MeshService` or `ExternalService` in the group `kuma.io`."
                         name:
                           type:
                           - string
                           - "null"
-                          description: Name of the Service, or the `kuma.io/service` tag of a mesh service. Required.
+                          description: >-
+                            Name of the Service, the DNS name or IP address of a Host, or the
+                            `kuma.io/service` tag of a mesh service. Required.
                         namespace:
                           type:
                           - string
@@ -9931,7 +9949,7 @@ components:
                           - integer
                           - "null"
                           minimum: 0
-                          description: The port of a Service.
+                          description: The port of a Service or Host.
                         weight:
                           type:
                           - integer
@@ -10066,17 +10084,19 @@ components:
                                         type:
                                         - string
                                         - "null"
-                                        description: Empty for a Service, or `kuma.io`.
+                                        description: Empty for a Service, `kuma.io` or `torii.io`.
                                       kind:
                                         type:
                                         - string
                                         - "null"
-                                        description: "`Service` (the default), or `MeshService` or `ExternalService` in the group `kuma.io`."
+                                        description: "`Service` (the default), `Host` in the group `torii.io`, or `MeshService` or `ExternalService` in the group `kuma.io`."
                                       name:
                                         type:
                                         - string
                                         - "null"
-                                        description: Name of the Service, or the `kuma.io/service` tag of a mesh service. Required.
+                                        description: >-
+                                          Name of the Service, the DNS name or IP address of a Host, or the
+                                          `kuma.io/service` tag of a mesh service. Required.
                                       namespace:
                                         type:
                                         - string
@@ -10087,7 +10107,7 @@ components:
                                         - integer
                                         - "null"
                                         minimum: 0
-                                        description: The port of a Service.
+                                        description: The port of a Service or Host.
                                       weight:
                                         type:
                                         - integer
@@ -10267,17 +10287,19 @@ components:
                                         type:
                                         - string
                                         - "null"
-                                        description: Empty for a Service, or `kuma.io`.
+                                        description: Empty for a Service, `kuma.io` or `torii.io`.
                                       kind:
                                         type:
                                         - string
                                         - "null"
-                                        description: "`Service` (the default), or `MeshService` or `ExternalService` in the group `kuma.io`."
+                                        description: "`Service` (the default), `Host` in the group `torii.io`, or `MeshService` or `ExternalService` in the group `kuma.io`."
                                       name:
                                         type:
                                         - string
                                         - "null"
-                                        description: Name of the Service, or the `kuma.io/service` tag of a mesh service. Required.
+                                        description: >-
+                                          Name of the Service, the DNS name or IP address of a Host, or the
+                                          `kuma.io/service` tag of a mesh service. Required.
                                       namespace:
                                         type:
                                         - string
@@ -10288,7 +10310,7 @@ components:
                                         - integer
                                         - "null"
                                         minimum: 0
-                                        description: The port of a Service.
+                                        description: The port of a Service or Host.
                                       weight:
                                         type:
                                         - integer
@@ -11004,7 +11026,10 @@ components:
                   description: >-
                     Defaults to the namespace of the referring object. Another one needs a
                     ReferenceGrant.
-              description: "Settings for all Gateways of the class. This field is not supported, so the class is not accepted: set spec.infrastructure.parametersRef on each Gateway."
+              description: >-
+                The GatewayParameters with the defaults of the class's Gateways, which needs a
+                `namespace`. Only a class in a Kubernetes cluster can have it; any other is not
+                accepted.
             description:
               type:
               - string
@@ -11425,17 +11450,19 @@ components:
                                   type:
                                   - string
                                   - "null"
-                                  description: Empty for a Service, or `kuma.io`.
+                                  description: Empty for a Service, `kuma.io` or `torii.io`.
                                 kind:
                                   type:
                                   - string
                                   - "null"
-                                  description: "`Service` (the default), or `MeshService` or `ExternalService` in the group `kuma.io`."
+                                  description: "`Service` (the default), `Host` in the group `torii.io`, or `MeshService` or `ExternalService` in the group `kuma.io`."
                                 name:
                                   type:
                                   - string
                                   - "null"
-                                  description: Name of the Service, or the `kuma.io/service` tag of a mesh service. Required.
+                                  description: >-
+                                    Name of the Service, the DNS name or IP address of a Host, or the
+                                    `kuma.io/service` tag of a mesh service. Required.
                                 namespace:
                                   type:
                                   - string
@@ -11446,7 +11473,7 @@ components:
                                   - integer
                                   - "null"
                                   minimum: 0
-                                  description: The port of a Service.
+                                  description: The port of a Service or Host.
                                 weight:
                                   type:
                                   - integer
@@ -11626,17 +11653,19 @@ components:
                                   type:
                                   - string
                                   - "null"
-                                  description: Empty for a Service, or `kuma.io`.
+                                  description: Empty for a Service, `kuma.io` or `torii.io`.
                                 kind:
                                   type:
                                   - string
                                   - "null"
-                                  description: "`Service` (the default), or `MeshService` or `ExternalService` in the group `kuma.io`."
+                                  description: "`Service` (the default), `Host` in the group `torii.io`, or `MeshService` or `ExternalService` in the group `kuma.io`."
                                 name:
                                   type:
                                   - string
                                   - "null"
-                                  description: Name of the Service, or the `kuma.io/service` tag of a mesh service. Required.
+                                  description: >-
+                                    Name of the Service, the DNS name or IP address of a Host, or the
+                                    `kuma.io/service` tag of a mesh service. Required.
                                 namespace:
                                   type:
                                   - string
@@ -11647,7 +11676,7 @@ components:
                                   - integer
                                   - "null"
                                   minimum: 0
-                                  description: The port of a Service.
+                                  description: The port of a Service or Host.
                                 weight:
                                   type:
                                   - integer
@@ -11749,17 +11778,19 @@ components:
                           type:
                           - string
                           - "null"
-                          description: Empty for a Service, or `kuma.io`.
+                          description: Empty for a Service, `kuma.io` or `torii.io`.
                         kind:
                           type:
                           - string
                           - "null"
-                          description: "`Service` (the default), or `MeshService` or `ExternalService` in the group `kuma.io`."
+                          description: "`Service` (the default), `Host` in the group `torii.io`, or `MeshService` or `ExternalService` in the group `kuma.io`."
                         name:
                           type:
                           - string
                           - "null"
-                          description: Name of the Service, or the `kuma.io/service` tag of a mesh service. Required.
+                          description: >-
+                            Name of the Service, the DNS name or IP address of a Host, or the
+                            `kuma.io/service` tag of a mesh service. Required.
                         namespace:
                           type:
                           - string
@@ -11770,7 +11801,7 @@ components:
                           - integer
                           - "null"
                           minimum: 0
-                          description: The port of a Service.
+                          description: The port of a Service or Host.
                         weight:
                           type:
                           - integer
@@ -11905,17 +11936,19 @@ components:
                                         type:
                                         - string
                                         - "null"
-                                        description: Empty for a Service, or `kuma.io`.
+                                        description: Empty for a Service, `kuma.io` or `torii.io`.
                                       kind:
                                         type:
                                         - string
                                         - "null"
-                                        description: "`Service` (the default), or `MeshService` or `ExternalService` in the group `kuma.io`."
+                                        description: "`Service` (the default), `Host` in the group `torii.io`, or `MeshService` or `ExternalService` in the group `kuma.io`."
                                       name:
                                         type:
                                         - string
                                         - "null"
-                                        description: Name of the Service, or the `kuma.io/service` tag of a mesh service. Required.
+                                        description: >-
+                                          Name of the Service, the DNS name or IP address of a Host, or the
+                                          `kuma.io/service` tag of a mesh service. Required.
                                       namespace:
                                         type:
                                         - string
@@ -11926,7 +11959,7 @@ components:
                                         - integer
                                         - "null"
                                         minimum: 0
-                                        description: The port of a Service.
+                                        description: The port of a Service or Host.
                                       weight:
                                         type:
                                         - integer
@@ -12106,17 +12139,19 @@ components:
                                         type:
                                         - string
                                         - "null"
-                                        description: Empty for a Service, or `kuma.io`.
+                                        description: Empty for a Service, `kuma.io` or `torii.io`.
                                       kind:
                                         type:
                                         - string
                                         - "null"
-                                        description: "`Service` (the default), or `MeshService` or `ExternalService` in the group `kuma.io`."
+                                        description: "`Service` (the default), `Host` in the group `torii.io`, or `MeshService` or `ExternalService` in the group `kuma.io`."
                                       name:
                                         type:
                                         - string
                                         - "null"
-                                        description: Name of the Service, or the `kuma.io/service` tag of a mesh service. Required.
+                                        description: >-
+                                          Name of the Service, the DNS name or IP address of a Host, or the
+                                          `kuma.io/service` tag of a mesh service. Required.
                                       namespace:
                                         type:
                                         - string
@@ -12127,7 +12162,7 @@ components:
                                         - integer
                                         - "null"
                                         minimum: 0
-                                        description: The port of a Service.
+                                        description: The port of a Service or Host.
                                       weight:
                                         type:
                                         - integer
@@ -25836,17 +25871,19 @@ components:
                           type:
                           - string
                           - "null"
-                          description: Empty for a Service, or `kuma.io`.
+                          description: Empty for a Service, `kuma.io` or `torii.io`.
                         kind:
                           type:
                           - string
                           - "null"
-                          description: "`Service` (the default), or `MeshService` or `ExternalService` in the group `kuma.io`."
+                          description: "`Service` (the default), `Host` in the group `torii.io`, or `MeshService` or `ExternalService` in the group `kuma.io`."
                         name:
                           type:
                           - string
                           - "null"
-                          description: Name of the Service, or the `kuma.io/service` tag of a mesh service. Required.
+                          description: >-
+                            Name of the Service, the DNS name or IP address of a Host, or the
+                            `kuma.io/service` tag of a mesh service. Required.
                         namespace:
                           type:
                           - string
@@ -25857,14 +25894,14 @@ components:
                           - integer
                           - "null"
                           minimum: 0
-                          description: The port of a Service.
+                          description: The port of a Service or Host.
                         weight:
                           type:
                           - integer
                           - "null"
                           minimum: 0
                           description: Relative to the other backends of the rule. Defaults to 1. A mirror has none.
-                      description: A Service or a mesh service, and its share of the traffic.
+                      description: A Service, a mesh service or a host, and its share of the traffic.
                     description: Share the connections or sessions by weight. Required.
                 description: The backends of a route without matches.
               description: Exactly one rule. Required.
@@ -26011,17 +26048,19 @@ components:
                           type:
                           - string
                           - "null"
-                          description: Empty for a Service, or `kuma.io`.
+                          description: Empty for a Service, `kuma.io` or `torii.io`.
                         kind:
                           type:
                           - string
                           - "null"
-                          description: "`Service` (the default), or `MeshService` or `ExternalService` in the group `kuma.io`."
+                          description: "`Service` (the default), `Host` in the group `torii.io`, or `MeshService` or `ExternalService` in the group `kuma.io`."
                         name:
                           type:
                           - string
                           - "null"
-                          description: Name of the Service, or the `kuma.io/service` tag of a mesh service. Required.
+                          description: >-
+                            Name of the Service, the DNS name or IP address of a Host, or the
+                            `kuma.io/service` tag of a mesh service. Required.
                         namespace:
                           type:
                           - string
@@ -26032,14 +26071,14 @@ components:
                           - integer
                           - "null"
                           minimum: 0
-                          description: The port of a Service.
+                          description: The port of a Service or Host.
                         weight:
                           type:
                           - integer
                           - "null"
                           minimum: 0
                           description: Relative to the other backends of the rule. Defaults to 1. A mirror has none.
-                      description: A Service or a mesh service, and its share of the traffic.
+                      description: A Service, a mesh service or a host, and its share of the traffic.
                     description: Share the connections or sessions by weight. Required.
                 description: The backends of a route without matches.
               description: Exactly one rule. Required.
@@ -27343,17 +27382,19 @@ components:
                           type:
                           - string
                           - "null"
-                          description: Empty for a Service, or `kuma.io`.
+                          description: Empty for a Service, `kuma.io` or `torii.io`.
                         kind:
                           type:
                           - string
                           - "null"
-                          description: "`Service` (the default), or `MeshService` or `ExternalService` in the group `kuma.io`."
+                          description: "`Service` (the default), `Host` in the group `torii.io`, or `MeshService` or `ExternalService` in the group `kuma.io`."
                         name:
                           type:
                           - string
                           - "null"
-                          description: Name of the Service, or the `kuma.io/service` tag of a mesh service. Required.
+                          description: >-
+                            Name of the Service, the DNS name or IP address of a Host, or the
+                            `kuma.io/service` tag of a mesh service. Required.
                         namespace:
                           type:
                           - string
@@ -27364,14 +27405,14 @@ components:
                           - integer
                           - "null"
                           minimum: 0
-                          description: The port of a Service.
+                          description: The port of a Service or Host.
                         weight:
                           type:
                           - integer
                           - "null"
                           minimum: 0
                           description: Relative to the other backends of the rule. Defaults to 1. A mirror has none.
-                      description: A Service or a mesh service, and its share of the traffic.
+                      description: A Service, a mesh service or a host, and its share of the traffic.
                     description: Share the connections or sessions by weight. Required.
                 description: The backends of a route without matches.
               description: Exactly one rule. Required.

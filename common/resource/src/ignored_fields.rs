@@ -117,11 +117,6 @@ pub static IGNORED_FIELDS: &[IgnoredField] = &[
     SERVICE_DISTRIBUTION,
     ignored(&["BackendTLSPolicy"], "spec.options", NO_TLS_OPTIONS),
     ignored(
-        &["GatewayClass"],
-        "spec.parametersRef",
-        "is not supported, so the class is not accepted: set spec.infrastructure.parametersRef on each Gateway",
-    ),
-    ignored(
         &["GRPCRoute", "HTTPRoute"],
         "spec.rules[].backendRefs[].filters[].extensionRef",
         ONLY_ON_RULES,

@@ -387,7 +387,7 @@ fn accept_class(resource: &Resource) -> Option<ApiCondition> {
     if class.controller_name != gateway_api::CONTROLLER {
         return None;
     }
-    let message = "Torii's classes take no parameters; remove spec.parametersRef";
+    let message = "a global class takes no parameters; set spec.parametersRef on the class torii of each cluster";
     Some(match class.parameters_ref {
         Some(_) => ApiCondition::new(ACCEPTED, false, "InvalidParameters", message),
         None => ApiCondition::ok(ACCEPTED),

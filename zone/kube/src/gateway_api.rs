@@ -24,7 +24,7 @@ mod watches;
 
 pub(crate) use controller::{CONTROLLER, GatewayApiContext, forward_once, start};
 pub(crate) use link::{
-    GatewayDefinition, GatewayInfrastructure, GatewayInfrastructures, GatewayPort,
-    InfrastructureProblem, ProvisionerLink,
+    ClassVerdict, ClassVerdicts, GatewayDefinition, GatewayInfrastructure, GatewayInfrastructures,
+    GatewayPort, InfrastructureProblem, ProvisionerLink,
 };
 pub(crate) use order::KumaPolicyCheck;

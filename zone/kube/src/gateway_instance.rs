@@ -27,7 +27,9 @@ mod tests;
 mod token;
 mod workload;
 
-pub(crate) use apply::{ReconcileError, record_digest};
+pub(crate) use apply::{
+    AppliedKind, AppliedManifest, ReconcileError, apply_if_changed, record_digest,
+};
 pub(crate) use context::InstanceContext;
 pub(crate) use controller::{
     CONTROLLER, MAX_CONCURRENT_RECONCILES, RetryAfter, catch_panic, failure_backoff, lock,
@@ -35,8 +37,12 @@ pub(crate) use controller::{
 };
 pub(crate) use deployment::gateway_origin;
 pub(crate) use objects::WorkloadObjects;
-pub(crate) use observed::{ObservedDeployment, ObservedGatewayService, ObservedInstance};
-pub(crate) use reconcile::{RESYNC_INTERVAL, ReconcileState, apply_workload, inspect_pods};
+pub(crate) use observed::{
+    ObservedDeployment, ObservedGatewayService, ObservedInstance, observed_metadata,
+};
+pub(crate) use reconcile::{
+    POD_POLL_INTERVAL, RESYNC_INTERVAL, ReconcileState, apply_workload, inspect_pods,
+};
 pub(crate) use service::service_port;
 pub(crate) use settings::GatewaySettings;
 pub(crate) use spec::{GatewayInstance, InstanceSpec, resolve_mesh};

@@ -3,10 +3,15 @@
 //! `gateway_api` says which Gateways exist and writes their status. The objects are built and
 //! applied like those of a MeshGatewayInstance.
 
+mod access_log;
+mod availability;
+mod classes;
 mod cleanup;
 mod controller;
+mod daemon_set;
 mod desired;
 mod parameters;
+mod references;
 mod status;
 #[cfg(test)]
 mod tests;

@@ -23,6 +23,8 @@ const WITH_PROXIES: &[RequiredAccess] = &[
     ("get", "secrets", ""),
     ("list", "endpointslices", "discovery.k8s.io"),
     ("watch", "endpointslices", "discovery.k8s.io"),
+    ("watch", "daemonsets", "apps"),
+    ("watch", "poddisruptionbudgets", "policy"),
 ];
 
 /// Returns when the service account has the permissions. Until then, `hold` names the missing ones.

@@ -16,7 +16,8 @@ use crate::labels::LabelSelector;
 pub struct GatewayClass {
     /// Torii's is `torii.io/gateway-controller`. Required.
     pub controller_name: String,
-    /// Settings for all Gateways of the class.
+    /// The GatewayParameters with the defaults of the class's Gateways, which needs a `namespace`.
+    /// Only a class in a Kubernetes cluster can have it; any other is not accepted.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub parameters_ref: Option<ObjectRef>,
     /// Free text.

@@ -715,19 +715,21 @@ spec:
                       Required.
                     properties:
                       group:
-                        description: Empty for a Service, or `kuma.io`.
+                        description: Empty for a Service, `kuma.io` or `torii.io`.
                         type: string
                       kind:
-                        description: "`Service` (the default), or `MeshService` or `ExternalService` in the group `kuma.io`."
+                        description: "`Service` (the default), `Host` in the group `torii.io`, or `MeshService` or `ExternalService` in the group `kuma.io`."
                         type: string
                       name:
-                        description: Name of the Service, or the `kuma.io/service` tag of a mesh service. Required.
+                        description: >-
+                          Name of the Service, the DNS name or IP address of a Host, or the
+                          `kuma.io/service` tag of a mesh service. Required.
                         type: string
                       namespace:
                         description: Defaults to the namespace of the route. Another one needs a ReferenceGrant.
                         type: string
                       port:
-                        description: The port of a Service.
+                        description: The port of a Service or Host.
                         type: integer
                       weight:
                         description: Relative to the other backends of the rule. Defaults to 1. A mirror has none.
@@ -3144,11 +3146,66 @@ spec:
   - name: v1alpha1
     schema:
       openAPIV3Schema:
-        description: GatewayParameters configures the Deployment and the Service of a Gateway.
+        description: >-
+          GatewayParameters configures the pods and the Service of a Gateway, or of all
+          Gateways of a class.
         properties:
           spec:
-            description: Desired pods and Service of the Gateways that reference this object.
+            description: >-
+              Desired pods and Service of the Gateways that reference this object, or whose
+              class does. The fields of a Gateway's parameters override those of its class.
             properties:
+              accessLog:
+                description: >-
+                  Writes a line for each request or TCP connection to the pods' standard output,
+                  as `Text` or `Json`. Defaults to `Disabled`.
+                enum:
+                - Disabled
+                - Text
+                - Json
+                type: string
+              daemonSet:
+                description: >-
+                  Runs one pod on each node and opens ports of the nodes, in place of a
+                  Deployment. Only the parameters of a GatewayClass can have it.
+                properties:
+                  hostPorts:
+                    description: >-
+                      Ports of each node that lead to the listeners with the same port, for TCP and
+                      UDP. Required.
+                    items:
+                      format: int32
+                      maximum: 65535.0
+                      minimum: 1.0
+                      type: integer
+                    minItems: 1
+                    type: array
+                  namespaces:
+                    description: >-
+                      Namespaces whose Gateways may use these ports, in addition to the namespace of
+                      this object.
+                    items:
+                      type: string
+                    type: array
+                required:
+                - hostPorts
+                type: object
+              disruptionBudget:
+                description: >-
+                  The PodDisruptionBudget, which exists while the Deployment has more than one
+                  replica.
+                properties:
+                  enabled:
+                    description: Whether Torii creates the budget. Turn it off to use your own. Defaults to true.
+                    type: boolean
+                  maxUnavailable:
+                    description: >-
+                      Number of pods that can be evicted at once, or a percentage such as `25%`,
+                      which is rounded up. Defaults to 1.
+                    minimum: 1.0
+                    pattern: ^(100|[1-9][0-9]?)%$
+                    x-kubernetes-int-or-string: true
+                type: object
               podTemplate:
                 description: Additional settings for the gateway pods.
                 properties:
@@ -3775,8 +3832,9 @@ spec:
                     type: object
                 type: object
               serviceType:
-                default: LoadBalancer
-                description: Type of the Service that exposes the gateway pods.
+                description: >-
+                  Type of the Service that exposes the gateway pods. Defaults to `LoadBalancer`,
+                  or to `ClusterIP` with `daemonSet`.
                 enum:
                 - LoadBalancer
                 - ClusterIP

@@ -30,6 +30,7 @@ fn pairs(schema: &Value) -> Vec<(String, [Value; 2])> {
         }
         Some("boolean") => [json!(true), json!(false)],
         Some("integer") => [json!(2), json!(3)],
+        _ if schema["minimum"].is_number() => [json!(2), json!(3)],
         _ if schema["enum"].is_array() => [0, 1].map(|index| schema["enum"][index].clone()),
         _ => [json!("2"), json!("3")],
     };

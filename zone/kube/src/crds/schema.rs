@@ -190,6 +190,15 @@ pub(crate) fn resource_requirements(_: &mut SchemaGenerator) -> Schema {
     })
 }
 
+/// Schema of an `IntOrString` field that is a positive number or percentage of pods.
+pub(crate) fn pod_count(_: &mut SchemaGenerator) -> Schema {
+    json_schema!({
+        "x-kubernetes-int-or-string": true,
+        "minimum": 1,
+        "pattern": "^(100|[1-9][0-9]?)%$",
+    })
+}
+
 /// Adapts a derived schema to the API server, which would store a `null` for a nullable field and
 /// an empty object for each empty default. Also unwraps the lines of doc comments.
 pub(super) fn normalize(schema: &mut JSONSchemaProps) {

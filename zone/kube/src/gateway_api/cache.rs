@@ -7,7 +7,9 @@ use std::net::{IpAddr, SocketAddr};
 
 use serde_json::{Value, json};
 use torii_resource::ResourceKey;
-use torii_resource::gateway_api::{CONTROLLER, GatewayClass, KubernetesNamespace};
+use torii_resource::gateway_api::{
+    CONTROLLER, Gateway, GatewayClass, KubernetesNamespace, ObjectRef,
+};
 
 use super::GatewayDefinition;
 use super::backend_service::{SidecarInbounds, SliceEndpoints, with_endpoints};
@@ -111,6 +113,13 @@ impl ClusterCache {
             if key.kind == WatchedKind::ReferenceGrant {
                 self.selection
                     .invalidate(WatchedKind::Secret, &key.namespace);
+            }
+            if key.kind == WatchedKind::GatewayClass {
+                // The copies of global Gateways have a class too, but no link to it.
+                let later = self.objects.range(WatchedKind::Gateway.key("", "")..);
+                let gateways = later.map(|(key, _)| key);
+                let gateways = gateways.take_while(|key| key.kind == WatchedKind::Gateway);
+                self.changes.definitions.extend(gateways.cloned());
             }
             self.mark_data_changed(&key);
             self.selection.set(&key, links);
@@ -269,7 +278,14 @@ impl ClusterCache {
     /// Returns the spec of an object's resource, or `None` if the cache does not have its data.
     pub(super) fn spec(&self, key: &WatchedKey) -> Option<Value> {
         match self.objects.get(key)? {
-            CachedObject::Api(object) => Some(object.spec()),
+            CachedObject::Api(object) => {
+                let mut spec: Value = object.spec();
+                // The zone has no GatewayParameters, and would not accept the class.
+                if (key.kind, self.target) == (WatchedKind::GatewayClass, SyncTarget::Zone) {
+                    spec.as_object_mut()?.remove("parametersRef");
+                }
+                Some(spec)
+            }
             CachedObject::Service(service) => {
                 let slices = neighbors(&self.slices, key).filter_map(|key| self.slice(key));
                 let slices: Vec<_> = slices.collect();
@@ -286,6 +302,15 @@ impl ClusterCache {
     fn is_torii_class(&self, class: &WatchedKey) -> bool {
         let spec = self.api_object(class).map(ApiObject::spec::<GatewayClass>);
         spec.is_some_and(|spec| spec.controller_name == CONTROLLER)
+    }
+
+    /// Returns the `parametersRef` of a selected class.
+    pub(super) fn class_reference(&self, name: &str) -> Option<ObjectRef> {
+        let key = WatchedKind::GatewayClass.key("", name);
+        let class: GatewayClass = self.api_object(&key)?.spec();
+        class
+            .parameters_ref
+            .filter(|_| self.selection.contains(&key))
     }
 
     /// Returns the control plane of a Gateway or ListenerSet, or `None` if it is not Torii's.
@@ -311,9 +336,11 @@ impl ClusterCache {
         let sets: Vec<_> = sets.filter_map(|key| self.api_object(key)).collect();
         let listening = sets.iter().chain([&gateway]).flat_map(|owner| &owner.ports);
         let http3 = self.http3_ports(key, gateway, &sets);
+        let spec: Gateway = gateway.spec();
         Some(GatewayDefinition {
             metadata: gateway.metadata.as_deref()?.clone(),
-            spec: gateway.spec(),
+            class_reference: self.class_reference(&spec.gateway_class_name),
+            spec,
             ports: listening.copied().chain(http3).collect(),
         })
     }

@@ -28,7 +28,7 @@ use super::owner::ResourceOwner;
 use super::references::items;
 use super::status::StatusReports;
 use super::watches::{self, ClusterEvent};
-use super::{GatewayInfrastructures, ProvisionerLink, backend_service};
+use super::{ClassVerdicts, GatewayInfrastructures, ProvisionerLink, backend_service};
 use crate::cluster::{
     ApiError, BatchQueue, Leadership, MAX_CONCURRENT_WRITES, MAX_WRITES_PER_ROUND, WatchReadiness,
     WatchScope, patch_params,
@@ -79,6 +79,7 @@ enum ControllerEvent {
     Sidecars(MirrorEvent<Vec<SocketAddr>>),
     Statuses(StatusEvent),
     Infrastructures(GatewayInfrastructures),
+    Classes(ClassVerdicts),
 }
 
 /// A list that must be complete before anything is written, because every object that it has not
@@ -166,6 +167,8 @@ fn new_controller(context: GatewayApiContext) -> Controller {
     if let Some(link) = &context.provisioner {
         let changes = WatchStream::new(link.infrastructures.subscribe());
         queue.add_stream(changes.map(ControllerEvent::Infrastructures));
+        let changes = WatchStream::new(link.class_verdicts.subscribe());
+        queue.add_stream(changes.map(ControllerEvent::Classes));
     }
     let lists = WatchedKind::custom().map(InitialList::Objects);
     Controller {
@@ -285,6 +288,10 @@ impl Controller {
                 let keys = self.reports.on_infrastructures(infrastructures);
                 self.schedule_statuses(keys);
             }
+            ControllerEvent::Classes(verdicts) => {
+                let keys = self.reports.on_classes(verdicts);
+                self.schedule_statuses(keys);
+            }
         }
     }
 
@@ -361,6 +368,12 @@ impl Controller {
         let Some(link) = &self.context.provisioner else {
             return;
         };
+        let classes = self.cache.api_objects(WatchedKind::GatewayClass, "");
+        let references = classes
+            .filter_map(|(name, _)| Some((name.to_owned(), self.cache.class_reference(name)?)))
+            .collect();
+        link.class_references
+            .send_if_modified(|all| std::mem::replace(all, references) != *all);
         link.definitions.send_if_modified(|definitions| {
             let mut is_modified = definitions.is_none();
             let definitions = definitions.get_or_insert_default();

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use kube::core::ObjectMeta;
 use tokio::sync::watch;
-use torii_resource::gateway_api::Gateway;
+use torii_resource::gateway_api::{Gateway, ObjectRef};
 
 use crate::cluster::NamespacedName;
 
@@ -17,6 +17,18 @@ pub(crate) type GatewayDefinitions = Option<BTreeMap<NamespacedName, Arc<Gateway
 /// has an entry for its UID and generation, so that a restart does not change any status.
 pub(crate) type GatewayInfrastructures = BTreeMap<NamespacedName, GatewayInfrastructure>;
 
+/// The verdict on the `parametersRef` of each local class that has one, by the class's name.
+pub(crate) type ClassVerdicts = BTreeMap<String, ClassVerdict>;
+
+/// Whether a GatewayClass can use the parameters that it references.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct ClassVerdict {
+    /// The reference that this is about.
+    pub(crate) reference: ObjectRef,
+    /// Cause and fix, if it cannot.
+    pub(crate) problem: Option<String>,
+}
+
 /// The channels between the two controllers, which outlive a restart of either. Cheap to clone.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ProvisionerLink {
@@ -24,6 +36,10 @@ pub(crate) struct ProvisionerLink {
     pub(crate) definitions: watch::Sender<GatewayDefinitions>,
     /// Written by the controller that deploys Gateways.
     pub(crate) infrastructures: watch::Sender<GatewayInfrastructures>,
+    /// The `parametersRef` of each local class that has one. Written by the sync controller.
+    pub(crate) class_references: watch::Sender<BTreeMap<String, ObjectRef>>,
+    /// Written by the controller that deploys Gateways.
+    pub(crate) class_verdicts: watch::Sender<ClassVerdicts>,
 }
 
 /// A Gateway that needs a Deployment and a Service.
@@ -32,6 +48,8 @@ pub(crate) struct GatewayDefinition {
     /// Name, namespace, UID, generation, deletion time, labels, and Torii's and Kuma's annotations.
     pub(crate) metadata: ObjectMeta,
     pub(crate) spec: Gateway,
+    /// The `parametersRef` of its class.
+    pub(crate) class_reference: Option<ObjectRef>,
     /// The ports of its own listeners, and of the accepted listeners of its ListenerSets.
     pub(crate) ports: BTreeSet<GatewayPort>,
 }

@@ -11,7 +11,7 @@ use torii_api_types::gateway_api::StatusEvent;
 use torii_resource::gateway_api::status::{
     ACCEPTED, ApiCondition, ObjectStatus, PROGRAMMED, ParentStatus, RESOLVED_REFS, find,
 };
-use torii_resource::gateway_api::{GatewayAddress, GatewayClass, ParentRef};
+use torii_resource::gateway_api::{GatewayAddress, ParentRef};
 
 use super::cache::ClusterCache;
 use super::features::SUPPORTED_FEATURES;
@@ -20,7 +20,7 @@ use super::key::{WatchedKey, WatchedKind};
 use super::object::{ApiObject, SyncTarget};
 use super::references::{items, parent_key};
 use super::status_patch::{EntryOwner, StatusPatch};
-use super::{GatewayInfrastructure, GatewayInfrastructures};
+use super::{ClassVerdicts, GatewayInfrastructure, GatewayInfrastructures};
 use crate::cluster::WatchScope;
 
 /// Statuses as JSON text, which is a fraction of their decoded size.
@@ -48,6 +48,7 @@ pub(super) struct StatusReports {
     /// In a zone, the statuses of the global Gateways, which their copies show.
     global: EncodedStatuses,
     infrastructures: GatewayInfrastructures,
+    classes: ClassVerdicts,
     scope: WatchScope,
 }
 
@@ -91,6 +92,15 @@ impl StatusReports {
             .collect()
     }
 
+    /// Replaces the verdicts on the parameters of classes, and returns those classes.
+    pub(super) fn on_classes(&mut self, verdicts: ClassVerdicts) -> Vec<WatchedKey> {
+        self.classes = verdicts;
+        let names = self.classes.keys();
+        names
+            .map(|name| WatchedKind::GatewayClass.key("", name))
+            .collect()
+    }
+
     /// Returns the merge patch that updates an object's status, or `None` if the status is up to
     /// date, is not Torii's, or is not known yet for the object's generation.
     pub(super) fn patch(
@@ -115,7 +125,7 @@ impl StatusReports {
         let status = status.map(|status| self.explain_unwatched(status, object));
         match key.kind {
             WatchedKind::GatewayClass if cache.selection().contains(key) => {
-                patch.set_conditions(&[class_condition(&object.spec())]);
+                patch.set_conditions(&[self.class_condition(key, cache)?]);
                 let features = SUPPORTED_FEATURES
                     .iter()
                     .map(|name| json!({ "name": name }));
@@ -183,6 +193,25 @@ impl StatusReports {
             }
         }
         status
+    }
+
+    /// Returns `Accepted` of a class, or `None` if its parameters have not been checked yet.
+    fn class_condition(&self, key: &WatchedKey, cache: &ClusterCache) -> Option<ApiCondition> {
+        let problem = match cache.class_reference(&key.name) {
+            None => None,
+            Some(_) if cache.target == SyncTarget::Global => Some(
+                "spec.parametersRef is not supported for global Gateways. Remove it, and set it on the class torii of each cluster",
+            ),
+            Some(reference) => {
+                let verdict = self.classes.get(&*key.name);
+                let verdict = verdict.filter(|verdict| verdict.reference == reference)?;
+                verdict.problem.as_deref()
+            }
+        };
+        Some(match problem {
+            None => ApiCondition::ok(ACCEPTED),
+            Some(message) => ApiCondition::new(ACCEPTED, false, "InvalidParameters", message),
+        })
     }
 
     fn infrastructure(
@@ -262,18 +291,6 @@ fn without_class(
         conditions: vec![refusal(ACCEPTED), refusal(PROGRAMMED)],
         ..ObjectStatus::default()
     })
-}
-
-fn class_condition(class: &GatewayClass) -> ApiCondition {
-    match class.parameters_ref {
-        None => ApiCondition::ok(ACCEPTED),
-        Some(_) => ApiCondition::new(
-            ACCEPTED,
-            false,
-            "InvalidParameters",
-            "spec.parametersRef is not supported. Remove it, and set spec.infrastructure.parametersRef of each Gateway instead",
-        ),
-    }
 }
 
 /// Adds a Gateway's addresses, and the reason why its pods cannot serve.

@@ -1,4 +1,4 @@
-//! Applies a workload's Service and Deployment when they differ from what was last applied.
+//! Applies a workload's objects when they differ from what was last applied.
 
 use std::fmt::Debug;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
@@ -18,9 +18,28 @@ use crate::cluster::{self, ApiError, FIELD_MANAGER, patch_params};
 /// Annotation with the digest of the manifest that was last applied.
 const DIGEST_ANNOTATION: &str = "torii.io/manifest-digest";
 
+/// A kind of object that a workload can own.
+pub(crate) trait AppliedKind:
+    k8s_openapi::Metadata<Ty = ObjectMeta, Scope = NamespaceResourceScope>
+    + Clone
+    + Debug
+    + Serialize
+    + DeserializeOwned
+{
+}
+
+impl<K> AppliedKind for K where
+    K: k8s_openapi::Metadata<Ty = ObjectMeta, Scope = NamespaceResourceScope>
+        + Clone
+        + Debug
+        + Serialize
+        + DeserializeOwned
+{
+}
+
 /// Record of an applied object.
 #[derive(Clone, Debug)]
-pub(super) struct AppliedManifest {
+pub(crate) struct AppliedManifest {
     /// Digest of the applied manifest.
     digest: u64,
     uid: Option<String>,
@@ -41,7 +60,7 @@ pub(crate) enum ReconcileError {
 
 impl ReconcileError {
     /// Classifies the error from writing an object of this kind.
-    pub(super) fn from_write(kind: &'static str, error: ApiError) -> Self {
+    pub(crate) fn from_write(kind: &'static str, error: ApiError) -> Self {
         if error.is_permanent() {
             Self::Reported(InstanceError::ApplyFailed(kind, error.to_string()))
         } else {
@@ -64,17 +83,13 @@ fn recorded_digest(meta: &ObjectMeta) -> Option<&String> {
 
 /// Applies `object` unless `last` shows that neither it nor the stored object has changed.
 /// `cached` is the metadata of the stored object, if the cache has it and `workload` owns it.
-pub(super) async fn apply_if_changed<K>(
+pub(crate) async fn apply_if_changed<K: AppliedKind>(
     client: &Client,
     workload: &GatewayWorkload,
     object: &K,
     cached: Option<&ObjectMeta>,
     last: &mut Option<AppliedManifest>,
-) -> Result<(), ReconcileError>
-where
-    K: k8s_openapi::Resource + Resource<DynamicType = (), Scope = NamespaceResourceScope>,
-    K: Clone + Debug + Serialize + DeserializeOwned,
-{
+) -> Result<(), ReconcileError> {
     let failed = |error| ReconcileError::from_write(K::KIND, error);
     let api = Api::<K>::namespaced(client.clone(), &workload.namespace);
     let stored = match cached {

@@ -17,9 +17,10 @@ use crate::proxy::ProxyAnnotations;
 
 /// The desired objects of a [`GatewayWorkload`].
 #[derive(Clone, Debug)]
-pub(crate) struct WorkloadObjects {
+pub(crate) struct WorkloadObjects<K = Deployment> {
     pub(crate) service: Service,
-    pub(crate) deployment: Deployment,
+    /// What runs the pods: a Deployment, or the DaemonSet of a Gateway.
+    pub(crate) deployment: K,
     /// Claims of a new token that must be issued before the Deployment is applied.
     pub(crate) token: Option<TokenAnnotation>,
 }
@@ -59,7 +60,7 @@ impl GatewayWorkload {
     }
 
     /// Returns the metadata of an owned object, with `additional` labels and annotations.
-    pub(super) fn object_meta(&self, name: String, additional: TemplateMeta) -> ObjectMeta {
+    pub(crate) fn object_meta(&self, name: String, additional: TemplateMeta) -> ObjectMeta {
         let mut metadata = self.metadata.clone();
         metadata.annotations.extend(additional.annotations);
         metadata.labels.extend(additional.labels);

@@ -70,7 +70,9 @@ fn service_type<'de, D: Deserializer<'de>>(deserializer: D) -> Result<ServiceTyp
 /// Deserializes metadata without labels and with only the `torii.io/` annotations. Of
 /// `managedFields`, which is larger than the rest of the object, only the names of the managers of
 /// `spec.replicas` remain.
-fn observed_metadata<'de, D: Deserializer<'de>>(deserializer: D) -> Result<ObjectMeta, D::Error> {
+pub(crate) fn observed_metadata<'de, D: Deserializer<'de>>(
+    deserializer: D,
+) -> Result<ObjectMeta, D::Error> {
     let mut meta = ObjectMeta::deserialize(deserializer)?;
     meta.labels = None;
     let annotations = meta.annotations.get_or_insert_default();
@@ -88,6 +90,7 @@ fn observed_metadata<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Objec
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ObservedInstance {
     pub(crate) service: Option<ObservedGatewayService>,
+    /// The Deployment, or a Gateway's DaemonSet in the same form.
     pub(crate) deployment: Option<ObservedDeployment>,
     /// Namespace and name of another instance that serves the same gateway.
     pub(crate) duplicate: Option<(String, String)>,

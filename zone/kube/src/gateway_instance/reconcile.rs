@@ -10,7 +10,7 @@ use kube::{Api, Resource as _, ResourceExt as _};
 use serde_json::json;
 use torii_runtime::clock;
 
-use super::apply::{AppliedManifest, ReconcileError, apply_if_changed};
+use super::apply::{AppliedKind, AppliedManifest, ReconcileError, apply_if_changed};
 use super::context::InstanceContext;
 use super::desired::{DesiredInstance, desired_state};
 use super::gateway::GatewayPorts;
@@ -27,7 +27,7 @@ use crate::cluster::{self, ApiError, patch_params};
 pub(crate) const RESYNC_INTERVAL: Duration = Duration::from_secs(3600);
 /// Requeue interval while an instance's pods are unavailable. Pods are not watched, so the cause
 /// has to be polled.
-const POD_POLL_INTERVAL: Duration = Duration::from_secs(30);
+pub(crate) const POD_POLL_INTERVAL: Duration = Duration::from_secs(30);
 
 /// State carried from one reconcile of an instance to the next.
 #[derive(Debug, Default)]
@@ -152,10 +152,10 @@ async fn is_secret_missing(
 
 /// Applies those of the desired `objects` that have changed, and records in `state` the error that
 /// the status must report. If `objects` returns `None`, the existing ones are kept.
-pub(crate) async fn apply_workload(
+pub(crate) async fn apply_workload<K: AppliedKind>(
     context: &InstanceContext,
     workload: &GatewayWorkload,
-    objects: impl FnOnce(&ObservedInstance) -> Option<WorkloadObjects>,
+    objects: impl FnOnce(&ObservedInstance) -> Option<WorkloadObjects<K>>,
     observed: &mut ObservedInstance,
     state: &mut ReconcileState,
 ) -> Result<(), ReconcileError> {
@@ -180,7 +180,7 @@ pub(crate) async fn apply_workload(
 async fn apply_objects(
     context: &InstanceContext,
     workload: &GatewayWorkload,
-    objects: &WorkloadObjects,
+    objects: &WorkloadObjects<impl AppliedKind>,
     observed: &ObservedInstance,
     state: &mut ReconcileState,
 ) -> Result<(), ReconcileError> {

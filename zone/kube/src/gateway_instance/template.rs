@@ -123,6 +123,7 @@ pub(crate) struct PodTemplateSpec {
     /// Scheduler of the pods.
     pub(crate) scheduler_name: Option<String>,
     /// Image pull Secrets, in addition to those that all proxies use.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
     #[schemars(schema_with = "schema::undocumented::<Vec<LocalObjectReference>>")]
     pub(crate) image_pull_secrets: Vec<LocalObjectReference>,
 }

@@ -1,37 +1,51 @@
 //! The `Controller` that decides when to reconcile a Gateway's objects, and does the I/O.
 
 use std::collections::{BTreeMap, HashMap};
+use std::fmt::Debug;
 use std::future::ready;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use futures::stream::{BoxStream, SelectAll};
 use futures::{FutureExt as _, Stream, StreamExt as _, stream};
+use jiff::Timestamp;
+use k8s_openapi::NamespaceResourceScope;
+use k8s_openapi::api::apps::v1::{DaemonSet, Deployment};
+use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use kube::api::{ApiResource, DynamicObject, GroupVersionKind};
+use kube::core::{PartialObjectMeta, Selector};
 use kube::runtime::controller::{self, Action, Controller};
 use kube::runtime::reflector::store::Writer;
 use kube::runtime::reflector::{ObjectRef, Store};
 use kube::runtime::watcher::Event;
 use kube::{Api, Resource, ResourceExt as _};
+use serde::de::DeserializeOwned;
+use tokio::sync::Notify;
 use tokio::sync::watch::{Receiver, Sender};
 use tokio::time::Instant;
 use tokio_stream::wrappers::WatchStream;
-use torii_resource::gateway_api::GROUP;
+use torii_resource::gateway_api::{self, GROUP};
 use torii_runtime::{Backoff, clock};
 
-use super::cleanup::delete_if_class_changed;
-use super::desired::{DesiredGateway, object_name, owner_reference};
-use super::parameters::{GatewayParameters, referenced_name};
+use super::access_log::MeshAccessLog;
+use super::classes::publish_verdicts;
+use super::cleanup::{delete_if_class_changed, delete_owned};
+use super::daemon_set::{ObservedDaemonSet, node_addresses};
+use super::desired::{DesiredGateway, object_name, owner_reference, selector};
+use super::parameters::GatewayParameters;
+use super::references::{class_target, read_for_gateway, referenced_name};
 use super::status::addresses;
 use crate::cluster::{
-    ApiError, CachedObjectChange, Guarded, NamespacedName, ObjectCache, namespaced_name,
-    watch_config,
+    CachedObjectChange, NamespacedName, ObjectCache, namespaced_name, watch_config,
 };
 use crate::control_plane::ProxyKeys;
 use crate::gateway_api::{GatewayDefinition, GatewayInfrastructure, ProvisionerLink};
 use crate::gateway_instance::{
-    InstanceContext, MAX_CONCURRENT_RECONCILES, ObservedDeployment, ObservedGatewayService,
-    ObservedInstance, RESYNC_INTERVAL, ReconcileError, ReconcileState, RetryAfter, apply_workload,
-    catch_panic, failure_backoff, inspect_pods, lock, object_ref, owned_by, watch_owned,
+    AppliedKind, AppliedManifest, GatewayWorkload, InstanceContext, MAX_CONCURRENT_RECONCILES,
+    ObservedDeployment, ObservedGatewayService, ObservedInstance, POD_POLL_INTERVAL,
+    RESYNC_INTERVAL, ReconcileError, ReconcileState, RetryAfter, apply_if_changed, apply_workload,
+    catch_panic, failure_backoff, inspect_pods, lock, object_ref, owned_by, record_digest,
+    watch_owned,
 };
 use crate::telemetry;
 
@@ -44,6 +58,11 @@ struct Provisioner {
     link: ProvisionerLink,
     services: Store<ObservedGatewayService>,
     deployments: Store<ObservedDeployment>,
+    daemon_sets: Store<ObservedDaemonSet>,
+    budgets: Store<PartialObjectMeta<PodDisruptionBudget>>,
+    access_logs: Store<PartialObjectMeta<MeshAccessLog>>,
+    /// Notified when the parameters of a class change.
+    class_parameters: Notify,
     keys: Receiver<ProxyKeys>,
     /// State of each Gateway, except while it is being reconciled.
     records: Mutex<HashMap<NamespacedName, GatewayRecord>>,
@@ -54,6 +73,10 @@ struct GatewayRecord {
     /// Distinguishes the Gateway from an earlier one with the same name.
     uid: Option<String>,
     state: ReconcileState,
+    budget: Option<AppliedManifest>,
+    access_log: Option<AppliedManifest>,
+    /// The addresses of the nodes on which its DaemonSet last had ready pods.
+    nodes: Vec<String>,
     /// The backoff since the last success.
     backoff: Option<Backoff>,
 }
@@ -63,15 +86,18 @@ pub(crate) fn start(
     context: InstanceContext,
     link: ProvisionerLink,
 ) -> impl Future<Output = ()> + Send {
-    let (services, service_changes) = watch_owned(&context);
-    let (deployments, deployment_changes) = watch_owned(&context);
+    let mut owned_changes = SelectAll::new();
     let keys = Sender::new(ProxyKeys::default());
     let (gateways, gateway_changes) = reflect_definitions(&link);
     let provisioner = Arc::new(Provisioner {
         context: context.clone(),
         link,
-        services,
-        deployments,
+        services: watch_owners(&context, &mut owned_changes),
+        deployments: watch_owners(&context, &mut owned_changes),
+        daemon_sets: watch_owners(&context, &mut owned_changes),
+        budgets: watch_owners(&context, &mut owned_changes),
+        access_logs: watch_owners(&context, &mut owned_changes),
+        class_parameters: Notify::new(),
         keys: keys.subscribe(),
         records: Mutex::default(),
     });
@@ -85,22 +111,16 @@ pub(crate) fn start(
         .flat_map(move |event| stream::iter(cache.apply(event)))
         .filter_map(|change| ready(CachedObjectChange::into_latest(change)))
         .flat_map(move |parameters| {
-            let (namespace, name) = namespaced_name(&*parameters);
-            stream::iter(this.matching(|gateway| {
-                gateway.metadata.namespace.as_ref() == Some(&namespace)
-                    && referenced_name(&gateway.spec) == Ok(Some(&name))
-            }))
+            stream::iter(this.on_parameters(&namespaced_name(&*parameters)))
         });
     let this = shared();
     let key_changes = WatchStream::from_changes(keys.subscribe())
         .flat_map(move |_| stream::iter(this.matching(|_| true)));
 
+    let this = shared();
     let controller =
         Controller::for_stream_with(gateway_changes.map(Ok), gateways, gateway_kind())
-            .reconcile_on(service_changes.filter_map(|service| ready(owning_gateway(&service))))
-            .reconcile_on(
-                deployment_changes.filter_map(|deployment| ready(owning_gateway(&deployment))),
-            )
+            .reconcile_on(owned_changes)
             .reconcile_on(stream::select(parameter_changes, key_changes))
             .with_config(controller::Config::default().concurrency(MAX_CONCURRENT_RECONCILES))
             .run(
@@ -125,11 +145,29 @@ pub(crate) fn start(
             keys.send_replace(newest);
             ready(true)
         });
+        let classes = publish_verdicts(&this.context, &this.link, &this.class_parameters);
         tokio::select! {
             () = controller => {}
+            () = classes => {}
             () = keys => {}
         }
     }
+}
+
+/// Watches the objects of a kind that `torii-kube` has created, and adds the Gateways that own the
+/// changed ones to `owners`.
+fn watch_owners<K>(
+    context: &InstanceContext,
+    owners: &mut SelectAll<BoxStream<'static, ObjectRef<DynamicObject>>>,
+) -> Store<K>
+where
+    K: Resource<DynamicType = (), Scope = NamespaceResourceScope>,
+    K: Clone + Debug + DeserializeOwned + Send + Sync + 'static,
+{
+    let (store, changes) = watch_owned::<K>(context);
+    let gateways = changes.filter_map(|object| ready(owning_gateway(&object)));
+    owners.push(gateways.boxed());
+    store
 }
 
 fn gateway_kind() -> ApiResource {
@@ -202,6 +240,21 @@ impl Provisioner {
         matching.map(|(id, _)| gateway_ref(id)).collect()
     }
 
+    /// Has the classes that reference changed parameters checked, and returns the Gateways that use
+    /// them.
+    fn on_parameters(&self, id: &NamespacedName) -> Vec<ObjectRef<DynamicObject>> {
+        let is_changed =
+            |reference: &gateway_api::ObjectRef| class_target(reference).as_ref() == Ok(id);
+        if self.link.class_references.borrow().values().any(is_changed) {
+            self.class_parameters.notify_one();
+        }
+        self.matching(|gateway| {
+            gateway.class_reference.as_ref().is_some_and(is_changed)
+                || gateway.metadata.namespace.as_ref() == Some(&id.0)
+                    && referenced_name(&gateway.spec) == Ok(Some(&id.1))
+        })
+    }
+
     /// Cleans up after a Gateway that is deleted or no longer Torii's.
     async fn forget(&self, id: NamespacedName) {
         let mut backoff = failure_backoff();
@@ -210,13 +263,16 @@ impl Provisioner {
             self.link
                 .infrastructures
                 .send_if_modified(|all| all.remove(&id).is_some());
-            let name = object_ref(&(id.0.clone(), object_name(&id.1)));
-            let Some(deployment) = self.deployments.get(&name) else {
+            let name = (id.0.clone(), object_name(&id.1));
+            let (client, kind) = (&self.context.client, gateway_kind());
+            let deleted = if let Some(deployment) = self.deployments.get(&object_ref(&name)) {
+                Box::pin(delete_if_class_changed(client, &kind, &id.1, &*deployment)).await
+            } else if let Some(daemon_set) = self.daemon_sets.get(&object_ref(&name)) {
+                Box::pin(delete_if_class_changed(client, &kind, &id.1, &*daemon_set)).await
+            } else {
                 return;
             };
-            match delete_if_class_changed(&self.context.client, &gateway_kind(), &id.1, &deployment)
-                .await
-            {
+            match deleted {
                 Ok(()) => return,
                 Err(error) => {
                     let (namespace, name) = &id;
@@ -232,7 +288,8 @@ impl Provisioner {
         self.context.leadership.acquired().await;
         // The caches fail only when the controller is stopping.
         let has_synced = self.services.wait_until_ready().await.is_ok()
-            && self.deployments.wait_until_ready().await.is_ok();
+            && self.deployments.wait_until_ready().await.is_ok()
+            && self.daemon_sets.wait_until_ready().await.is_ok();
         let Some(definition) = self.definition(&id).filter(|_| has_synced) else {
             return Ok(Action::await_change());
         };
@@ -241,12 +298,7 @@ impl Provisioner {
         let mut record = record
             .filter(|record| record.uid == uid)
             .unwrap_or_default();
-        let result = catch_panic(Box::pin(self.provision(
-            &id,
-            &definition,
-            &mut record.state,
-        )))
-        .await;
+        let result = catch_panic(Box::pin(self.provision(&id, &definition, &mut record))).await;
         telemetry::record_reconcile(CONTROLLER, result.is_ok(), started.elapsed());
         let previous = record.backoff.take();
         let result = result.map(Action::requeue).map_err(|error| {
@@ -268,7 +320,7 @@ impl Provisioner {
         &self,
         id: &NamespacedName,
         definition: &GatewayDefinition,
-        state: &mut ReconcileState,
+        record: &mut GatewayRecord,
     ) -> Result<Duration, ReconcileError> {
         if definition.metadata.deletion_timestamp.is_some() {
             // With foreground deletion the owned objects go first. Recreating them would block the
@@ -278,30 +330,54 @@ impl Provisioner {
         let (context, now) = (&self.context, clock::now());
         let owner = owner_reference(definition);
         let name = (id.0.clone(), object_name(&id.1));
-        let parameters = self.parameters(&id.0, definition).await;
-        let parameters = parameters.map_err(ReconcileError::Transient)?;
+        let parameters = Box::pin(read_for_gateway(context, &id.0, definition)).await;
+        let desired =
+            DesiredGateway::new(definition, parameters.map_err(ReconcileError::Transient)?);
+        let daemon_set = owned_by(&self.daemon_sets, &name, &owner);
+        let is_daemon_set = match &desired {
+            Ok(desired) => desired.daemon_set.is_some(),
+            Err(_) => daemon_set.is_some(),
+        };
         let mut observed = ObservedInstance {
             service: owned_by(&self.services, &name, &owner),
-            deployment: owned_by(&self.deployments, &name, &owner),
+            deployment: if is_daemon_set {
+                daemon_set.map(ObservedDeployment::from)
+            } else {
+                owned_by(&self.deployments, &name, &owner)
+            },
             keys: self.keys.borrow().clone(),
             ..ObservedInstance::default()
         };
-        let (result, problem) = match DesiredGateway::new(definition, parameters) {
-            Ok(desired) => {
-                let workload = &desired.workload;
-                let objects = |observed: &_| desired.objects(&context.settings, observed, now);
-                let applied =
-                    apply_workload(context, workload, objects, &mut observed, state).await;
-                let interval = inspect_pods(context, workload, &mut observed, now).await;
-                let problem = desired.problem(&observed, state.error.as_ref());
-                (applied.map(|()| interval), problem)
+        let mut interval = RESYNC_INTERVAL;
+        if let Some(daemon_set) = observed.deployment.as_ref().filter(|_| is_daemon_set) {
+            let selector = Selector::from_iter(selector(&name.1));
+            let nodes = node_addresses(&context.client, selector, &daemon_set.metadata).await;
+            let nodes = nodes.map_err(ReconcileError::Transient)?;
+            // Without any address, DNS records would be deleted while the only pod is replaced.
+            if !nodes.is_empty() {
+                record.nodes = nodes;
             }
-            Err(rejection) => (Ok(RESYNC_INTERVAL), Some(rejection)),
+            // The counts do not change if one pod becomes ready as another fails.
+            if daemon_set.status.unavailable_replicas != Some(0) {
+                interval = POD_POLL_INTERVAL;
+            }
+        } else {
+            record.nodes.clear();
+        }
+        let addresses = addresses(&observed, is_daemon_set.then_some(&record.nodes[..]));
+        let (result, problem) = match desired {
+            Ok(desired) => {
+                let applied = Box::pin(self.apply(&desired, &mut observed, record, now)).await;
+                let due = inspect_pods(context, &desired.workload, &mut observed, now).await;
+                let problem = desired.problem(&observed, &addresses, record.state.error.as_ref());
+                (applied.map(|()| due.min(interval)), problem)
+            }
+            Err(rejection) => (Ok(interval), Some(rejection)),
         };
         let infrastructure = GatewayInfrastructure {
             uid: owner.uid,
             generation: definition.metadata.generation.unwrap_or_default(),
-            addresses: addresses(&observed),
+            addresses,
             problem,
         };
         self.link.infrastructures.send_if_modified(|all| {
@@ -310,29 +386,78 @@ impl Provisioner {
         result
     }
 
-    /// Returns the Gateway's parameters or the defaults, or why its reference is invalid.
-    ///
-    /// They are not read from a cache, which would never sync if their CRD is missing.
-    async fn parameters(
+    /// Applies the objects that a Gateway should have, deletes the others, and records the error
+    /// that its status must report.
+    async fn apply(
         &self,
-        namespace: &str,
-        definition: &GatewayDefinition,
-    ) -> Result<Result<GatewayParameters, String>, ApiError> {
-        let name = match referenced_name(&definition.spec) {
-            Ok(Some(name)) => name,
-            Ok(None) => return Ok(Ok(GatewayParameters::default())),
-            Err(message) => return Ok(Err(message)),
-        };
-        let api =
-            Api::<Guarded<GatewayParameters>>::namespaced(self.context.client.clone(), namespace);
-        Ok(match api.get(name).await.map_err(ApiError::from) {
-            Ok(Guarded(parsed)) => {
-                parsed.map_err(|error| format!("GatewayParameters {name}: {error}"))
+        desired: &DesiredGateway<'_>,
+        observed: &mut ObservedInstance,
+        record: &mut GatewayRecord,
+        now: Timestamp,
+    ) -> Result<(), ReconcileError> {
+        let (context, workload, state) = (&self.context, &desired.workload, &mut record.state);
+        let objects =
+            |observed: &ObservedInstance| desired.objects(&context.settings, observed, now);
+        if let Some(daemon_set) = &desired.daemon_set {
+            let objects =
+                |observed: &ObservedInstance| Some(daemon_set.convert(objects(observed)?));
+            Box::pin(apply_workload(context, workload, objects, observed, state)).await?;
+        } else {
+            Box::pin(apply_workload(context, workload, objects, observed, state)).await?;
+        }
+        // After a change of the kind, the old pods serve until a new one is ready.
+        let current = observed.deployment.as_ref();
+        let ready = current.and_then(|current| current.status.ready_replicas);
+        let replaced = match desired.daemon_set {
+            _ if ready.unwrap_or_default() == 0 => Ok(()),
+            Some(_) => {
+                self.delete::<Deployment, _>(workload, &self.deployments)
+                    .await
             }
-            Err(error) if error.is_not_found() => Err(format!(
-                "spec.infrastructure.parametersRef: GatewayParameters {name} not found in namespace {namespace}. Create it, or remove the reference"
-            )),
-            Err(error) => return Err(error),
-        })
+            None => {
+                self.delete::<DaemonSet, _>(workload, &self.daemon_sets)
+                    .await
+            }
+        };
+        let (budget, log) = (desired.budget(observed), desired.access_log());
+        let budget = self.apply_or_delete(workload, budget, &self.budgets, &mut record.budget);
+        let budget = Box::pin(budget).await;
+        let log = self.apply_or_delete(workload, log, &self.access_logs, &mut record.access_log);
+        let result = Box::pin(log).await.and(budget).and(replaced);
+        if let Err(ReconcileError::Reported(error)) = &result {
+            state.error = Some(error.clone());
+        }
+        result
+    }
+
+    async fn apply_or_delete<K: AppliedKind>(
+        &self,
+        workload: &GatewayWorkload,
+        object: Option<K>,
+        store: &Store<PartialObjectMeta<K>>,
+        last: &mut Option<AppliedManifest>,
+    ) -> Result<(), ReconcileError> {
+        let Some(mut object) = object else {
+            return self.delete::<K, _>(workload, store).await;
+        };
+        record_digest(&mut object);
+        let cached = owned_by(store, &namespaced_name(&object), &workload.owner);
+        let cached = cached.as_ref().map(|cached| &cached.metadata);
+        apply_if_changed(&self.context.client, workload, &object, cached, last).await
+    }
+
+    /// Deletes the workload's object of the kind `K` if `store` has it. One that reaches the store
+    /// later causes another reconcile.
+    async fn delete<K: AppliedKind, Cached: Resource<DynamicType = ()> + Clone>(
+        &self,
+        workload: &GatewayWorkload,
+        store: &Store<Cached>,
+    ) -> Result<(), ReconcileError> {
+        let id = (workload.namespace.clone(), workload.name.clone());
+        if owned_by(store, &id, &workload.owner).is_none() {
+            return Ok(());
+        }
+        let deleted = delete_owned::<K>(&self.context.client, &id, &workload.owner.uid).await;
+        deleted.map_err(|error| ReconcileError::from_write(K::KIND, error))
     }
 }

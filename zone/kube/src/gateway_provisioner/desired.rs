@@ -4,11 +4,15 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 use jiff::Timestamp;
+use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use torii_resource::gateway_api::{self, GATEWAY_TAG, GatewayAddress, NamespacedName};
 use torii_resource::tags::{SERVICE, Tags};
 
-use super::parameters::GatewayParameters;
+use super::access_log::{self, AccessLogFormat, MeshAccessLog};
+use super::availability::{BudgetSettings, spread};
+use super::daemon_set::DaemonSetSettings;
+use super::parameters::ReferencedParameters;
 use crate::gateway_api::{GatewayDefinition, GatewayPort, InfrastructureProblem};
 use crate::gateway_instance::{
     GatewaySettings, GatewayWorkload, ObservedInstance, ServiceType, TemplateMeta, WorkloadObjects,
@@ -23,7 +27,7 @@ const GATEWAY_NAME_LABEL: &str = "gateway.networking.k8s.io/gateway-name";
 /// The label that selects the pods. Unlike `app`, no application has it, and unlike
 /// [`GATEWAY_NAME_LABEL`], the pods of other implementations do not either.
 const SELECTOR_LABEL: &str = "torii.io/deployment";
-/// Deployment annotation with the class that the Gateway had.
+/// Annotation of the Deployment or DaemonSet with the class that the Gateway had.
 pub(super) const CLASS_ANNOTATION: &str = "torii.io/gateway-class";
 
 /// A Gateway whose parameters and addresses are valid.
@@ -33,7 +37,11 @@ pub(super) struct DesiredGateway<'a> {
     pub(super) workload: GatewayWorkload,
     /// The IP addresses in `spec.addresses`.
     pub(super) requested: Vec<IpAddr>,
+    /// Set if a DaemonSet runs the pods.
+    pub(super) daemon_set: Option<DaemonSetSettings>,
     proxy_annotations: ProxyAnnotations,
+    access_log: AccessLogFormat,
+    budget: BudgetSettings,
 }
 
 impl<'a> DesiredGateway<'a> {
@@ -43,23 +51,24 @@ impl<'a> DesiredGateway<'a> {
     /// Returns why the Gateway is not accepted.
     pub(super) fn new(
         definition: &'a GatewayDefinition,
-        parameters: Result<GatewayParameters, String>,
+        parameters: Result<ReferencedParameters, String>,
     ) -> Result<Self, InfrastructureProblem> {
         let rejection = |reason, message| InfrastructureProblem {
             is_rejection: true,
             reason,
             message,
         };
-        let (mut spec, proxy_annotations) = parameters
-            .and_then(GatewayParameters::settings)
+        let namespace = definition.metadata.namespace.clone().unwrap_or_default();
+        let settings = parameters
+            .and_then(|parameters| parameters.settings(&namespace))
             .map_err(|message| rejection("InvalidParameters", message))?;
+        let mut spec = settings.spec;
         let requested = requested_addresses(&definition.spec.addresses)
             .map_err(|message| rejection("UnsupportedAddress", message))?;
         if let (Some(first), ServiceType::LoadBalancer) = (requested.first(), spec.service_type) {
             spec.service_template.spec.load_balancer_ip = first.to_string();
         }
         let owner = owner_reference(definition);
-        let namespace = definition.metadata.namespace.clone().unwrap_or_default();
         let gateway = NamespacedName::new(&namespace, &owner.name);
         let name = object_name(&owner.name);
         let infrastructure = definition.spec.infrastructure.clone().unwrap_or_default();
@@ -72,8 +81,8 @@ impl<'a> DesiredGateway<'a> {
         metadata
             .labels
             .insert(GATEWAY_NAME_LABEL.to_owned(), label.clone());
-        let workload = GatewayWorkload {
-            selector: BTreeMap::from([(SELECTOR_LABEL.to_owned(), name.clone())]),
+        let mut workload = GatewayWorkload {
+            selector: selector(&name),
             tags: Tags::from([
                 (SERVICE.to_owned(), gateway_api::service_name(&gateway)),
                 (GATEWAY_TAG.to_owned(), gateway.to_string()),
@@ -84,12 +93,32 @@ impl<'a> DesiredGateway<'a> {
             metadata,
             spec,
         };
+        if settings.daemon_set.is_none() {
+            spread(&mut workload);
+        }
         Ok(Self {
             definition,
             workload,
             requested,
-            proxy_annotations,
+            daemon_set: settings.daemon_set,
+            proxy_annotations: settings.proxy,
+            access_log: settings.access_log,
+            budget: settings.budget,
         })
+    }
+
+    fn mesh(&self) -> &str {
+        resolve_mesh(self.definition.metadata.labels.as_ref(), None, None)
+    }
+
+    /// Returns the PodDisruptionBudget, if the Gateway should have one.
+    pub(super) fn budget(&self, observed: &ObservedInstance) -> Option<PodDisruptionBudget> {
+        self.budget.build(&self.workload, observed)
+    }
+
+    /// Returns the MeshAccessLog, if the Gateway should have one.
+    pub(super) fn access_log(&self) -> Option<MeshAccessLog> {
+        access_log::build(self.access_log, &self.workload, self.mesh())
     }
 
     /// Returns the objects to apply, or `None` if there are no ports, which a Service needs.
@@ -111,8 +140,7 @@ impl<'a> DesiredGateway<'a> {
                 let name = format!("{}-{number}", protocol.to_lowercase());
                 service_port(name, protocol, number.into())
             });
-        let mesh = resolve_mesh(definition.metadata.labels.as_ref(), None, None);
-        let annotations = &self.proxy_annotations;
+        let (mesh, annotations) = (self.mesh(), &self.proxy_annotations);
         let mut objects =
             self.workload
                 .objects(mesh, ports.collect(), annotations, settings, observed, now);
@@ -129,6 +157,11 @@ impl<'a> DesiredGateway<'a> {
     }
 }
 
+/// Returns the labels that select the pods of the workload with this name.
+pub(super) fn selector(name: &str) -> BTreeMap<String, String> {
+    BTreeMap::from([(SELECTOR_LABEL.to_owned(), name.to_owned())])
+}
+
 /// Returns the reference with which a Gateway controls its objects.
 pub(super) fn owner_reference(definition: &GatewayDefinition) -> OwnerReference {
     OwnerReference {
@@ -141,7 +174,7 @@ pub(super) fn owner_reference(definition: &GatewayDefinition) -> OwnerReference 
     }
 }
 
-/// Returns the name of a Gateway's Deployment and Service: `NAME-torii` if a Service can have that
+/// Returns the name of a Gateway's objects: `NAME-torii` if a Service can have that
 /// name (RFC 1035), and otherwise a shortened form with a hash of the Gateway's name.
 pub(super) fn object_name(gateway: &str) -> String {
     const SUFFIX: &str = "-torii";

@@ -1,10 +1,14 @@
 //! Tests the objects and the status of Gateways.
 
+mod parameters;
+
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
 use super::desired::{DesiredGateway, object_name};
-use super::parameters::{GatewayParameters, referenced_name};
+use super::parameters::{GatewayParameters, ReferencedParameters};
+use super::references::referenced_name;
+use super::status::addresses;
 use crate::gateway_api::{GatewayDefinition, GatewayPort};
 use crate::gateway_instance::{GatewaySettings, ObservedInstance, WorkloadObjects};
 use crate::proxy::ProxySettings;
@@ -15,6 +19,7 @@ fn gateway(name: &str, spec: Value) -> GatewayDefinition {
     GatewayDefinition {
         metadata: serde_json::from_value(metadata).unwrap(),
         spec: serde_json::from_value(spec).unwrap(),
+        class_reference: None,
         ports: ports
             .map(|(number, is_udp)| GatewayPort { number, is_udp })
             .into(),
@@ -22,7 +27,7 @@ fn gateway(name: &str, spec: Value) -> GatewayDefinition {
 }
 
 fn desired(definition: &GatewayDefinition) -> DesiredGateway<'_> {
-    DesiredGateway::new(definition, Ok(GatewayParameters::default())).unwrap()
+    DesiredGateway::new(definition, Ok(ReferencedParameters::default())).unwrap()
 }
 
 fn objects(desired: &DesiredGateway<'_>, observed: &ObservedInstance) -> WorkloadObjects {
@@ -74,17 +79,6 @@ fn names_are_valid_for_services_and_distinct() {
     }
     assert_eq!(object_name("edge"), "edge-torii");
     assert_eq!(object_name(&long(57, 'x')), long(57, 'x') + "-torii");
-}
-
-#[test]
-fn every_parameter_changes_deployment_or_service() {
-    let definition = gateway("edge", json!({}));
-    crate::crds::fields::assert_all_have_effect("GatewayParameters", |spec| {
-        let parameters = GatewayParameters::new("edge", serde_json::from_value(spec).unwrap());
-        let desired = DesiredGateway::new(&definition, Ok(parameters)).unwrap();
-        let objects = objects(&desired, &ObservedInstance::default());
-        json!([objects.deployment, objects.service])
-    });
 }
 
 #[test]
@@ -147,10 +141,10 @@ fn deployment_does_not_depend_on_listeners_or_on_having_been_applied() {
 #[test]
 fn problem_follows_addresses_and_pods() {
     let reason = |requested: &[&str], observed: ObservedInstance| {
-        let addresses: Vec<_> = requested.iter().map(|ip| json!({ "value": ip })).collect();
-        let definition = gateway("edge", json!({ "addresses": addresses }));
+        let requested: Vec<_> = requested.iter().map(|ip| json!({ "value": ip })).collect();
+        let definition = gateway("edge", json!({ "addresses": requested }));
         desired(&definition)
-            .problem(&observed, None)
+            .problem(&observed, &addresses(&observed, None), None)
             .map(|problem| problem.reason)
     };
     let (a, b) = ("192.0.2.1", "2001:db8::1");
@@ -166,7 +160,10 @@ fn problem_follows_addresses_and_pods() {
 fn invalid_addresses_and_parameters_are_rejected() {
     let rejection = |spec: Value, parameters: Value| {
         let parameters = json!({ "metadata": { "name": "small" }, "spec": parameters });
-        let parameters = Ok(serde_json::from_value(parameters).unwrap());
+        let parameters = Ok(ReferencedParameters {
+            class: GatewayParameters::default(),
+            own: serde_json::from_value(parameters).unwrap(),
+        });
         let problem = DesiredGateway::new(&gateway("edge", spec), parameters).unwrap_err();
         assert!(problem.is_rejection);
         format!("{}: {}", problem.reason, problem.message)

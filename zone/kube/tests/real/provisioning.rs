@@ -29,7 +29,7 @@ fn parameters(replicas: u8) -> String {
 apiVersion: torii.io/v1alpha1
 kind: GatewayParameters
 metadata: {{ name: small, namespace: default }}
-spec: {{ replicas: {replicas}, serviceType: ClusterIP }}
+spec: {{ replicas: {replicas}, serviceType: ClusterIP, accessLog: Json }}
 "
     )
 }
@@ -77,9 +77,104 @@ fn gateway_objects_follow_its_parameters_listeners_and_class() {
 
     fixture.start_controller_manager();
     fixture.run("get secret edge-torii-torii-proxy");
+    fixture.run("get poddisruptionbudget,meshaccesslog edge-torii");
     fixture.apply(&gateway("other", ""));
-    let objects = || fixture.kubectl("get deployments,services,secrets -o name", "");
+    wait_until_all_are_deleted(&fixture);
+}
+
+fn wait_until_all_are_deleted(fixture: &Fixture) {
+    let kinds = "deployments,daemonsets,services,secrets,poddisruptionbudgets,meshaccesslogs";
+    let objects = || fixture.kubectl(&format!("get {kinds} -o name"), "");
     fixture.wait_for(objects, |names| !names.contains("edge"));
+}
+
+#[test]
+#[ignore = "needs Kubernetes, Go"]
+fn class_parameters_are_defaults_and_unwanted_objects_are_deleted() {
+    let mut fixture = Fixture::new(62);
+    fixture.install_gateway_api("v1.6.3");
+    fixture.start_zone();
+    fixture.start_controllers();
+    let manifest = |namespace: &str, name: &str, spec: &str| {
+        format!(
+            "
+apiVersion: torii.io/v1alpha1
+kind: GatewayParameters
+metadata: {{ name: {name}, namespace: {namespace} }}
+spec: {{ {spec} }}
+"
+        )
+    };
+    let defaults = |spec: &str| manifest("torii-system", "defaults", spec);
+    let reference = "parametersRef: { group: torii.io, kind: GatewayParameters, name: defaults, namespace: torii-system }";
+    fixture.apply(&CLASS.replace("spec: {", &format!("spec: {{ {reference},")));
+    let class_reason = condition("gatewayclass torii", "Accepted", "reason");
+    fixture.wait_for_output(&class_reason, "InvalidParameters");
+    fixture.apply(&manifest("default", "small", ""));
+    fixture.apply(&gateway("torii", ""));
+    let wait_for_rejection = |expected: &str| {
+        let message = || fixture.kubectl(&condition("gateway edge", "Accepted", "message"), "");
+        fixture.wait_for(message, |message| message.contains(expected));
+    };
+    wait_for_rejection("GatewayClass torii: spec.parametersRef");
+
+    let kinds = "get deployments,daemonsets,poddisruptionbudgets,meshaccesslogs -o jsonpath={.items[*].kind}";
+    fixture.apply(&defaults("serviceType: NodePort, accessLog: Text"));
+    fixture.wait_for_output(&class_reason, "Accepted");
+    // With the reference, the zone's own status would not accept the class.
+    let stored = || fixture.zone("get gatewayclass torii -o yaml", "");
+    fixture.wait_for(stored, |class| !class.contains("parametersRef"));
+    fixture.wait_for_output(kinds, "Deployment MeshAccessLog");
+    fixture.wait_for_output(
+        "get service edge-torii -o jsonpath={.spec.type}",
+        "NodePort",
+    );
+    fixture.wait_for_output(
+        &condition("meshaccesslog edge-torii", "Accepted", "status"),
+        "True",
+    );
+    // As an autoscaler would.
+    fixture.run("scale deployment edge-torii --replicas=2");
+    fixture.apply(&manifest("default", "small", "accessLog: Disabled"));
+    fixture.wait_for_output(kinds, "Deployment PodDisruptionBudget");
+    fixture.run("scale deployment edge-torii --replicas=1");
+    fixture.wait_for_output(kinds, "Deployment");
+    for invalid in [
+        "disruptionBudget: { maxUnavailable: 0 }",
+        "disruptionBudget: { maxUnavailable: 0% }",
+        "daemonSet: {}",
+        "daemonSet: { hostPorts: [0] }",
+    ] {
+        let error = fixture
+            .kubectl("apply -f -", &defaults(invalid))
+            .unwrap_err();
+        assert!(error.contains("is invalid"), "{error}");
+    }
+
+    fixture.apply(&defaults("daemonSet: { hostPorts: [80] }"));
+    wait_for_rejection("may not use the host ports");
+    let daemon_set = defaults("daemonSet: { hostPorts: [80], namespaces: [default] }");
+    // This cluster runs no pods.
+    let set_status = |kind: &str, status: &str| {
+        let patch = format!(r#"--type=merge --subresource=status -p {{"status":{status}}}"#);
+        fixture.run(&format!("patch {kind} edge-torii {patch}"));
+    };
+    let to_daemon_set = || {
+        fixture.apply(&daemon_set);
+        fixture.wait_for_output(kinds, "Deployment DaemonSet");
+        set_status("daemonset", r#"{"numberReady":1}"#);
+        fixture.wait_for_output(kinds, "DaemonSet");
+    };
+    to_daemon_set();
+    fixture.apply(&defaults("replicas: 1"));
+    fixture.wait_for_output(kinds, "Deployment DaemonSet");
+    set_status("deployment", r#"{"replicas":1,"readyReplicas":1}"#);
+    fixture.wait_for_output(kinds, "Deployment");
+    to_daemon_set();
+
+    fixture.start_controller_manager();
+    fixture.apply(&gateway("other", ""));
+    wait_until_all_are_deleted(&fixture);
 }
 
 #[test]

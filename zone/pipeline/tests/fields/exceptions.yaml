@@ -14,7 +14,10 @@
   read_by: {zone/kube/src/gateway_provisioner/desired.rs: "annotations: infrastructure.annotations,\n            labels: infrastructure.labels"}
 - kinds: [Gateway]
   fields: [spec.infrastructure.parametersRef]
-  read_by: {zone/kube/src/gateway_provisioner/parameters.rs: infrastructure.parameters_ref.as_ref()}
+  read_by: {zone/kube/src/gateway_provisioner/references.rs: infrastructure.parameters_ref.as_ref()}
+- kinds: [GatewayClass]
+  fields: [spec.parametersRef]
+  read_by: {zone/kube/src/gateway_api/cache.rs: .parameters_ref}
 - kinds: [GlobalSecret]
   fields: [data]
   read_by: {common/auth/src/keyring.rs: secret.data}
