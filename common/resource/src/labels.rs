@@ -191,9 +191,11 @@ pub fn check(
         );
     }
     // As recorded from Kuma 2.13.9, a zone write of a JSON kind must explicitly set the origin
-    // label, unless it comes from a Kubernetes namespace.
+    // label, unless it comes from a Kubernetes namespace. Torii does not ask for it if the kind can
+    // have no other origin.
     if matches!(mode, Mode::Zone(_))
         && descriptor.is_json()
+        && !descriptor.sync.is_zone_owned()
         && !gateway_api::is_kind(descriptor.name)
         && !user_labels.contains_key(label::ORIGIN)
         && !user_labels.contains_key(label::NAMESPACE)

@@ -183,3 +183,14 @@ fn json_kind_written_in_zone_requires_origin_label() {
         "labels[\"kuma.io/origin\"]: the origin label must be set to 'zone'"
     );
 }
+
+#[test]
+fn kind_that_only_zones_own_needs_no_origin_label() {
+    for name in ["MeshService", "MeshZoneAddress", "Workload"] {
+        let kind = registry::by_name(name).unwrap();
+        let key = ResourceKey::new(name, "default", "x");
+        assert!(check(&kind.descriptor, &key, &labels([]), &east()).is_empty());
+        let computed = compute(kind, &key, &labels([]), Vec::new(), &east());
+        assert_eq!(computed.get("kuma.io/origin"), Some("zone"), "{name}");
+    }
+}
