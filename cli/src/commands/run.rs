@@ -134,7 +134,7 @@ impl Run {
         let dir = DataDir::new(&dir.ok_or_else(no_home)?)?;
         let site = self.site.resolve()?;
         if let Some(site) = site.as_ref().filter(|_| self.site.print) {
-            print(&site.printed()?)?;
+            print(&site.printed(&dir)?)?;
             return Ok(Exit::Success);
         }
         let source = site.map(|site| Source::Site(site, dir.clone()));

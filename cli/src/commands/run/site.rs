@@ -8,7 +8,7 @@ use clap::Args;
 use http::Uri;
 use serde_json::{Value, json};
 use torii_auth::local_ca::{self, CA_CERTIFICATE};
-use torii_resource::gateway_api::{EDGE_GROUP, GLOBAL_CLASS, HOST_KIND, MESH_GROUP};
+use torii_resource::gateway_api::{EDGE_GROUP, GLOBAL_CLASS, HOST_KIND, MESH_GROUP, parse_host};
 use torii_resource::hostname;
 use torii_runtime::clock;
 
@@ -21,6 +21,8 @@ const API_VERSION: &str = "gateway.networking.k8s.io/v1";
 const NAMESPACE: &str = "default";
 const SECRET: &str = "edge-tls";
 const LOCAL_CA_DIR: &str = "local-ca";
+/// The certificate from the local CA, with its key.
+const LOCAL_CERTIFICATE: &str = "local-ca/site.pem";
 /// Validity of a certificate from the local CA, which is the most that Apple's systems accept. Each start
 /// issues a new one.
 const LOCAL_VALIDITY: Duration = Duration::from_secs(824 * 24 * 3600);
@@ -123,9 +125,8 @@ fn parse_from(text: &str) -> Result<Endpoint, &'static str> {
 }
 
 fn parse_to(text: &str) -> Result<Endpoint, &'static str> {
-    Endpoint::parse(text, "http").ok_or(
-        "expected a host and port without a path, such as app.internal:3000 or localhost:3000",
-    )
+    let to = Endpoint::parse(text, "http").filter(|to| parse_host(&to.host).is_some());
+    to.ok_or("expected a host and port without a path, such as app.internal:3000 or localhost:3000")
 }
 
 /// Where the certificate comes from.
@@ -173,6 +174,14 @@ impl SiteArgs {
         let needs_port_80 =
             from.has_tls && from.port == 443 || matches!(certificate, Some(Certificate::Acme(_)));
         let redirect_port = self.http_port.or_else(|| needs_port_80.then_some(80));
+        let is_own_host =
+            to.host == "localhost" || to.host.parse().is_ok_and(|own: IpAddr| own.is_loopback());
+        if is_own_host && (to.port == from.port || Some(to.port) == redirect_port) {
+            return Err(Failure::Usage(format!(
+                "the gateway and the application both use port {}: change --from or --to",
+                to.port
+            )));
+        }
         if redirect_port == Some(from.port) {
             return Err(Failure::Usage(format!(
                 "--from and the redirect both use port {}: choose another --http-port",
@@ -198,13 +207,18 @@ impl Site {
     }
 
     /// Returns the resources without the private key, as YAML.
-    pub(super) fn printed(&self) -> Result<String, Failure> {
-        let comment = match self.certificate {
-            None | Some(Certificate::Acme(_)) => String::new(),
-            Some(_) => format!(
-                "# Add the certificate: torii create secret tls {SECRET} --cert FILE --key FILE --dry-run -o yaml\n"
-            ),
+    pub(super) fn printed(&self, dir: &DataDir) -> Result<String, Failure> {
+        let local = dir.file(LOCAL_CERTIFICATE);
+        let files = match &self.certificate {
+            None | Some(Certificate::Acme(_)) => return self.yaml(None),
+            Some(Certificate::Files { cert, key }) => [cert, key],
+            Some(Certificate::LocalCa) => [&local, &local],
         };
+        let [cert, key] = files.map(|file| file.display());
+        let comment = format!(
+            "# HTTPS also needs the output of this command, as another file in the same directory:\n\
+             # torii create secret tls {SECRET} --cert {cert} --key {key} --dry-run -o yaml\n"
+        );
         Ok(comment + &self.yaml(None)?)
     }
 
@@ -229,9 +243,11 @@ impl Site {
         let issued = ca.map_err(|error| failure(&error))?;
         let issued = issued.issue(host, [host], LOCAL_VALIDITY, clock::now());
         let issued = issued.map_err(|error| failure(&error))?;
-        let name = format!("{LOCAL_CA_DIR}/site.pem");
-        dir.write(&name, &(issued.certificate_pem + &issued.key_pem))?;
-        let file = dir.file(&name);
+        dir.write(
+            LOCAL_CERTIFICATE,
+            &(issued.certificate_pem + &issued.key_pem),
+        )?;
+        let file = dir.file(LOCAL_CERTIFICATE);
         self.yaml(Some(tls_secret(NAMESPACE, SECRET, &file, &file)?))
     }
 
@@ -361,7 +377,11 @@ mod tests {
                     (&certificate, redirect_port),
                     "{from}"
                 );
-                Manifests::from_text(site.printed().unwrap()).unwrap();
+                Manifests::from_text(
+                    site.printed(&DataDir::new("data".as_ref()).unwrap())
+                        .unwrap(),
+                )
+                .unwrap();
             }
         }
     }
@@ -375,6 +395,8 @@ mod tests {
             ("--from=a.test --to=a:65536", "host and port"),
             ("--from=a.test --to=jo@a:1", "host and port"),
             ("--from=a.test --to=grpc://a:1", "host and port"),
+            ("--from=a.test --to=0.0.0.0:3000", "localhost:3000"),
+            ("--from=a.test --to=localhost:80", "change --from or --to"),
             (
                 "--from=http://a.test --to=a:1 --acme=letsencrypt",
                 "remove http://",
