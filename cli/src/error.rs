@@ -25,7 +25,8 @@ pub enum Exit {
     /// there is a problem; with `explain`, the request fails; with `migrate verify`, answers differ;
     /// with `auth can-i`, the answer is no.
     NotServed,
-    /// 3: with `diff -f`, applying the files would change something.
+    /// 3: with `diff -f`, applying the files would change something; with `migrate compare`, a
+    /// difference is blocking.
     Differs,
     /// A specific code, such as that of a child process.
     Code(u8),

@@ -106,10 +106,15 @@ pub fn translate(
     proxy: &ProxyId,
     zone: Option<&str>,
 ) -> Result<Translated, OfflineError> {
-    let index = build_index(documents, zone)?;
+    render_proxy(&build_index(documents, zone)?, proxy)
+        .ok_or_else(|| OfflineError::DataplaneNotFound(proxy.clone()))
+}
+
+/// Renders the configuration of `proxy`, or returns `None` if the index does not have it.
+pub(crate) fn render_proxy(index: &Index, proxy: &ProxyId) -> Option<Translated> {
     let mut warnings = Vec::new();
     let rendered = if let Some(view) = index.view(proxy) {
-        warnings.extend(gateway_api::problems(&index));
+        warnings.extend(gateway_api::problems(index));
         render_builtin_gateway(&view)
     } else if let Some(view) = index.sidecar(proxy) {
         let id = &view.proxy.id;
@@ -122,14 +127,13 @@ pub fn translate(
         render_sidecar(&view, None, &features)
     } else if let Some(view) = index.ingress(proxy) {
         render_ingress(&view, Some(&ProxyIdentity::placeholder()))
-    } else if let Some(view) = index.egress(proxy) {
-        render_egress(&view, &BTreeMap::new(), Some(DEFAULT_SYSTEM_CA))
     } else {
-        return Err(OfflineError::DataplaneNotFound(proxy.clone()));
+        let view = index.egress(proxy)?;
+        render_egress(&view, &BTreeMap::new(), Some(DEFAULT_SYSTEM_CA))
     };
     warnings.extend(rendered.errors);
     warnings.extend(rendered.notes);
-    Ok(Translated {
+    Some(Translated {
         snapshot: rendered.resources,
         warnings,
     })
@@ -203,10 +207,15 @@ fn build_resources(
 /// Builds the index that results from applying all documents.
 fn build_index(documents: &[Document], zone: Option<&str>) -> Result<Index, OfflineError> {
     let resources = build_resources(documents, zone)?;
-    let mut index = Index::new(zone.unwrap_or_default()).with_placeholders();
+    Ok(index_resources(resources, zone.unwrap_or_default()))
+}
+
+/// Builds the index of a zone that stores these resources.
+pub(crate) fn index_resources(resources: Vec<Arc<Resource>>, zone: &str) -> Index {
+    let mut index = Index::new(zone).with_placeholders();
     let changes = resources.into_iter();
     index.apply(changes.map(|resource| (resource.key.clone(), Some(resource))));
-    Ok(index)
+    index
 }
 
 /// Renders a builtin gateway, assuming an agent that reads access logs and has no working

@@ -305,7 +305,7 @@ fn example_value(matcher: &Value) -> Result<Option<String>, String> {
 }
 
 /// Returns a short text that a regular expression matches.
-fn example(pattern: &Hir) -> Option<String> {
+pub(super) fn example(pattern: &Hir) -> Option<String> {
     let text = match pattern.kind() {
         HirKind::Empty | HirKind::Look(_) => String::new(),
         HirKind::Literal(literal) => String::from_utf8(literal.0.to_vec()).ok()?,

@@ -47,18 +47,23 @@ pub(crate) struct KumaApiFlags {
 impl KumaApiFlags {
     /// Reads all resources, or returns `None` without `--from`.
     pub(crate) async fn read(&self) -> Result<Option<Vec<KumaDocument>>, Failure> {
-        let Some(url) = &self.from else {
+        let Some(api) = self.client()? else {
             return Ok(None);
         };
-        let (ca, token) = (&self.from_ca_file, &self.from_token_file);
-        let api = KumaApi::new(url, ca.as_deref(), token.as_deref())?;
         api.read_all(&self.system_namespace).await.map(Some)
+    }
+
+    /// Returns `None` without `--from`.
+    pub(super) fn client(&self) -> Result<Option<KumaApi>, Failure> {
+        let (ca, token) = (&self.from_ca_file, &self.from_token_file);
+        let client = |url| KumaApi::new(url, ca.as_deref(), token.as_deref());
+        self.from.as_ref().map(client).transpose()
     }
 }
 
 /// A client that only reads.
 #[derive(Debug)]
-struct KumaApi {
+pub(super) struct KumaApi {
     client: Client,
     /// Without a trailing slash.
     base: String,
@@ -95,7 +100,10 @@ impl KumaApi {
     }
 
     /// Returns the resources of every kind that the control plane has, except insights.
-    async fn read_all(&self, system_namespace: &str) -> Result<Vec<KumaDocument>, Failure> {
+    pub(super) async fn read_all(
+        &self,
+        system_namespace: &str,
+    ) -> Result<Vec<KumaDocument>, Failure> {
         let meshes = self.list("/meshes").await?.ok_or_else(|| {
             Failure::Other(format!(
                 "{}/meshes not found; check that this is Kuma's REST API (port 5681 or 5682)",
@@ -150,7 +158,7 @@ impl KumaApi {
         }
     }
 
-    async fn get<T: DeserializeOwned>(&self, path: &str) -> Result<Option<T>, Failure> {
+    pub(super) async fn get<T: DeserializeOwned>(&self, path: &str) -> Result<Option<T>, Failure> {
         let url = format!("{}{path}", self.base);
         let mut request = self.client.get(&url);
         if let Some(token) = &self.token {

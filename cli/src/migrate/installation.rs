@@ -1,0 +1,161 @@
+//! Combines Kuma's proxies with Torii's configuration, as each Torii zone would hold them.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use torii_index::ProxyId;
+use torii_resource::format::Strictness;
+use torii_resource::labels::{ORIGIN_GLOBAL, ORIGIN_ZONE};
+use torii_resource::meta::label;
+use torii_resource::namespace::is_producer_policy;
+use torii_resource::{Access, Resource, Stamp, ZoneSelection, name, registry};
+
+use super::decisions::MeshClient;
+use super::ownership::{is_configuration, is_multi_zone, zone_of};
+use super::source::KumaDocument;
+use super::{imported, items, text};
+
+/// A proxy of a Kuma zone.
+pub(crate) struct KumaProxy {
+    /// Its id in its zone.
+    pub(crate) id: ProxyId,
+    /// Its name in the REST API that was read.
+    pub(crate) listed_name: String,
+}
+
+/// The resources of all control planes.
+#[derive(Default)]
+pub(crate) struct Installation {
+    /// Each with the zone in which it was written, or `None` for the global control plane.
+    resources: Vec<(Option<String>, Resource)>,
+    /// By zone.
+    pub(crate) proxies: BTreeMap<String, Vec<KumaProxy>>,
+    pub(crate) clients: BTreeSet<MeshClient>,
+}
+
+impl Installation {
+    /// Takes the proxies and the generated services from Kuma, and the configuration from Torii. What
+    /// was written in a zone comes from Kuma until that zone is among `torii_zones`, which maps the
+    /// names of Torii's zones to Kuma's.
+    ///
+    /// # Errors
+    /// Fails if a resource cannot be parsed.
+    pub(crate) fn new(
+        kuma: &[KumaDocument],
+        torii: &[KumaDocument],
+        torii_zones: &BTreeMap<String, String>,
+    ) -> Result<Self, String> {
+        let mut installation = Self::default();
+        let is_multi_zone = is_multi_zone(kuma);
+        for document in kuma {
+            let Some(zone) = zone_of(document, is_multi_zone) else {
+                continue;
+            };
+            if is_reported(document) || !torii_zones.values().any(|known| known == zone) {
+                installation.add(document, Some(zone))?;
+            }
+        }
+        for document in torii.iter().filter(|document| !is_reported(document)) {
+            let zone = zone_of(document, true);
+            let zone = zone.map(|zone| torii_zones.get(zone).map_or(zone, String::as_str));
+            installation.add(document, zone)?;
+        }
+        Ok(installation)
+    }
+
+    fn add(&mut self, document: &KumaDocument, zone: Option<&str>) -> Result<(), String> {
+        let kind = registry::by_name(document.kind());
+        if kind.is_none_or(|kind| kind.descriptor.access == Access::Internal) {
+            return Ok(());
+        }
+        let parsed = imported::parse(&document.value, Strictness::Lenient)
+            .map_err(|errors| format!("{}: {}", document.key, errors.join("; ")))?;
+        let stamp = Stamp {
+            time: document.created.unwrap_or_default(),
+            ..Stamp::default()
+        };
+        let mut resource = Resource {
+            key: parsed.key,
+            labels: parsed.labels,
+            spec: parsed.spec,
+            created: stamp,
+            modified: stamp,
+        };
+        if let Some(zone) = zone {
+            if document.is_copy() {
+                let namespace = document
+                    .label(label::NAMESPACE)
+                    .map(|namespace| format!(".{namespace}"));
+                resource.key.name =
+                    format!("{}{}", document.key.name, namespace.unwrap_or_default());
+            }
+            resource.labels.insert(label::ZONE, zone);
+            resource.labels.insert(label::ORIGIN, ORIGIN_ZONE);
+            self.add_proxy(document, &resource, zone);
+        }
+        self.resources.push((zone.map(str::to_owned), resource));
+        Ok(())
+    }
+
+    fn add_proxy(&mut self, document: &KumaDocument, resource: &Resource, zone: &str) {
+        let Some(id) = ProxyId::from_key(&resource.key) else {
+            return;
+        };
+        let networking = &document.value["networking"];
+        if id.is_zone_proxy() {
+            // A zone knows the clients of other zones only from their ingresses.
+            let services = items(&document.value["availableServices"]).iter();
+            let clients =
+                services.map(|service| MeshClient::new(text(&service["mesh"]), [&service["tags"]]));
+            self.clients.extend(clients);
+        } else {
+            let holders = items(&networking["inbound"])
+                .iter()
+                .chain([&networking["gateway"]]);
+            self.clients.insert(MeshClient::new(
+                &id.mesh,
+                holders.map(|holder| &holder["tags"]),
+            ));
+        }
+        if document.label(label::ORIGIN) != Some(ORIGIN_GLOBAL) {
+            let listed_name = text(&document.value["name"]).to_owned();
+            let proxies = self.proxies.entry(zone.to_owned()).or_default();
+            proxies.push(KumaProxy { id, listed_name });
+        }
+    }
+
+    /// Returns the resources that KDS would leave in the store of `zone`.
+    pub(crate) fn resources_in(&self, zone: &str) -> Vec<Arc<Resource>> {
+        let resources = self.resources.iter().filter_map(|(owner, resource)| {
+            let mut copy = resource.clone();
+            let key = &resource.key;
+            match owner {
+                Some(owner) if owner == zone => return Some(copy),
+                Some(owner) => {
+                    let sync = registry::by_name(key.kind.as_str())?.descriptor.sync;
+                    if !sync.is_forwarded() && !is_producer_policy(resource) {
+                        return None;
+                    }
+                    let name = resource.display_name();
+                    let extra: Vec<_> = [owner.as_str()]
+                        .into_iter()
+                        .chain(resource.label(label::NAMESPACE))
+                        .collect();
+                    copy.key.name = name::hashed(&key.mesh, name, &extra);
+                    copy.labels.insert(label::DISPLAY_NAME, name);
+                }
+                None => {}
+            }
+            copy.labels.insert(label::ORIGIN, ORIGIN_GLOBAL);
+            let is_synced = resource.label(label::KDS_SYNC) != Some("disabled")
+                && ZoneSelection::from_labels(&resource.labels).contains(zone);
+            is_synced.then_some(copy)
+        });
+        resources.map(Arc::new).collect()
+    }
+}
+
+/// Returns whether a resource comes from the running proxies, and not from an import.
+fn is_reported(document: &KumaDocument) -> bool {
+    document.kind() == "Dataplane" || !is_configuration(document)
+}
