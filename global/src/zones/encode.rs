@@ -239,7 +239,16 @@ fn public_key(private: &[u8]) -> Option<Vec<u8>> {
 
 fn encode_batch(scope: &SyncScope, batch: &Batch) -> ChangesByKind {
     let changes = batch.changes.iter();
-    scope.changes(changes.map(|change| (change.before.as_deref(), change.after.as_ref())))
+    let mut kinds =
+        scope.changes(changes.map(|change| (change.before.as_deref(), change.after.as_ref())));
+    // When a zone changes between Kuma and Torii, a resource can get another stored name and keep
+    // the name that other zones know.
+    for changes in kinds.values_mut().filter(|kind| !kind.removals.is_empty()) {
+        let upserts = changes.upserts.iter().map(|entry| &entry.key);
+        let upserts: std::collections::BTreeSet<_> = upserts.collect();
+        changes.removals.retain(|key| !upserts.contains(key));
+    }
+    kinds
 }
 
 #[cfg(test)]

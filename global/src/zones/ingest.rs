@@ -116,7 +116,10 @@ fn plan_upsert(
     let has_other_owner =
         |key: &ResourceKey| view.get(key).is_some_and(|stored| !origin.owns(stored));
     let stored = view.get(&imported.key).is_some();
-    if has_other_owner(&imported.key) || !stored && may_collide_with_global(&imported, zone, origin)
+    if has_other_owner(&imported.key)
+        || !stored
+            && (may_collide_with_global(&imported, zone, origin)
+                || is_forwarded_under_fallback(view, &imported.key, zone, origin))
     {
         let fallback = fallback_key(&imported.key, zone);
         if has_other_owner(&fallback) {
@@ -177,6 +180,20 @@ fn may_collide_with_global(resource: &Resource, zone: &str, origin: &SyncOrigin)
     let namespace = resource.label(label::NAMESPACE);
     let extra: Vec<&str> = std::iter::once(zone).chain(namespace).collect();
     shared && key.name != hashed(&key.mesh, resource.display_name(), &extra)
+}
+
+/// Returns whether other zones get the resource from the hashed name, as a Kuma zone sends it. A
+/// Torii zone that replaces that zone updates it there, so that they never see it deleted.
+fn is_forwarded_under_fallback(
+    view: &View,
+    key: &ResourceKey,
+    zone: &str,
+    origin: &SyncOrigin,
+) -> bool {
+    registry::by_name(key.kind.as_str()).is_some_and(|kind| kind.descriptor.sync.is_forwarded())
+        && view
+            .get(&fallback_key(key, zone))
+            .is_some_and(|stored| origin.owns(stored))
 }
 
 /// Returns the stored resource that a zone-local key refers to, if the zone owns it.
