@@ -7,7 +7,9 @@ use std::sync::Arc;
 
 use torii_proto::envoy::google::protobuf::Struct;
 use torii_proto::envoy::google::protobuf::value::Kind;
-use torii_render::{AdminAddress, AgentTelemetry, CertificateFiles, DataplaneFeatures, DnsMode};
+use torii_render::{
+    AdminAddress, AgentTelemetry, CertificateFiles, DataplaneFeatures, DnsMode, PortReuse,
+};
 
 use crate::access_log_pipe;
 
@@ -19,6 +21,10 @@ const BIND_OUTBOUNDS_FEATURE: &str = "feature-bind-outbounds";
 const TRANSPARENT_PROXY_FEATURE: &str = "feature-transparent-proxy-in-dataplane-metadata";
 /// Feature advertised by an agent unless the operator wants undeclared ports open in a STRICT mesh.
 const STRICT_PORTS_FEATURE: &str = "feature-strict-inbound-ports";
+/// Feature advertised by an agent whose inbounds get `SO_REUSEPORT`.
+const REUSE_PORT_FEATURE: &str = "feature-reuse-port";
+/// The commit that `torii dp run` reports in place of that of `kuma-dp`.
+const TORII_COMMIT: &str = "torii";
 /// First version of `kuma-dp` that has [`STRICT_PORTS_FEATURE`].
 const STRICT_PORTS_VERSION: (u32, u32) = (2, 13);
 /// Metadata key with the inbound ports that the host does not redirect, as in `22,5680-5682`.
@@ -53,7 +59,7 @@ pub(crate) fn agent_version(metadata: Option<&Struct>) -> String {
         && version.bytes().all(|byte| byte.is_ascii_graphic());
     match text("gitCommit") {
         _ if !is_valid => String::new(),
-        "torii" => version.to_owned(),
+        TORII_COMMIT => version.to_owned(),
         _ => format!("kuma-dp {version}"),
     }
 }
@@ -76,6 +82,15 @@ pub(crate) fn from_metadata(node_id: &str, metadata: Option<&Struct>) -> Datapla
             .filter(|path| !path.is_empty())
             .map(Arc::from),
         telemetry: metadata.map(parse_telemetry).unwrap_or_default(),
+        port_reuse: metadata.map(port_reuse).unwrap_or_default(),
+    }
+}
+
+fn port_reuse(metadata: &Struct) -> PortReuse {
+    match text_field(metadata, &["version", "kumaDp", "gitCommit"]) {
+        _ if has_feature(metadata, REUSE_PORT_FEATURE) => PortReuse::All,
+        "" | TORII_COMMIT => PortReuse::Never,
+        _ => PortReuse::Outbounds,
     }
 }
 

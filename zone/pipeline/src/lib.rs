@@ -25,6 +25,7 @@ pub use egress::render_egress;
 pub use gateway::{
     GroupRenderer, PerProxyInput, PerProxyRenderer, Renderer, SharedResources, render_gateway,
 };
+pub use ingress::listener::reuse_zone_proxy_port;
 pub use ingress::render_ingress;
 pub use interner::XdsInterner;
 pub use json::{ConfigDocument, RedactionMode};

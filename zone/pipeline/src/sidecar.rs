@@ -29,7 +29,7 @@ use crate::sidecar::outbound::passthrough;
 use crate::sidecar::outbound_cache::OutboundCache;
 use torii_render::ProxyIdentity;
 use torii_render::tls::secret;
-use torii_render::{DataplaneFeatures, DnsMode};
+use torii_render::{DataplaneFeatures, DnsMode, PortReuse};
 use torii_render::{Rendered, TypeUrl, XdsSnapshot};
 use torii_translate::versions;
 
@@ -158,6 +158,7 @@ fn add_inbounds(
     let inbounds = networking
         .map(|networking| model::inbounds(networking, key, report))
         .unwrap_or_default();
+    let reuse_port = features.port_reuse == PortReuse::All;
     for inbound in &inbounds {
         let matched = view.matched_for_inbound(inbound.port);
         let mut rules = rules::rules(view, inbound, &matched, report);
@@ -170,7 +171,7 @@ fn add_inbounds(
         );
         snapshot.insert(
             TypeUrl::Listener,
-            listener::build(inbound, &security, &rules),
+            listener::build(inbound, &security, &rules, reuse_port),
         );
     }
 }

@@ -35,6 +35,21 @@ pub struct DataplaneFeatures {
     pub system_ca: Option<Arc<str>>,
     /// The settings for metrics and collectors.
     pub telemetry: AgentTelemetry,
+    /// Which listeners of a sidecar, ingress or egress set `SO_REUSEPORT`.
+    pub port_reuse: PortReuse,
+}
+
+/// The listeners that set `SO_REUSEPORT`. Envoy rejects an update that changes the option, so
+/// `kuma-dp` gets what a Kuma zone would give it, and can move between the two while it runs.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum PortReuse {
+    /// None, so that a port conflict is an error.
+    #[default]
+    Never,
+    /// The outbounds that bind a port.
+    Outbounds,
+    /// Those, and the inbounds and metrics ports (`feature-reuse-port`).
+    All,
 }
 
 /// How the DNS proxy of a data plane agent gets the mesh hostnames (names §1).

@@ -36,7 +36,9 @@ pub mod wire;
 
 pub use torii_ir::{AdminAddress, AgentTelemetry, CertificateFiles};
 
-pub use dp_features::{DEFAULT_SYSTEM_CA, DNS_TABLE_ROUTE_CONFIG, DataplaneFeatures, DnsMode};
+pub use dp_features::{
+    DEFAULT_SYSTEM_CA, DNS_TABLE_ROUTE_CONFIG, DataplaneFeatures, DnsMode, PortReuse,
+};
 pub use ecds::{EcdsRouteTables, split_sidecar_listeners};
 pub use fallback::{for_error_detail, without_logs};
 pub use gateway::{GatewayRenderer, render_listeners};

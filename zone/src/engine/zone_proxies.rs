@@ -4,8 +4,8 @@
 use std::collections::BTreeSet;
 
 use torii_index::ProxyId;
-use torii_pipeline::{PerProxyRenderer, render_egress, render_ingress};
-use torii_render::Rendered;
+use torii_pipeline::{PerProxyRenderer, render_egress, render_ingress, reuse_zone_proxy_port};
+use torii_render::PortReuse;
 use torii_store::View;
 
 use super::Engine;
@@ -18,28 +18,40 @@ impl Engine {
         id: &ProxyId,
         store_view: &View,
     ) -> Option<RenderedProxy> {
-        let ingress = self.index.ingress(id);
-        let tunnel = self.tunnel.as_ref().map(|identity| &*identity.proxy);
-        let ingress = ingress.map(|view| render_ingress(&view, tunnel));
+        if !id.is_zone_proxy() {
+            return None;
+        }
+        let features = self
+            .snapshots
+            .take_render_input(id)
+            .unwrap_or_default()
+            .features;
+        let (mut rendered, proxy) = if let Some(view) = self.index.ingress(id) {
+            let tunnel = self.tunnel.as_ref().map(|identity| &*identity.proxy);
+            (render_ingress(&view, tunnel), view.proxy.clone())
+        } else {
+            let view = self.index.egress(id)?;
+            let identities = view.meshes.iter().filter_map(|mesh| {
+                let mesh = &mesh.sidecar.mesh.name;
+                let issued = self
+                    .certificates
+                    .identity(store_view, &ProxyId::egresses_in(mesh))?;
+                Some((mesh.clone(), to_proxy_identity(&issued)))
+            });
+            let system_ca = features.system_ca.as_deref();
+            (
+                render_egress(&view, &identities.collect(), system_ca),
+                view.proxy.clone(),
+            )
+        };
+        if features.port_reuse == PortReuse::All {
+            reuse_zone_proxy_port(&proxy, &mut rendered.resources);
+        }
         Some(RenderedProxy {
             id: id.clone(),
-            rendered: ingress.or_else(|| self.render_egress_proxy(id, store_view))?,
+            rendered,
             renderer: PerProxyRenderer::default(),
         })
-    }
-
-    fn render_egress_proxy(&self, id: &ProxyId, store_view: &View) -> Option<Rendered> {
-        let view = self.index.egress(id)?;
-        let identities = view.meshes.iter().filter_map(|mesh| {
-            let mesh = &mesh.sidecar.mesh.name;
-            let issued = self
-                .certificates
-                .identity(store_view, &ProxyId::egresses_in(mesh))?;
-            Some((mesh.clone(), to_proxy_identity(&issued)))
-        });
-        let input = self.snapshots.take_render_input(id).unwrap_or_default();
-        let system_ca = input.features.system_ca.as_deref();
-        Some(render_egress(&view, &identities.collect(), system_ca))
     }
 
     /// Returns the connected proxies to render for these due certificates. Certificates of

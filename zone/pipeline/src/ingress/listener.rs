@@ -2,6 +2,7 @@
 
 use std::net::IpAddr;
 
+use prost::Message as _;
 use torii_index::ZoneProxy;
 use torii_proto::envoy::config::core::v3::TrafficDirection;
 use torii_proto::envoy::config::listener::v3::filter::ConfigType;
@@ -15,11 +16,11 @@ use torii_proto::envoy::google::protobuf::BoolValue;
 
 use crate::ingress::sni_route::SniRoute;
 use crate::sidecar::inbound::traffic::IDLE_TIMEOUT_MILLIS;
-use torii_render::XdsResource;
 use torii_render::cluster::BUFFER_LIMIT;
 use torii_render::stats;
 use torii_render::tls::inspector::tls_inspector;
 use torii_render::wire;
+use torii_render::{TypeUrl, XdsResource, XdsResourceVersion, XdsSnapshot};
 
 /// Number of endpoints to try per connection, because the remote client cannot know that an
 /// endpoint is down.
@@ -32,6 +33,24 @@ pub(crate) fn name(proxy: &ZoneProxy) -> String {
     } else {
         format!("inbound:{}:{}", proxy.address, proxy.port)
     }
+}
+
+/// Sets `SO_REUSEPORT` on the listener of an ingress or egress in its rendered resources.
+pub fn reuse_zone_proxy_port(proxy: &ZoneProxy, snapshot: &mut XdsSnapshot) {
+    let Some(listener) = snapshot.get(TypeUrl::Listener, &name(proxy)) else {
+        return;
+    };
+    let option = Listener {
+        enable_reuse_port: Some(BoolValue { value: true }),
+        ..Listener::default()
+    };
+    let mut listener = XdsResource::clone(listener);
+    // Concatenated Protobuf messages are merged.
+    listener.body = [&listener.body[..], &option.encode_to_vec()]
+        .concat()
+        .into();
+    listener.version = XdsResourceVersion::from_body(&listener.body);
+    snapshot.insert(TypeUrl::Listener, listener);
 }
 
 /// Builds the Envoy listener with the given filter chains.

@@ -374,7 +374,7 @@ impl<'a> OutboundParams<'a> {
             tags_header: &self.tags_header,
             external,
         };
-        let resource = listener::build(outbound, &target, &settings);
+        let resource = listener::build(outbound, &target, &settings, self.features.port_reuse);
         rendered.resources.push((TypeUrl::Listener, resource));
     }
 

@@ -22,7 +22,7 @@ use super::outbounds::IncrementalOutbounds;
 use crate::interner::resources::ResourceInterner;
 use crate::sidecar::outbound::dns_table;
 use torii_render::ecds::split_listener;
-use torii_render::{DataplaneFeatures, DnsMode};
+use torii_render::{DataplaneFeatures, DnsMode, PortReuse};
 use torii_render::{TypeUrl, XdsResource};
 
 /// State that lives as long as a proxy uses it.
@@ -39,8 +39,8 @@ pub(crate) struct SharedSidecarState {
 type AgentPaths = [Option<Arc<str>>; 2];
 
 /// The ID, encoded spec and workload labels of a proxy that is reduced to what a rendering reads,
-/// and whether its host has IPv6.
-type InputKey = (ProxyId, Vec<u8>, [Option<String>; 2], bool);
+/// whether its host has IPv6, and which of its ports are reused.
+type InputKey = (ProxyId, Vec<u8>, [Option<String>; 2], bool, PortReuse);
 
 /// The labels that identify a proxy's workload in its spans.
 const WORKLOAD_LABELS: [&str; 2] = [label::NAMESPACE, label::WORKLOAD];
@@ -52,6 +52,7 @@ fn input_key(proxy: &SidecarProxy, features: &DataplaneFeatures) -> InputKey {
         proxy.spec.encode_to_vec(),
         labels,
         features.ipv6,
+        features.port_reuse,
     )
 }
 
@@ -80,6 +81,12 @@ impl SharedSidecarState {
             log_pipe: features.log_pipe.clone().filter(|_| !is_shared),
             ipv6: features.ipv6,
             system_ca: features.system_ca.clone(),
+            // Only declared outbounds bind a port.
+            port_reuse: if is_shared {
+                PortReuse::Never
+            } else {
+                features.port_reuse
+            },
             ..DataplaneFeatures::default()
         };
         let paths = [features.log_pipe.clone(), features.system_ca.clone()];

@@ -12,8 +12,8 @@ use torii_translate::policy::tracing::SidecarTracing;
 use crate::sidecar::inbound::model::ServedInbound;
 use crate::sidecar::inbound::rules::InboundPolicies;
 use crate::sidecar::outbound_cache::OutboundCache;
-use torii_render::DataplaneFeatures;
 use torii_render::policy::{access_log, collector, metrics};
+use torii_render::{DataplaneFeatures, PortReuse};
 use torii_render::{TypeUrl, XdsSnapshot};
 
 /// The telemetry settings and patches that a sidecar's listeners share.
@@ -22,6 +22,7 @@ pub(crate) struct SidecarTelemetry<'a> {
     pub(crate) tracing: SidecarTracing<'a>,
     /// The patches of each MeshProxyPatch, in order.
     pub(crate) patches: Vec<ir::Patches>,
+    port_reuse: PortReuse,
 }
 
 impl<'a> SidecarTelemetry<'a> {
@@ -40,6 +41,7 @@ impl<'a> SidecarTelemetry<'a> {
             tracing: SidecarTracing::new(view, &proxy, report),
             patches: translate::proxy_patch::mesh::translate(&view.matched, report),
             proxy,
+            port_reuse: features.port_reuse,
         }
     }
 
@@ -75,7 +77,7 @@ impl<'a> SidecarTelemetry<'a> {
             let ports: Vec<_> = inbounds.map(|inbound| inbound.port).collect();
             let listeners =
                 translate::metrics::listeners(&self.proxy, &view.matched, &ports, report);
-            metrics::add(&listeners, false, snapshot);
+            metrics::add(&listeners, self.port_reuse == PortReuse::All, snapshot);
             collectors.extend(translate::access_log::mesh::collectors(
                 &self.proxy,
                 &view.matched,

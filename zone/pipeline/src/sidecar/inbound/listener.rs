@@ -40,6 +40,7 @@ pub(crate) fn build(
     inbound: &ServedInbound<'_>,
     access: &InboundSecurity<'_>,
     rules: &InboundPolicies,
+    reuse_port: bool,
 ) -> XdsResource {
     let (chains, secrets) = build_filter_chains(inbound, access, rules);
     let is_permissive = access.mtls_mode == MtlsMode::Permissive;
@@ -53,7 +54,7 @@ pub(crate) fn build(
         name: inbound.listener.clone(),
         address: Some(wire::address(inbound.address, inbound.port)),
         traffic_direction: TrafficDirection::Inbound as i32,
-        enable_reuse_port: Some(BoolValue { value: false }),
+        enable_reuse_port: Some(BoolValue { value: reuse_port }),
         bind_to_port: inbound.transparent.then_some(BoolValue { value: false }),
         listener_filters: inspector.into_iter().collect(),
         listener_filters_timeout: may_be_server_first

@@ -18,11 +18,11 @@ use torii_translate::outbound::ServedOutbound;
 
 use crate::sidecar::outbound::http;
 use crate::sidecar::outbound::settings::OutboundSettings;
-use torii_render::XdsResource;
 use torii_render::gateway::filter_chain;
 use torii_render::policy::access_log;
 use torii_render::stats;
 use torii_render::wire;
+use torii_render::{PortReuse, XdsResource};
 
 /// Field number of `Listener.metadata`.
 const METADATA_FIELD: u32 = 6;
@@ -34,6 +34,7 @@ pub(crate) fn build(
     outbound: ServedOutbound<'_>,
     target: &OutboundTarget<'_>,
     settings: &OutboundSettings<'_>,
+    port_reuse: PortReuse,
 ) -> XdsResource {
     let (filter, config) = if settings.protocol.is_http() {
         (
@@ -50,7 +51,9 @@ pub(crate) fn build(
         name: outbound.listener_name(),
         address: Some(wire::address(outbound.address, outbound.port)),
         traffic_direction: TrafficDirection::Outbound as i32,
-        enable_reuse_port: Some(BoolValue { value: false }),
+        enable_reuse_port: Some(BoolValue {
+            value: port_reuse != PortReuse::Never && !outbound.transparent,
+        }),
         bind_to_port: outbound.transparent.then_some(BoolValue { value: false }),
         filter_chains: vec![FilterChain {
             filters: vec![Filter {
