@@ -33,6 +33,7 @@ PREREQUISITES = {
         "install iptables and iproute2, and run as root",
     ),
     "libfaketime": ("ls /usr/lib/*/faketime/libfaketimeMT.so.1", "install it from Debian or Ubuntu"),
+    "PostgreSQL": ("ls /usr/lib/postgresql/*/bin/initdb", "install it from Debian or Ubuntu"),
     "Go": ("command -v go", "install it"),
     "IPv6": ("test -e /proc/net/if_inet6", "enable it in the kernel"),
     "a cluster host": ("chaos/kubernetes/isolate --check", "see `chaos/kubernetes/isolate --check`"),

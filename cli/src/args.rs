@@ -51,7 +51,7 @@ Exit codes:
   1  error
   2  invalid command line
   3  not served: Envoy rejected the change or --wait timed out, `status --check` found a problem,
-     `explain` found no matching route, or `migrate verify` found a difference";
+     `explain` found no matching route, or `migrate compare` or `verify` found a difference";
 
 /// A multi-zone control plane for Envoy gateways.
 ///

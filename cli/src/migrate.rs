@@ -3,8 +3,10 @@
 pub(crate) mod access_log;
 pub(crate) mod compare;
 mod credentials;
+pub(crate) mod decisions;
 mod differences;
 mod imported;
+pub(crate) mod installation;
 pub(crate) mod losses;
 mod missing;
 pub(crate) mod options;
@@ -13,6 +15,7 @@ pub(crate) mod plan;
 pub(crate) mod report;
 pub(crate) mod requests;
 pub(crate) mod source;
+pub(crate) mod takeover;
 
 #[cfg(test)]
 mod tests;

@@ -17,6 +17,10 @@ address: 127.0.0.1
 # api-cert-file: /etc/torii/api.crt
 # api-key-file: /etc/torii/api.key
 
+# The certificate of the Kuma zone that this zone replaces under the same name.
+# kuma-cert-file: /etc/torii/kuma-cp.crt
+# kuma-key-file: /etc/torii/kuma-cp.key
+
 # OpenID Connect providers for `torii login`, the console and CI jobs.
 # oidc-config: /etc/torii/oidc.yaml
 

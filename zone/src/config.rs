@@ -108,6 +108,13 @@ pub struct ZoneFlags {
     /// Port for bootstrap and ADS [default: 5678]
     #[arg(long, env = "TORII_ZONE_DATAPLANE_PORT", value_name = "PORT")]
     pub dataplane_port: Option<u16>,
+    /// Replace the Kuma zone of the same name, and serve proxies with its certificate (PEM). The zone
+    /// then waits for `torii migrate take-over`
+    #[arg(long, env = "TORII_ZONE_KUMA_CERT_FILE", value_name = "FILE")]
+    pub kuma_cert_file: Option<PathBuf>,
+    /// Private key (PEM) of --kuma-cert-file
+    #[arg(long, env = "TORII_ZONE_KUMA_KEY_FILE", value_name = "FILE")]
+    pub kuma_key_file: Option<PathBuf>,
     /// Port for the REST API (HTTPS) [default: 5682]
     #[arg(long, env = "TORII_ZONE_API_PORT", value_name = "PORT")]
     pub api_port: Option<u16>,
@@ -217,6 +224,8 @@ pub struct ZoneConfig {
     pub san: Vec<String>,
     /// Bootstrap and ADS port.
     pub dataplane_port: u16,
+    /// The certificate and the key of the Kuma zone that this zone replaces.
+    pub kuma_certificate: Option<(PathBuf, PathBuf)>,
     /// REST port.
     pub api_port: u16,
     /// The operator's certificate chain for the REST port.
@@ -311,6 +320,9 @@ pub enum ZoneConfigError {
     /// Envoy reports in whole seconds.
     #[error("invalid --load-report-interval: must be at least 1s")]
     ShortLoadReportInterval,
+    /// Only one of the two files was given.
+    #[error("--kuma-cert-file and --kuma-key-file must be set together")]
+    IncompleteKumaCertificate,
     /// There is no default data directory.
     #[error("cannot determine the home directory: set --data-dir DIR")]
     NoHomeDir,
@@ -351,6 +363,11 @@ impl ZoneFlags {
                 .unwrap_or(DIAGNOSTICS_PORT),
         );
         let vip_cidrs = VipCidrs::parse(settings::flags_or_file(self.vip_cidr, file.vip_cidr))?;
+        let kuma_cert_file = self.kuma_cert_file.or(file.kuma_cert_file);
+        let kuma_key_file = self.kuma_key_file.or(file.kuma_key_file);
+        if kuma_cert_file.is_some() != kuma_key_file.is_some() {
+            return Err(ZoneConfigError::IncompleteKumaCertificate);
+        }
         let seconds = |flag: Option<DurationArg>, file, default| {
             flag.or(file)
                 .map_or_else(|| Duration::from_secs(default), |value| value.0)
@@ -384,6 +401,7 @@ impl ZoneFlags {
                 .dataplane_port
                 .or(file.dataplane_port)
                 .unwrap_or(DATAPLANE_PORT),
+            kuma_certificate: kuma_cert_file.zip(kuma_key_file),
             api_port: self.api_port.or(file.api_port).unwrap_or(API_PORT),
             api_cert_file: self.api_cert_file.or(file.api_cert_file),
             api_key_file: self.api_key_file.or(file.api_key_file),

@@ -89,6 +89,8 @@ pub(crate) struct KdsClientStatus {
     pub(crate) standby_since: Option<Timestamp>,
     /// Address of the zone's peer, if that is not a working standby.
     pub(crate) missing_standby: Option<String>,
+    /// Whether the zone replaces a Kuma zone, and does not have that zone's resources yet.
+    pub(crate) awaits_import: bool,
 }
 
 /// Why a connection to the global ended or could not be established.
@@ -143,6 +145,13 @@ impl KdsClientStatus {
             );
             problem(ProblemCode::StandbyMissing, &zone, Severity::Warning, "", reason)
         });
+        let awaits_import = self.awaits_import.then(|| {
+            let reason = format!(
+                "the zone serves no proxies and sends nothing to other zones until it has the resources of the Kuma zone: run `torii migrate take-over {0} -f FILE --context {0}`",
+                zone.name
+            );
+            problem(ProblemCode::ReconcilerBlocked, &zone, Severity::Error, "", reason)
+        });
         let upload_ok = self.upload_error.is_empty() || self.connected_to.is_empty();
         let upload_error = (!upload_ok).then(|| {
             let reason = format!(
@@ -178,6 +187,7 @@ impl KdsClientStatus {
         let zone = standby_since
             .into_iter()
             .chain(missing_standby)
+            .chain(awaits_import)
             .chain(upload_error);
         zone.chain(conflicts).chain(rejected)
     }
@@ -286,6 +296,7 @@ impl KdsClient {
             if !replica::has_synced(&self.store.view()) {
                 self.wait_until_connected().await;
             }
+            self.wait_for_import().await;
             retry(|| async {
                 let reason = zone_to_global::run(self, channel.clone()).await;
                 self.update_status(|status| status.upload_error.clone_from(&reason));
@@ -353,6 +364,13 @@ impl KdsClient {
         let _ = status
             .wait_for(|status| !status.connected_to.is_empty() || status.standby_since.is_some())
             .await;
+    }
+
+    /// Waits until a zone that replaces a Kuma zone has that zone's resources.
+    pub(crate) async fn wait_for_import(&self) {
+        let mut status = self.status.subscribe();
+        // Cannot fail, because `self` holds the sender.
+        let _ = status.wait_for(|status| !status.awaits_import).await;
     }
 
     /// Records a disconnect and its cause. Returns whether the zone was connected.

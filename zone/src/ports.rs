@@ -72,6 +72,7 @@ impl ZonePorts {
         self,
         tasks: &Tasks,
         tls: &Arc<ServerConfig>,
+        dataplane_tls: &Arc<ServerConfig>,
         api_certificate: Option<&CertificateFiles>,
         routers: ZoneRouters,
     ) {
@@ -79,10 +80,10 @@ impl ZonePorts {
         let dataplane = routers.dataplane.layer(map_request(require_end_of_stream));
         let v6 = self
             .dataplane_v6
-            .map(|listener| ("dataplane", listener, tls, dataplane.clone()));
+            .map(|listener| ("dataplane", listener, dataplane_tls, dataplane.clone()));
         let api_tls = api_certificate.map_or_else(|| Arc::clone(tls), |files| files.add_to(tls));
         let secure = [
-            ("dataplane", self.dataplane, tls, dataplane),
+            ("dataplane", self.dataplane, dataplane_tls, dataplane),
             ("api", self.api, &api_tls, routers.api),
         ];
         for (name, listener, tls, router) in secure.into_iter().chain(v6) {

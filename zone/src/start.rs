@@ -1,6 +1,7 @@
 //! Starts the components of a zone control plane and runs them until shutdown.
 
 mod issuers;
+mod kuma_import;
 mod takeover;
 
 use std::sync::Arc;
@@ -75,6 +76,7 @@ use crate::reconcilers::zone_ingress::ZoneIngressReconciler;
 use crate::storage::local_state::{self, LocalStateError};
 use crate::storage::replica;
 use crate::traffic::{ProxyRateLimitService, ProxyTrafficService, TrafficCounters};
+pub use kuma_import::KUMA_IMPORT_SECRET;
 pub use takeover::ZoneExit;
 use takeover::{Leader, refuse_until_ready};
 
@@ -210,7 +212,7 @@ pub async fn run(
         "metrics maintenance",
         telemetry.clone().drain_histograms(shutdown.token()),
     );
-    let tls = Arc::clone(&identity.tls);
+    let (tls, dataplane_tls) = (identity.tls.clone(), identity.dataplane.tls.clone());
     let expiry_tx = watch::Sender::default();
     let certificates = expiry_tx.subscribe();
     tasks.spawn_loop(
@@ -254,7 +256,8 @@ pub async fn run(
                 .with_text(move |text| traffic.write_metrics(text))
         }),
     };
-    ports.serve(&tasks, &tls, api_certificate.as_deref(), routers);
+    let api_certificate = api_certificate.as_deref();
+    ports.serve(&tasks, &tls, &dataplane_tls, api_certificate, routers);
 
     tasks.spawn("store", TaskRule::LOOP, wait_for_store(store.clone()));
     tracing::info!(zone = %config.name, address = %config.address, "zone control plane started");
@@ -374,6 +377,7 @@ impl Components {
         tasks.spawn_loop("DNS checks", dns.run());
         let kds_status = KdsClientStatus {
             standby_since: replica::inherited_since(&store.view()),
+            awaits_import: config.kuma_certificate.is_some(),
             ..KdsClientStatus::default()
         };
         let traffic = TrafficCounters::new(&config.name, config.max_traffic_series.into());
@@ -424,6 +428,7 @@ impl Components {
         tasks.spawn_loop("engine", engine.run(stop.clone()));
         let sync_gate = readiness.register("initial sync");
         tasks.spawn_loop("readiness", update_readiness(kds_client.clone(), sync_gate));
+        kuma_import::spawn(tasks, &kds_client, readiness);
         tasks.spawn_loop("global", kds_client.clone().run(stop));
         let dns = resolver::run(kds_client.store.clone(), kds_client.engine.clone());
         tasks.spawn_loop("DNS resolver", dns);
@@ -497,8 +502,9 @@ impl Components {
         shutdown: &Shutdown,
     ) -> Router {
         let kds_client = self.kds_client.clone();
-        let never_synced = !replica::has_synced(&kds_client.store.view());
         let config = kds_client.config;
+        let may_lack_state =
+            !replica::has_synced(&kds_client.store.view()) || config.kuma_certificate.is_some();
         let admission = ProxyAdmission {
             api: self.api(shutdown),
             store: kds_client.store,
@@ -516,12 +522,13 @@ impl Components {
             name_conflicts: self.kds_client.name_conflicts.clone(),
         };
         admission.start_grace_periods();
-        if never_synced {
+        if may_lack_state {
             // Also start grace periods for registrations recovered from the global or the standby
-            // snapshot.
+            // snapshot, or imported from Kuma.
             let (admission, kds_client) = (admission.clone(), self.kds_client.clone());
             tokio::spawn(async move {
                 kds_client.wait_until_serving().await;
+                kds_client.wait_for_import().await;
                 admission.start_grace_periods();
             });
         }
@@ -534,8 +541,8 @@ impl Components {
         );
         let bootstrap = Bootstrap {
             admission: admission.clone(),
-            ca_pem: identity.ca_pem,
-            sans: identity.sans,
+            ca_pem: identity.dataplane.trusted_pem,
+            sans: identity.dataplane.sans,
             port: config.dataplane_port,
             body_reader: Bootstrap::body_reader(),
         };
@@ -561,7 +568,7 @@ impl Components {
         let admin = AdminStreamService::server(admission.clone(), admin_streams);
         let streams = streams.add_service(admin).prepare().into_axum_router();
         let mut streams = require_authentication(streams, admission, rejections.clone());
-        if never_synced {
+        if may_lack_state {
             streams = refuse_until_ready(streams, readiness);
         }
         let router = bootstrap::router(Arc::new(bootstrap), rejections).fallback_service(streams);

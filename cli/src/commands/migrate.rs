@@ -1,6 +1,8 @@
 //! `torii migrate`.
 
+mod compare;
 pub(super) mod kuma_api;
+mod take_over;
 mod verify;
 
 use std::path::PathBuf;
@@ -96,6 +98,8 @@ pub(crate) struct Migrate {
 
 #[derive(Debug, Subcommand)]
 enum MigrateSubcommand {
+    Compare(compare::CompareDecisions),
+    TakeOver(take_over::TakeOverZone),
     Verify(verify::VerifyMigration),
 }
 
@@ -108,8 +112,11 @@ struct MigrateOutput<'a> {
 
 impl Migrate {
     pub(crate) async fn run(self, terminal: Terminal) -> Result<Exit, Failure> {
-        if let Some(MigrateSubcommand::Verify(verify)) = self.command {
-            return verify.run(terminal).await;
+        match self.command {
+            Some(MigrateSubcommand::Compare(compare)) => return compare.run(terminal).await,
+            Some(MigrateSubcommand::TakeOver(take_over)) => return take_over.run(terminal).await,
+            Some(MigrateSubcommand::Verify(verify)) => return verify.run(terminal).await,
+            None => {}
         }
         let documents = self.read_source(terminal).await?;
         let client = connect(&self.connection, terminal)?;
@@ -226,6 +233,7 @@ impl Migrate {
             meshes: self.meshes.clone(),
             system_namespace: self.kuma.system_namespace.clone(),
             include_dataplanes: self.include_dataplanes,
+            is_takeover: false,
             is_export: !self.files.is_empty(),
         })
     }

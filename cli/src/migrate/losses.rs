@@ -26,6 +26,7 @@ pub(crate) fn find(
         meshes: Vec::new(),
         system_namespace: system_namespace.to_owned(),
         include_dataplanes: false,
+        is_takeover: false,
         is_export: false,
     };
     let is_multi_zone = ownership::is_multi_zone(documents);

@@ -27,6 +27,8 @@ pub(crate) struct ImportOptions {
     pub(crate) meshes: Vec<String>,
     pub(crate) system_namespace: String,
     pub(crate) include_dataplanes: bool,
+    /// Whether the documents are the export of a Kuma zone whose running proxies the zone takes over.
+    pub(crate) is_takeover: bool,
     /// Whether the documents come from files, which may lack resources, instead of Kuma's API.
     pub(crate) is_export: bool,
 }

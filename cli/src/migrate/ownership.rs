@@ -39,7 +39,12 @@ pub(super) fn skip_reason(
     if !is_in_selected_mesh(document, options) {
         return Some("its mesh is not selected with --mesh".to_owned());
     }
-    let in_zone = zone_of(document, is_multi_zone).is_some();
+    // A zone labels all that it receives, and may have resources that are older than its labels.
+    let in_zone = zone_of(document, is_multi_zone).is_some()
+        || options.is_takeover
+            && !document.is_copy()
+            && !document.key.mesh.is_empty()
+            && document.label(label::ORIGIN).is_none();
     let zone = document.label(label::ZONE).filter(|_| is_multi_zone);
     match (&document.namespace, &options.mode) {
         (Some(_), _) if in_zone => Some(
@@ -135,6 +140,11 @@ fn never_imported(document: &KumaDocument, options: &ImportOptions) -> Option<&'
         }
         (_, "Zone", _) if document.spec()["enabled"] != false => {
             "is created when the zone connects"
+        }
+        (_, "ZoneIngress" | "ZoneEgress" | "Dataplane" | "MeshService", _)
+            if options.is_takeover =>
+        {
+            return None;
         }
         (_, "ZoneIngress" | "ZoneEgress", _) => "is registered by its proxy",
         (_, "Dataplane", _) if !options.include_dataplanes => {

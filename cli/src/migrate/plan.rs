@@ -18,7 +18,7 @@ use super::imported::{self, ImportedResource};
 use super::options::{ACCESS_KINDS, ImportOptions, StoredResources};
 use super::report::{MigrationReport, MigrationStatus};
 use super::source::KumaDocument;
-use super::{credentials, differences, missing, ownership};
+use super::{credentials, differences, missing, ownership, takeover};
 
 /// An import that has not been written.
 pub(crate) struct ImportPlan<'a> {
@@ -73,6 +73,9 @@ impl<'a> ImportPlan<'a> {
             }
         }
         plan.remove_invalid(&invalid);
+        if options.is_takeover {
+            takeover::mark_registered(documents, &mut plan.resources);
+        }
         plan
     }
 
@@ -110,6 +113,15 @@ impl<'a> ImportPlan<'a> {
         let reason = "a document with an unknown kind or field, as received".to_owned();
         self.added.insert(archive.key().clone(), reason);
         self.resources.push(archive);
+        Ok(())
+    }
+
+    /// Adds the secret that lets a zone serve the proxies of the Kuma zone that it replaces.
+    pub(crate) fn add_release(&mut self) -> Result<(), String> {
+        let release = takeover::release(&self.options.mode)?;
+        let reason = "lets the zone serve its proxies".to_owned();
+        self.added.insert(release.key().clone(), reason);
+        self.resources.push(release);
         Ok(())
     }
 
@@ -183,6 +195,9 @@ impl<'a> ImportPlan<'a> {
             if self.options.is_export {
                 missing::report_omissions(self.documents, &self.resources, self.stored, report);
             }
+        }
+        if self.options.is_takeover {
+            takeover::report_namesakes(self.documents, &self.resources, report);
         }
         if let Some(current) = current {
             missing::report_later_changes(

@@ -1,5 +1,6 @@
 //! Tests of import plans, derived requests and comparisons.
 
+mod decisions;
 mod recorded;
 mod requests;
 mod zones;
@@ -71,6 +72,7 @@ fn import_with_current(
         meshes: Vec::new(),
         system_namespace: "kuma-system".to_owned(),
         include_dataplanes: false,
+        is_takeover: false,
         is_export: true,
     };
     let plan = ImportPlan::new(&documents, stored, &options);

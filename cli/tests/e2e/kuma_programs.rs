@@ -1,12 +1,14 @@
 //! Kuma 2.14.3's own `kuma-dp`, `kumactl` and `kuma-cp` with Torii. `make test-kuma` runs these
 //! tests with the programs in `TORII_KUMA_BIN`.
 
+mod decisions;
 mod global;
 mod mesh_services;
 mod metrics;
 pub(crate) mod migration;
 mod quickstart;
 mod site;
+pub(crate) mod takeover;
 
 use std::process::Command;
 

@@ -13,6 +13,7 @@ use rustls::ClientConfig;
 use tokio::time::timeout;
 use torii_auth::tls::{
     certificates_from_pem, client_config, explain_handshake_error, install_provider,
+    pinned_client_config,
 };
 
 use crate::context::RedactedString;
@@ -228,17 +229,17 @@ fn without_proxy_or_redirects(builder: ClientBuilder) -> ClientBuilder {
     builder.no_proxy().redirect(redirect::Policy::none())
 }
 
-/// Returns a TLS configuration that trusts only the PEM certificates in `ca`.
+/// Returns a TLS configuration that trusts only the PEM certificates in `ca`. A server may also
+/// present one of them itself, as with the certificate that Kuma generates.
 ///
 /// # Errors
 /// Fails if the certificates cannot be parsed.
 pub fn tls_config(ca: &str) -> Result<ClientConfig, ClientError> {
-    let cas = match ca.trim() {
-        "" => Ok(Vec::new()),
-        _ => certificates_from_pem(ca.as_bytes()),
+    let config = match ca.trim() {
+        "" => client_config(&[], None, &[]),
+        _ => certificates_from_pem(ca.as_bytes()).and_then(|cas| pinned_client_config(&cas, &[])),
     };
-    cas.and_then(|cas| client_config(&cas, None, &[]))
-        .map_err(|error| ClientError::Ca(error.to_string()))
+    config.map_err(|error| ClientError::Ca(error.to_string()))
 }
 
 fn causes<'a>(error: &'a (dyn Error + 'static)) -> impl Iterator<Item = &'a (dyn Error + 'static)> {

@@ -245,7 +245,7 @@ fn encode_batch(scope: &SyncScope, batch: &Batch) -> ChangesByKind {
     // the name that other zones know.
     for changes in kinds.values_mut().filter(|kind| !kind.removals.is_empty()) {
         let upserts = changes.upserts.iter().map(|entry| &entry.key);
-        let upserts: std::collections::BTreeSet<_> = upserts.collect();
+        let upserts: BTreeSet<_> = upserts.collect();
         changes.removals.retain(|key| !upserts.contains(key));
     }
     kinds

@@ -1,7 +1,7 @@
 //! The zone's CA, serving certificate, user token signing key and initial admin credentials.
 
 use std::fs;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use jiff::Timestamp;
@@ -26,6 +26,8 @@ use crate::cross_zone::tunnel::TunnelIdentity;
 const INITIAL_KEY_SERIAL: u64 = 1;
 const ADMIN_TOKEN: &str = "admin-user-token";
 const ADMIN_TOKEN_FILE: &str = "admin-token";
+const PEM_BEGIN: &str = "-----BEGIN CERTIFICATE-----";
+const PEM_END: &str = "-----END CERTIFICATE-----";
 
 /// Admin credentials from which the caller creates a CLI context.
 #[derive(Clone)]
@@ -61,6 +63,9 @@ pub enum IdentityError {
     /// A certificate could not be issued or loaded.
     #[error(transparent)]
     Tls(#[from] TlsError),
+    /// The certificate of the Kuma zone could not be loaded.
+    #[error("invalid --kuma-cert-file or --kuma-key-file: {0}")]
+    KumaCertificate(TlsError),
     /// A signing key could not be generated or encoded.
     #[error(transparent)]
     Key(#[from] KeyError),
@@ -87,12 +92,50 @@ pub(crate) struct ZoneIdentity {
     pub(crate) ca_pem: String,
     /// Fingerprint of the CA certificate. Stable for the lifetime of the data directory.
     pub(crate) fingerprint: String,
-    /// TLS configuration of all listeners.
+    /// TLS configuration of the REST port.
     pub(crate) tls: Arc<ServerConfig>,
-    /// SANs of the serving certificate.
-    pub(crate) sans: Vec<String>,
+    /// The certificate of the data plane port.
+    pub(crate) dataplane: DataplaneCertificate,
     /// Identity that this zone's ingresses use for reverse tunnels.
     pub(crate) tunnel: TunnelIdentity,
+}
+
+/// The certificate that the zone presents to proxies.
+#[derive(Debug)]
+pub(crate) struct DataplaneCertificate {
+    pub(crate) tls: Arc<ServerConfig>,
+    pub(crate) sans: Vec<String>,
+    /// What a proxy that names no CA is told to trust, as PEM.
+    pub(crate) trusted_pem: String,
+}
+
+impl DataplaneCertificate {
+    /// Loads the certificate of a Kuma zone, which its running Envoys trust. Proxies that start now
+    /// also trust `ca_pem`, so that the zone can later use its own certificate.
+    fn load(cert_file: &Path, key_file: &Path, ca_pem: &str) -> Result<Self, TlsError> {
+        let read = |path: &Path| {
+            fs::read(path).map_err(|source| TlsError::Read {
+                path: path.to_owned(),
+                source,
+            })
+        };
+        let chain = read(cert_file)?;
+        let identity = tls::TlsIdentity::from_pem(&chain, &read(key_file)?)?;
+        let leaf = identity.chain.first();
+        let info = tls::CertificateInfo::parse(leaf.ok_or(TlsError::NoPem("certificate"))?)?;
+        let addresses = info.ip_addresses.iter().map(ToString::to_string);
+        // The file may also contain the key.
+        let chain = String::from_utf8_lossy(&chain);
+        let certificates = chain.split_inclusive(PEM_END).filter_map(|part| {
+            let start = part.find(PEM_BEGIN)?;
+            Some(format!("{}\n", &part[start..]))
+        });
+        Ok(Self {
+            sans: addresses.chain(info.dns_names).collect(),
+            trusted_pem: certificates.chain([ca_pem.to_owned()]).collect(),
+            tls: tls::server_config(identity, ClientAuth::None)?,
+        })
+    }
 }
 
 /// Loads the CA from the data directory, creating it on first start, and issues a serving
@@ -118,11 +161,22 @@ pub(crate) fn load_identity(
     let tunnel = TunnelIdentity::load_or_create(&config.data_dir, &config.name, &ca, now)?;
     let identity =
         tls::TlsIdentity::from_pem(issued.certificate_pem.as_bytes(), issued.key_pem.as_bytes())?;
+    let tls = tls::server_config(identity, ClientAuth::None)?;
+    let ca_pem = ca.certificate_pem().to_owned();
+    let dataplane = match &config.kuma_certificate {
+        Some((cert_file, key_file)) => DataplaneCertificate::load(cert_file, key_file, &ca_pem)
+            .map_err(IdentityError::KumaCertificate)?,
+        None => DataplaneCertificate {
+            tls: Arc::clone(&tls),
+            sans,
+            trusted_pem: ca_pem.clone(),
+        },
+    };
     Ok(ZoneIdentity {
-        ca_pem: ca.certificate_pem().to_owned(),
+        ca_pem,
         fingerprint: fingerprint(ca.certificate()),
-        tls: tls::server_config(identity, ClientAuth::None)?,
-        sans,
+        tls,
+        dataplane,
         tunnel,
     })
 }

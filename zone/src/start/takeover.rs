@@ -13,7 +13,7 @@ use torii_store::Store;
 use torii_telemetry::diagnostics;
 use torii_telemetry::metrics::Metrics;
 
-use super::ZoneStartError;
+use super::{ZoneStartError, kuma_import};
 use crate::api::routes::ZoneRouteState;
 use crate::config::ZoneConfig;
 use crate::failover::data_dir::DataDir;
@@ -158,13 +158,19 @@ async fn stand_by(
 /// its own keys and resources would accept some of them, and remove their listeners.
 pub(super) fn refuse_until_ready(streams: Router, readiness: Readiness) -> Router {
     streams.layer(middleware::from_fn(move |request: Request, next: Next| {
-        let is_ready = readiness.is_ready();
+        let blockers = readiness.status();
         async move {
-            if is_ready {
+            let reason = if blockers.is_empty() {
                 return next.run(request).await;
-            }
-            tonic::Status::unavailable("the zone has not yet synced from a global control plane")
-                .into_http::<Body>()
+            } else if blockers
+                .iter()
+                .all(|(name, _)| name == kuma_import::BLOCKER)
+            {
+                "the zone is waiting for the resources of the Kuma zone that it replaces"
+            } else {
+                "the zone has not yet synced from a global control plane"
+            };
+            tonic::Status::unavailable(reason).into_http::<Body>()
         }
     }))
 }

@@ -17,7 +17,7 @@ const KUMA_GLOBAL: &str = "127.0.0.1:6585";
 const TORII_GLOBAL: &str = "10.0.0.11:5685";
 
 /// `web` and `admin` run in east, and `orders` in west.
-const ANSWERS: [(&str, &str); 5] = [
+pub(super) const ANSWERS: [(&str, &str); 5] = [
     ("/web", "200 web"),
     ("/orders/1", "200 orders"),
     ("/orders/private", "401 log in"),
@@ -25,7 +25,7 @@ const ANSWERS: [(&str, &str); 5] = [
     ("/other", "404 "),
 ];
 
-const RESOURCES: &str = "\
+pub(super) const RESOURCES: &str = "\
 type: Mesh
 name: default
 mtls: {enabledBackend: ca-1, backends: [{name: ca-1, type: builtin}]}
@@ -90,14 +90,14 @@ spec:
 ";
 
 /// Creates the Secret of the HTTPS listener, and its CA in `shop-ca.crt`.
-const CERTIFICATE: &str = "\
+pub(super) const CERTIFICATE: &str = "\
 openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=ca -keyout shop-ca.key -out shop-ca.crt &&
 openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=shop.test -CA shop-ca.crt -CAkey shop-ca.key -keyout shop.key -out shop.crt \
   -addext subjectAltName=DNS:shop.test -addext basicConstraints=CA:FALSE &&
 echo \"{type: Secret, mesh: default, name: shop, data: $(cat shop.key shop.crt | base64 -w0)}\" | kumactl apply -f -";
 
 /// Written in the zone east.
-const DENY: &str = r#"{"type": "MeshTrafficPermission", "mesh": "default", "name": "deny-admin", "labels": {"kuma.io/origin": "zone"},
+pub(super) const DENY: &str = r#"{"type": "MeshTrafficPermission", "mesh": "default", "name": "deny-admin", "labels": {"kuma.io/origin": "zone"},
   "spec": {"targetRef": {"kind": "MeshSubset", "tags": {"kuma.io/service": "admin"}},
     "from": [{"targetRef": {"kind": "Mesh"}, "default": {"action": "Deny"}}]}}"#;
 
@@ -121,7 +121,7 @@ impl Guide {
 }
 
 /// Writes the resources of a zone's proxies, whose addresses end in `host`.
-fn write_proxies(site: &KumaSite, zone: &str, network: &str, host: u8) {
+pub(super) fn write_proxies(site: &KumaSite, zone: &str, network: &str, host: u8) {
     let inbound = |service, port: u16| {
         let tags = format!("{{kuma.io/service: {service}, kuma.io/protocol: http}}");
         format!(
@@ -208,6 +208,12 @@ async fn start_kuma(site: &mut KumaSite, global: &watch::Sender<&'static str>) {
             site.runner.run(&put).await;
         }
         write_proxies(site, zone, network, 20);
+        // Kuma reads each config dump from the proxy's address, which they share.
+        let admin = format!(
+            "port=9910; for file in {zone}-*.yaml; do port=$((port + 1)); \
+             sed -i \"s/networking: {{/&admin: {{port: $port}}, /\" $file; done"
+        );
+        site.runner.run(&admin).await;
         let token = format!("--zone {zone} --scope ingress --valid-for 1h > {zone}-ingress.token");
         site.runner
             .run(&format!("kumactl generate zone-token {token}"))
@@ -333,6 +339,7 @@ async fn migrate(site: &mut KumaSite) {
     check_exports(site).await;
     guide.run(site, "--dry-run").await;
     guide.run(site, "torii migrate --from").await;
+    guide.run(site, "torii migrate compare").await;
     let user =
         "kumactl generate user-token --name jo --group mesh-system:admin --valid-for 1h > jo.token";
     site.runner

@@ -1,0 +1,150 @@
+//! `torii migrate take-over`.
+
+use std::path::PathBuf;
+
+use clap::Args;
+use torii_api_types::status::ControlPlaneRole;
+use torii_client::context::ConnectionFlags;
+use torii_client::{BatchResponse, RestClient};
+use torii_resource::format::kubernetes::SYSTEM_NAMESPACE;
+use torii_resource::kinds::Mesh;
+use torii_resource::{Kind as _, Mode, ResourceKey};
+use torii_zone::KUMA_IMPORT_SECRET;
+
+use super::{MigrateOutput, dry_run, list_stored, read_exports};
+use crate::commands::connect;
+use crate::error::{Exit, Failure};
+use crate::migrate::options::{ImportOptions, StoredResources};
+use crate::migrate::plan::ImportPlan;
+use crate::migrate::report::{MigrationReport, MigrationStatus};
+use crate::migrate::takeover;
+use crate::output::{OutputFormat, Terminal, print, print_document};
+
+const EXAMPLES: &str = "\
+Examples:
+  kumactl export --profile all --include-admin --format universal > east.yaml
+  torii migrate take-over east -f east.yaml --check          while Kuma's zone control plane runs
+  torii migrate take-over east -f east.yaml --context east   after `torii zone run --name east --kuma-cert-file ...`
+
+The zone's policies, secrets, proxies and MeshServices are written in one revision, or nothing is. The zone then starts to serve
+the running proxies. Zones on Kubernetes and zones with transparent proxies are refused.
+
+Exit codes:
+  0  the zone has the resources, or with --check, nothing prevents the import
+  1  nothing was written: the zone cannot be taken over, a resource is invalid, or a request failed";
+
+/// Give a Torii zone the resources and running proxies of the Kuma zone of the same name
+#[derive(Args, Debug)]
+#[command(after_help = EXAMPLES)]
+pub(super) struct TakeOverZone {
+    /// Name of the zone
+    #[arg(value_name = "ZONE")]
+    zone: String,
+
+    /// Export of Kuma's zone control plane, or - for standard input
+    #[arg(short = 'f', long = "file", value_name = "FILE")]
+    file: PathBuf,
+
+    /// Only check the export. This needs no control plane
+    #[arg(long)]
+    check: bool,
+
+    /// Output format. JSON and YAML list every name
+    #[arg(short, long, value_name = "FORMAT", value_enum, default_value_t)]
+    output: OutputFormat,
+
+    #[command(flatten)]
+    connection: ConnectionFlags,
+}
+
+impl TakeOverZone {
+    pub(super) async fn run(self, terminal: Terminal) -> Result<Exit, Failure> {
+        let documents = read_exports(std::slice::from_ref(&self.file), SYSTEM_NAMESPACE, terminal)?;
+        self.refuse(&takeover::obstacles(&documents, &self.zone))?;
+        let options = ImportOptions {
+            mode: Mode::Zone(self.zone.clone()),
+            kuma_zone: None,
+            meshes: Vec::new(),
+            system_namespace: SYSTEM_NAMESPACE.to_owned(),
+            include_dataplanes: true,
+            is_takeover: true,
+            is_export: true,
+        };
+        if self.check {
+            let stored = StoredResources::new();
+            let plan = ImportPlan::new(&documents, &stored, &options);
+            let report = plan.into_report(&BatchResponse::default(), None);
+            return self.finish(&report, None, "nothing prevents the takeover", terminal);
+        }
+
+        let client = self.connect(terminal).await?;
+        let stored = list_stored(&client, &options.mode).await?;
+        // A second import would bring back the proxies that have stopped since the export.
+        if stored.contains_key(&ResourceKey::new("GlobalSecret", "", KUMA_IMPORT_SECRET)) {
+            let summary = "the zone has already taken over; nothing was written";
+            return self.finish(&MigrationReport::default(), None, summary, terminal);
+        }
+        let mut plan = ImportPlan::new(&documents, &stored, &options);
+        plan.add_release().map_err(Failure::Other)?;
+        let preview = dry_run(&client, &mut plan).await?;
+        let batch = plan.batch();
+        let report = plan.into_report(&preview, None);
+        let revision = match batch.filter(|_| report.count(MigrationStatus::Invalid) == 0) {
+            Some(batch) => Some(client.apply(batch, |_, _| String::new()).await?.revision),
+            None => None,
+        };
+        let imported = report.count(MigrationStatus::Imported);
+        let summary = format!("imported {imported} resources; the zone now serves its proxies");
+        self.finish(&report, revision, &summary, terminal)
+    }
+
+    /// Connects to the zone, which must have the meshes that the resources belong to.
+    async fn connect(&self, terminal: Terminal) -> Result<RestClient, Failure> {
+        let (client, zone) = (connect(&self.connection, terminal)?, &self.zone);
+        let status = client.status().await?;
+        if status.role != ControlPlaneRole::Zone || status.name != *zone {
+            return Err(Failure::Usage(format!(
+                "the context is not that of the Torii zone {zone}; select it with --context"
+            )));
+        }
+        if client.list(&Mesh::DESCRIPTOR, None).await?.is_empty() {
+            return Err(Failure::Other(format!(
+                "zone {zone} has not synced from the global control plane, which rejects it while Kuma's zone is connected; stop every instance of that, see `torii status --context {zone}`, and try again"
+            )));
+        }
+        Ok(client)
+    }
+
+    /// Prints the report, and then fails if a resource is invalid or else prints `summary`.
+    fn finish(
+        &self,
+        report: &MigrationReport,
+        revision: Option<u64>,
+        summary: &str,
+        terminal: Terminal,
+    ) -> Result<Exit, Failure> {
+        let is_table = self.output == OutputFormat::Table;
+        if !is_table {
+            let report = report.rows().collect();
+            print_document(&MigrateOutput { revision, report }, self.output)?;
+        } else if report.rows().next().is_some() {
+            print(&report.render(terminal.color_stdout))?;
+        }
+        self.refuse(&report.describe(MigrationStatus::Invalid))?;
+        if is_table {
+            print(summary)?;
+        }
+        Ok(Exit::Success)
+    }
+
+    fn refuse(&self, reasons: &[String]) -> Result<(), Failure> {
+        if reasons.is_empty() {
+            return Ok(());
+        }
+        Err(Failure::Other(format!(
+            "zone {} cannot be taken over, and nothing was written:\n  {}",
+            self.zone,
+            reasons.join("\n  ")
+        )))
+    }
+}

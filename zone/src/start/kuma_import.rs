@@ -1,0 +1,77 @@
+//! Holds a zone that replaces a Kuma zone until it has that zone's own resources.
+//!
+//! Without them, it would send the running proxies a configuration that lacks their endpoints and
+//! the zone's Deny rules, and make the global control plane delete the zone's ingresses and services.
+
+use bytes::Bytes;
+
+use torii_index::ProxyId;
+use torii_resource::ResourceKey;
+use torii_resource::kinds::GlobalSecret;
+use torii_resource::meta::label;
+use torii_runtime::{Blocker, Readiness, TaskRule, Tasks};
+use torii_store::{Error as StoreError, Proposal, View};
+
+use crate::kds_client::KdsClient;
+use crate::storage::replica;
+
+/// Name of the GlobalSecret that is written with the Kuma zone's resources, and ends the hold. As
+/// a secret of the zone, it is part of the state that a standby or a restored zone gets.
+pub const KUMA_IMPORT_SECRET: &str = "migrated.kuma-zone";
+/// Name of the hold among the reasons why the zone is not ready.
+pub(super) const BLOCKER: &str = "Kuma import";
+/// Keeps a proposal below the store's size limit.
+const MAX_RECORDS_PER_PROPOSAL: usize = 5_000;
+
+/// Starts the hold, if the zone replaces a Kuma zone.
+pub(super) fn spawn(tasks: &Tasks, kds_client: &KdsClient, readiness: &Readiness) {
+    if kds_client.config.kuma_certificate.is_none() {
+        return;
+    }
+    let blocker = readiness.register(BLOCKER);
+    blocker.block("the zone is waiting for `torii migrate take-over`");
+    tasks.spawn(BLOCKER, TaskRule::LOOP, hold(kds_client.clone(), blocker));
+}
+
+async fn hold(kds_client: KdsClient, blocker: Blocker) -> Result<(), StoreError> {
+    let store = &kds_client.store;
+    let key = ResourceKey::of::<GlobalSecret>("", KUMA_IMPORT_SECRET);
+    let mut progress = kds_client.engine.progress();
+    // The engine must have read the import before it renders for the first proxy.
+    let imported = progress.wait_for(|progress| {
+        let view = store.view();
+        let secret = view.get(&key);
+        secret.is_some_and(|secret| secret.created.revision <= progress.local_revision)
+    });
+    if imported.await.is_ok() {
+        store
+            .update(BLOCKER, |view| (registrations(view), ()))
+            .await?;
+        blocker.clear();
+        kds_client
+            .status
+            .send_modify(|status| status.awaits_import = false);
+    }
+    std::future::pending().await
+}
+
+/// Returns the records of the imported proxies that had registered themselves, so that they are
+/// deregistered when they stop.
+fn registrations(view: &View) -> Vec<Proposal> {
+    let registered = view.iter().filter(|resource| {
+        resource.label(label::REGISTERED).is_some() && !replica::is_from_global(resource)
+    });
+    let records: Vec<_> = registered
+        .filter_map(|resource| ProxyId::from_key(&resource.key))
+        .map(|id| replica::registration_key(&id))
+        .filter(|key| view.metadata_value(key).is_none())
+        .map(|key| (key, Some(Bytes::from_static(b"0"))))
+        .collect();
+    let proposals = records
+        .chunks(MAX_RECORDS_PER_PROPOSAL)
+        .map(|chunk| Proposal {
+            metadata: chunk.iter().cloned().collect(),
+            ..Proposal::default()
+        });
+    proposals.collect()
+}
