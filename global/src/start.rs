@@ -16,6 +16,7 @@ use torii_api::{
     Api, OidcConfigError, OidcProviders, ServerInfo, TokenKeys, admin::admin_socket, router_with,
 };
 use torii_audit::{AuditLog, Via};
+use torii_auth::keys::SigningKey;
 use torii_auth::local_ca;
 use torii_auth::tls::TlsError;
 use torii_console::WebConsole;
@@ -376,6 +377,10 @@ fn load_single_node_dir(
 ) -> Result<NodeDir, GlobalStartError> {
     let path = config.node_dir();
     let has_data = store::has_data(config);
+    if !NodeDir::exists(&path) {
+        // The keys of user tokens, zone tokens and the default mesh's dataplane tokens.
+        SigningKey::prepare(3);
+    }
     let create = || init::init_single_node(&path, address, &config.san, clock::now(), has_data);
     let (node_dir, admin) = tokio::task::block_in_place(create)?;
     if let Some(admin) = &admin {

@@ -74,6 +74,17 @@ pub struct ZoneFlags {
     /// connection
     #[arg(long, env = "TORII_ZONE_TOKEN_FILE", value_name = "FILE")]
     pub token_file: Option<PathBuf>,
+    /// On the first start, wait until --token-file exists instead of failing. Use this if another
+    /// process writes the file [default: false]
+    #[arg(
+        long,
+        env = "TORII_ZONE_WAIT_FOR_TOKEN_FILE",
+        value_name = "BOOL",
+        num_args = 0..=1,
+        require_equals = true,
+        default_missing_value = "true"
+    )]
+    pub wait_for_token_file: Option<bool>,
     /// Directory for the zone's resources and its replica of the global's [default:
     /// ~/.local/share/torii/zone-ZONE]
     #[arg(long, env = "TORII_ZONE_DATA_DIR", value_name = "DIR")]
@@ -212,6 +223,8 @@ pub struct ZoneConfig {
     pub global_san: Option<String>,
     /// File containing the zone token.
     pub token_file: Option<PathBuf>,
+    /// Whether a zone that has never synced waits until `token_file` exists.
+    pub wait_for_token_file: bool,
     /// Data directory.
     pub data_dir: PathBuf,
     /// REST address of the zone's other control plane.
@@ -387,6 +400,10 @@ impl ZoneFlags {
                 .or_else(local_global_ca),
             global_san: self.global_san.or(file.global_san),
             token_file: self.token_file.or(file.token_file),
+            wait_for_token_file: self
+                .wait_for_token_file
+                .or(file.wait_for_token_file)
+                .unwrap_or(false),
             peer: self.peer.or(file.peer).map(parse_peer).transpose()?,
             audit: AuditConfig::new(
                 &data_dir,

@@ -3,6 +3,7 @@
 mod issuers;
 mod kuma_import;
 mod takeover;
+mod token_file;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,6 +24,7 @@ use torii_api::{
     Api, OidcConfigError, OidcProviders, ServerInfo, TokenKeys, admin::admin_socket, router_with,
 };
 use torii_audit::{AuditLog, Via};
+use torii_auth::keys::SigningKey;
 use torii_auth::tls::CertificateFiles;
 use torii_auth::token::{self, TokenFileError};
 use torii_console::WebConsole;
@@ -162,7 +164,12 @@ pub async fn run(
     let store_dir = config.data_dir.join(STORE_DIR);
     // On first start there is no cached configuration to serve, so fail fast on a bad token file.
     if let Some(path) = config.token_file.as_ref().filter(|_| !store_dir.exists()) {
-        token::from_file(path)?;
+        if config.wait_for_token_file {
+            // Use the time for the keys of user tokens and of the first dataplane token.
+            SigningKey::prepare(2);
+        } else {
+            token::from_file(path)?;
+        }
     }
     let store_config = StoreConfig {
         is_user_kind: torii_resource::registry::is_user_kind,
@@ -175,10 +182,15 @@ pub async fn run(
         .token_file
         .as_ref()
         .filter(|_| !replica::has_synced(&store.view()))
-        && let Err(error) = token::from_file(path)
     {
-        store.shutdown().await;
-        return Err(error.into());
+        let checked = tokio::select! {
+            checked = token_file::check(path, config.wait_for_token_file) => checked.err().map(Err),
+            _ = shutdown.stopping() => Some(Ok(ZoneExit::Stopped)),
+        };
+        if let Some(exit) = checked {
+            store.shutdown().await;
+            return Ok(exit?);
+        }
     }
     let restored = local_state::restore(&store, &config.data_dir).await?;
     let replication = leader.restore(&store).await;

@@ -29,7 +29,7 @@ use crate::error::{Exit, Failure};
 use crate::output::{Terminal, error, print};
 use files::Source;
 use gateways::Proxies;
-use host::{DataDir, Host, Role};
+use host::{DataDir, Host, Role, TOKEN_FILE};
 use processes::{Processes, keep_running};
 use site::SiteArgs;
 
@@ -298,7 +298,6 @@ impl Service {
         zone: &Server,
         proxies: &mut Proxies<'_>,
     ) -> Result<Infallible, Failure> {
-        self.processes.has_zone_token().await;
         let serve = async {
             proxies.start_saved()?;
             let client = self.processes.zone_client().await?;
@@ -318,7 +317,7 @@ impl Service {
         let client = self.processes.global_client().await?;
         // The previous token may have expired while the host was off.
         match client.issue_zone_token(&zone_token_request(zone)).await {
-            Ok(token) => self.processes.set_zone_token(&token)?,
+            Ok(token) => self.processes.dir.write(TOKEN_FILE, &token)?,
             Err(error) if self.is_new => return Err(error.into()),
             Err(error) => {
                 let warning = format!("the zone keeps its previous token: {error}");

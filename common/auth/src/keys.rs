@@ -2,7 +2,8 @@
 //! (control-plane-api §8.7, §10.3).
 
 use std::fmt;
-use std::sync::{Arc, LazyLock};
+use std::sync::{Arc, LazyLock, Mutex, PoisonError};
+use std::thread::{self, JoinHandle};
 
 use getrandom::SysRng;
 use jsonwebtoken::EncodingKey;
@@ -197,13 +198,34 @@ pub struct SigningKey {
     encoding_key: EncodingKey,
 }
 
+/// The threads that [`SigningKey::prepare`] has started, and whose keys nobody has taken yet.
+static PREPARED: Mutex<Vec<JoinHandle<Result<SigningKey, KeyError>>>> = Mutex::new(Vec::new());
+
 impl SigningKey {
+    /// Starts to generate `count` keys in parallel, for the next calls of [`Self::generate`] in this
+    /// process. A first start needs several keys, and would spend most of its time on them.
+    pub fn prepare(count: usize) {
+        // A key without a thread is generated when it is needed.
+        let threads = (0..count).filter_map(|_| thread::Builder::new().spawn(Self::random).ok());
+        let mut prepared = PREPARED.lock().unwrap_or_else(PoisonError::into_inner);
+        prepared.extend(threads);
+    }
+
     /// Generates a 2048-bit RSA key. This takes up to a second of CPU time, so do not call it on an
     /// async worker.
     ///
     /// # Errors
     /// Fails if the system random number generator fails.
     pub fn generate() -> Result<Self, KeyError> {
+        let mut prepared = PREPARED.lock().unwrap_or_else(PoisonError::into_inner);
+        prepared.sort_by_cached_key(JoinHandle::is_finished);
+        let thread = prepared.pop();
+        drop(prepared);
+        let key = thread.and_then(|thread| thread.join().ok());
+        key.unwrap_or_else(Self::random)
+    }
+
+    fn random() -> Result<Self, KeyError> {
         let private = rsa::PrivateKey::new(&mut SysRng, KEY_BITS)
             .map_err(|error| KeyError::Generate(error.to_string()))?;
         Self::new(private)

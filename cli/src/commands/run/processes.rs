@@ -5,7 +5,6 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use tokio::sync::watch;
 use torii_client::context::{Context, ContextError, ContextFile, ControlPlaneTarget};
 use torii_client::{ConnectVia, RestClient};
 use torii_global::config::{API_PORT, DIAGNOSTICS_PORT, KDS_PORT};
@@ -41,7 +40,6 @@ pub(super) struct Processes {
     joined: Vec<String>,
     /// Whether the proxies belong to a zone on another host.
     has_remote_zone: bool,
-    has_zone_token: watch::Sender<bool>,
 }
 
 impl Processes {
@@ -57,7 +55,6 @@ impl Processes {
             .iter()
             .filter_map(|url| url.parse::<http::Uri>().ok());
         Ok(Self {
-            has_zone_token: watch::Sender::new(dir.file(TOKEN_FILE).exists()),
             dir,
             context,
             binary: current_binary()?,
@@ -99,6 +96,8 @@ impl Processes {
             format!("--diagnostics-port={ZONE_DIAGNOSTICS_PORT}"),
             format!("--global-address={globals}"),
             "--discover-global-nodes".to_owned(),
+            // The first zone starts together with the global node, which then issues its token.
+            format!("--wait-for-token-file={}", self.joined.is_empty()),
             self.path_flag("global-ca-file", ca),
             self.path_flag("token-file", TOKEN_FILE),
             self.path_flag("data-dir", "zone"),
@@ -162,19 +161,6 @@ impl Processes {
     fn joined_urls(&self, scheme: &str, port: u16) -> String {
         let hosts = self.joined.iter();
         Vec::from_iter(hosts.map(|host| format!("{scheme}://{host}:{port}"))).join(",")
-    }
-
-    /// Saves the token of the host's zone, which reads it whenever it connects.
-    pub(super) fn set_zone_token(&self, token: &str) -> Result<(), Failure> {
-        self.dir.write(TOKEN_FILE, token)?;
-        self.has_zone_token.send_replace(true);
-        Ok(())
-    }
-
-    /// Waits until the zone has a token.
-    pub(super) async fn has_zone_token(&self) {
-        // Cannot fail, because `self` holds the sender.
-        let _ = self.has_zone_token.subscribe().wait_for(|has| *has).await;
     }
 
     /// Waits until the global node is ready, and returns an administrator's client.
