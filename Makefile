@@ -202,7 +202,8 @@ test-kuma = $(TEST) --workspace --test e2e --profile all kuma_programs::
 test-targetref = $(if $(CASES),TORII_TARGETREF_CASES='$(abspath $(CASES))') $(if $(CASE),TORII_TARGETREF_CASE='$(CASE)') \
 	$(CARGO) test --workspace --test e2e recorded_cases:: -- --include-ignored --nocapture
 test-advisories = .ci/tool cargo deny check advisories
-test-package = $(BUILD) -p torii-kube && PROFILE=dev deploy/package/dist.sh && deploy/package/check.sh $(OUT)/package
+test-package = $(BUILD) -p torii-kube && PROFILE=dev deploy/package/dist.sh && deploy/package/check.sh $(OUT)/package && \
+	TORII_TEST_PACKAGE="$$(realpath $(OUT)/package/torii_*.deb)" $(TEST) --workspace --test e2e --profile all installation_grows
 test-release = $(BUILD) -p torii-kube && .ci/install buildah jq mmdebstrap && export PROFILE=dev && \
 	deploy/package/release.sh build && deploy/package/try-release.sh
 # The following suites run their ignored tests unconditionally, and fail if a prerequisite is missing.

@@ -2,7 +2,9 @@
 # Simulates Linux hosts on one network, each with the Torii package installed. Run it as root in private network, mount
 # and PID namespaces.
 #
-# Usage: hosts.sh create TORII ENVOY NAME=ADDRESS...
+# Usage: hosts.sh use_binaries TORII ENVOY
+#        hosts.sh use_package PACKAGE.deb
+#        hosts.sh create NAME=ADDRESS...
 #        hosts.sh ssh NAME|ADDRESS COMMAND
 #        hosts.sh power_off|power_on NAME
 #
@@ -22,16 +24,40 @@ envoy_executable() {
     kill -KILL $!
 }
 
-create() {
-    repository=$(dirname "$0")/../../../..
+prepare() {
     mount -t tmpfs -o mode=0755 tmpfs /run
     mkdir -p "$root/bin"
+    for program in sudo ssh scp systemctl hosts.sh; do cp "$0" "$root/bin/$program"; done
+}
+
+# Makes the files that the hosts start with from the repository, as the package would.
+use_binaries() {
+    deploy=$(dirname "$0")/../../../../deploy
+    prepare
     touch "$root/bin/torii" "$root/bin/envoy"
     mount --bind "$1" "$root/bin/torii"
     mount --bind "$(envoy_executable "$2")" "$root/bin/envoy"
-    shift 2
-    for program in sudo ssh scp systemctl hosts.sh; do cp "$0" "$root/bin/$program"; done
-    cp -r "$repository/deploy/systemd" "$repository/deploy/package" "$root"
+    cp -r "$deploy/systemd" "$root"
+    cp -a /etc "$root/etc"
+    mount --bind "$root/etc" /etc
+    rm -rf /etc/torii
+    install -D -m 0644 -t /etc/torii "$deploy"/package/*.yaml
+    sh "$deploy/package/postinst" configure
+}
+
+# Installs the package into the files that the hosts start with.
+use_package() {
+    prepare
+    for directory in /etc /usr /var/lib/dpkg /var/log; do
+        mkdir -p "/run/upper$directory" "/run/work$directory"
+        mount -t overlay overlay -o "lowerdir=$directory,upperdir=/run/upper$directory,workdir=/run/work$directory" "$directory"
+    done
+    dpkg --install "$1"
+    ln -s /usr/bin/torii "$root/bin"
+    ln -s /lib/systemd/system "$root/systemd"
+}
+
+create() {
     ip link add hub up type bridge
     ip address add 10.9.0.2/8 dev hub
     for host in "$@"; do
@@ -42,8 +68,7 @@ create() {
         ln -s "$name" "$root/$address"
         ip netns add "$name"
         ip link add "$name" up master hub type veth peer name eth0 netns "$name"
-        ssh "$name" "ip link set lo up && ip link set eth0 up && ip address add $address/8 dev eth0 &&
-            rm -rf /etc/torii && install -D -m 0644 -t /etc/torii $root/package/*.yaml && sh $root/package/postinst configure"
+        ssh "$name" "ip link set lo up && ip link set eth0 up && ip address add $address/8 dev eth0"
     done
 }
 
