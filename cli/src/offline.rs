@@ -27,8 +27,8 @@ use torii_render::{
 };
 use torii_resource::gateway_api::NamespacedName;
 use torii_resource::{Document, Resource};
-use torii_translate::Translator;
 use torii_translate::policy::telemetry::ProxyHost;
+use torii_translate::{SidecarTranslator, Translator, zone_proxy};
 
 pub use error::{FieldViolation, OfflineError};
 pub(crate) use services::ServiceManifests;
@@ -43,13 +43,22 @@ pub struct Translated {
     pub warnings: Vec<Diagnostic>,
 }
 
-/// The intermediate representation of a builtin gateway.
-#[derive(Clone, Debug, Serialize)]
-pub struct GatewayIr {
-    /// What all proxies of the gateway share.
-    pub gateway: ir::Gateway,
-    /// The settings of the selected proxy.
-    pub proxy: ir::Proxy,
+/// The intermediate representation of a proxy.
+#[derive(Clone, Debug, Default, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct ProxyIr {
+    /// For a builtin gateway, what all of its proxies share.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub gateway: Option<ir::Gateway>,
+    /// For a builtin gateway, the settings of the selected proxy.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub proxy: Option<ir::Proxy>,
+    /// Set for a sidecar or delegated gateway.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub sidecar: Option<ir::Sidecar>,
+    /// Set for a zone ingress or egress that can listen.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub zone_proxy: Option<ir::ZoneProxy>,
     /// Warnings about omitted or surprising configuration, in a stable order.
     #[serde(skip)]
     pub warnings: Vec<Diagnostic>,
@@ -58,42 +67,44 @@ pub struct GatewayIr {
 /// Like [`translate`], but stops at the intermediate representation.
 ///
 /// # Errors
-/// Fails if a document would be rejected or the proxy is not a builtin gateway among the documents.
+/// Fails if a document would be rejected or the proxy is not among the documents.
 pub fn translate_to_ir(
     documents: &[Document],
     id: &ProxyId,
     zone: Option<&str>,
-) -> Result<GatewayIr, OfflineError> {
+) -> Result<ProxyIr, OfflineError> {
     let index = build_index(documents, zone)?;
-    let Some(view) = index.view(id) else {
-        let exists = index.sidecar(id).is_some()
-            || index.ingress(id).is_some()
-            || index.egress(id).is_some();
-        return Err(if exists {
-            OfflineError::NotBuiltinGateway(id.clone())
-        } else {
-            OfflineError::DataplaneNotFound(id.clone())
-        });
-    };
-    let translation = Translator::default().translate(&view.group);
-    let mut report = Diagnostics::default();
-    report.extend_errors(&translation.errors);
-    report.extend_notes(&translation.notes);
     let log_pipe = access_log_path("", &id.name, &id.mesh);
     let host = ProxyHost {
         log_pipe: Some(&log_pipe),
         system_ca: Some(DEFAULT_SYSTEM_CA),
         ..ProxyHost::ASSUMED
     };
-    let proxy = translation
-        .proxies
-        .translate(&view.proxy, &[], host, &mut report);
+    let (mut ir, mut report) = (ProxyIr::default(), Diagnostics::default());
+    if let Some(view) = index.view(id) {
+        let translation = Translator::default().translate(&view.group);
+        report.extend_errors(&translation.errors);
+        report.extend_notes(&translation.notes);
+        ir.proxy = Some(
+            translation
+                .proxies
+                .translate(&view.proxy, &[], host, &mut report),
+        );
+        ir.gateway = Some(translation.gateway);
+        ir.warnings = gateway_api::problems(&index);
+    } else if let Some(view) = index.sidecar(id) {
+        let sidecar = SidecarTranslator::new(&view, host, &mut report);
+        ir.sidecar = Some(sidecar.translate(DataplaneFeatures::default().ipv6, &mut report));
+    } else if let Some(view) = index.ingress(id) {
+        ir.zone_proxy = zone_proxy::ingress(&view, &mut report);
+    } else if let Some(view) = index.egress(id) {
+        ir.zone_proxy = zone_proxy::egress(&view, |_| false, host.system_ca, &mut report);
+    } else {
+        return Err(OfflineError::DataplaneNotFound(id.clone()));
+    }
     let (errors, notes) = report.finish();
-    Ok(GatewayIr {
-        gateway: translation.gateway,
-        proxy,
-        warnings: [gateway_api::problems(&index), errors, notes].concat(),
-    })
+    ir.warnings.extend(errors.into_iter().chain(notes));
+    Ok(ir)
 }
 
 /// Renders the configuration of `proxy` as if `documents` were applied in order. A later document

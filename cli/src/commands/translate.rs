@@ -59,7 +59,7 @@ pub(crate) struct Translate {
     #[arg(short, long, value_name = "FORMAT", value_enum, default_value_t)]
     output: DataFormat,
 
-    /// Print a builtin gateway's intermediate representation instead: its final routes and policy
+    /// Print the proxy's intermediate representation instead: its final routes and policy
     /// values, each with the resource and field that it comes from. The format is not stable
     #[arg(long, conflicts_with = "show_secrets")]
     ir: bool,

@@ -20,11 +20,6 @@ pub enum OfflineError {
     /// The Gateway is not among the documents.
     #[error("Gateway {0} not found in the documents; add it with -f")]
     GatewayNotFound(NamespacedName),
-    /// The intermediate representation was requested for another type of proxy.
-    #[error(
-        "{0} is not a builtin gateway, and only those have an intermediate representation; omit --ir to print its Envoy configuration"
-    )]
-    NotBuiltinGateway(ProxyId),
     /// No gateway matches, or more than one does.
     #[error(transparent)]
     Gateway(#[from] GatewaySelectorError),

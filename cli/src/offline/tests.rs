@@ -347,12 +347,8 @@ spec: {gatewayClassName: torii, listeners: [{name: web, port: 8080, protocol: HT
     let documents = universal::parse(text, "test").unwrap();
     let find = |namespace| gateway_proxy(&documents, &NamespacedName::new(namespace, "edge"), None);
     let ir = translate_to_ir(&documents, &find("sales").unwrap(), None).unwrap();
-    let ports: Vec<_> = ir
-        .gateway
-        .listeners
-        .iter()
-        .map(|listener| listener.port)
-        .collect();
+    let listeners = ir.gateway.unwrap().listeners;
+    let ports: Vec<_> = listeners.iter().map(|listener| listener.port).collect();
     assert_eq!(ports, [8080]);
     let error = find("default").unwrap_err().to_string();
     assert!(error.contains("Gateway default/edge not found"), "{error}");

@@ -72,9 +72,21 @@ conf: {http: {rules: [{matches: [{path: {match: PREFIX, value: /billing}}], back
 }
 
 #[test]
-fn sidecar_is_rejected_with_advice() {
-    let sidecar = "{type: Dataplane, name: web, networking: {address: 10.0.0.1, inbound: [{port: 80, tags: {kuma.io/service: web}}]}}";
-    let output = translate(&["-f", "-", "--proxy", "default/web", "--ir"], sidecar);
-    assert_eq!(output.status.code(), Some(1));
-    assert!(stderr(&output).contains("omit --ir"), "{}", stderr(&output));
+fn sidecars_and_zone_proxies_have_an_ir() {
+    let input = "{type: Dataplane, name: web, networking: {address: 10.0.0.1, inbound: [{port: 80, tags: {kuma.io/service: web}}]}}
+---
+{type: ZoneEgress, name: out, networking: {address: 10.0.0.2, port: 10002}}
+---
+{type: ZoneIngress, name: in, networking: {address: 10.0.0.3, port: 10001}}";
+    for (proxy, pointer, port) in [
+        ("default/web", "/sidecar/inbounds/0/port", 80),
+        ("ZoneEgress/out", "/zoneProxy/port", 10002),
+        ("ZoneIngress/in", "/zoneProxy/port", 10001),
+    ] {
+        let ir = json(
+            &["-f", "-", "--zone", "east", "--proxy", proxy, "--ir"],
+            input,
+        );
+        assert_eq!(ir.pointer(pointer).unwrap(), port, "{ir}");
+    }
 }

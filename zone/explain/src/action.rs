@@ -64,25 +64,17 @@ impl MatchedRoute<'_> {
     }
 
     fn redirect(&self, redirect: &ir::Redirect, headers: &mut Headers) -> LocalReply {
-        headers.path = rewrite_path(self.route, &headers.path);
         let own_scheme = if self.host.require_tls {
             "https"
         } else {
             "http"
         };
-        let scheme = redirect.scheme.as_deref().unwrap_or(own_scheme);
-        let (request_host, request_port) = host_and_port(&headers.authority);
-        let host = redirect.host.as_deref().unwrap_or(request_host);
-        let port = match (redirect.port, request_port) {
-            (RedirectPort::Number(port), _) => format!(":{port}"),
-            (RedirectPort::FromRequest, Some(port)) => format!(":{port}"),
-            (RedirectPort::FromRequest, None) | (RedirectPort::SchemeDefault, _) => String::new(),
-        };
+        let location = location(self.route, redirect, own_scheme, headers);
         LocalReply {
             status: redirect.status as u16,
             by: ResponseSource::Route,
             reason: "the rule redirects".to_owned(),
-            location: Some(format!("{scheme}://{host}{port}{}", headers.path)),
+            location: Some(location),
             response_edits: self.response_edits(headers),
         }
     }
@@ -189,6 +181,29 @@ impl MatchedRoute<'_> {
             percentage: mirror.percentage.get(),
         }
     }
+}
+
+/// Rewrites the path in `headers`, and returns the location to which the route redirects the request.
+pub(crate) fn location(
+    route: &ir::Route,
+    redirect: &ir::Redirect,
+    own_scheme: &str,
+    headers: &mut Headers,
+) -> String {
+    headers.path = rewrite_path(route, &headers.path);
+    let scheme = redirect.scheme.as_deref().unwrap_or(own_scheme);
+    let (request_host, request_port) = host_and_port(&headers.authority);
+    let host = redirect.host.as_deref().unwrap_or(request_host);
+    // Envoy drops the default port of a scheme that changes.
+    let own_port = if own_scheme == "https" { ":443" } else { ":80" };
+    let is_dropped =
+        redirect.host.is_none() && scheme != own_scheme && headers.authority.ends_with(own_port);
+    let port = match (redirect.port, request_port) {
+        (RedirectPort::Number(port), _) => format!(":{port}"),
+        (RedirectPort::FromRequest, Some(port)) if !is_dropped => format!(":{port}"),
+        (RedirectPort::FromRequest | RedirectPort::SchemeDefault, _) => String::new(),
+    };
+    format!("{scheme}://{host}{port}{}", headers.path)
 }
 
 /// Returns the Host header that the backend receives, if the route or the zone egress rewrites it.

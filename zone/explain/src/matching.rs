@@ -1,15 +1,26 @@
 //! Matches a request against the conditions of a route and describes them (gateway-xds §3.5). The
 //! renderer expresses the same logic as Envoy configuration.
 
-use torii_ir::{HeaderMatch, HttpMatch, PathMatch, QueryMatch, ValueMatch};
+use torii_ir::{HeaderMatch, HttpMatch, PathMatch, QueryMatch, Route, ValueMatch};
 
 use crate::headers::Headers;
 use crate::truncate::truncated;
 use crate::{pattern, query};
 
-/// Checks whether a request meets the conditions. The error says why it does not.
-pub(crate) fn check(matcher: &HttpMatch, headers: &Headers) -> Result<(), String> {
-    check_path(&matcher.path, &headers.path)?;
+/// Checks whether a request meets the conditions of a route, or is a CORS preflight request for it.
+/// The error says why not.
+pub(crate) fn check(route: &Route, headers: &Headers) -> Result<(), String> {
+    let check = |matcher: &HttpMatch| check_match(matcher, route.text_prefix, headers);
+    check(&route.matcher).or_else(|reason| {
+        let is_preflight = route
+            .preflight_match()
+            .is_some_and(|own| check(&own).is_ok());
+        is_preflight.then_some(()).ok_or(reason)
+    })
+}
+
+fn check_match(matcher: &HttpMatch, text_prefix: bool, headers: &Headers) -> Result<(), String> {
+    check_path(&matcher.path, text_prefix, &headers.path)?;
     if let Some(method) = matcher.method.filter(|method| *method != headers.method) {
         return Err(format!("the method is {}, not {method}", headers.method));
     }
@@ -24,10 +35,13 @@ pub(crate) fn check(matcher: &HttpMatch, headers: &Headers) -> Result<(), String
     Ok(())
 }
 
-fn check_path(condition: &PathMatch, path: &str) -> Result<(), String> {
+fn check_path(condition: &PathMatch, text_prefix: bool, path: &str) -> Result<(), String> {
     let path = path.split_once('?').map_or(path, |(path, _)| path);
     let (matches, reason, expected) = match condition {
         PathMatch::Exact(expected) => (path == expected, "is not", expected),
+        PathMatch::Prefix(text) if text_prefix => {
+            (path.starts_with(text), "does not start with", text)
+        }
         PathMatch::Prefix(root) => (has_path_prefix(path, root), "does not match prefix", root),
         PathMatch::Regex(pattern) => (regex_matches(pattern, path)?, "does not match", pattern),
     };

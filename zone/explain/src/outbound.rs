@@ -1,13 +1,11 @@
 //! Explains the path of an application's outbound request: hostname, VIP, sidecar listener and
 //! upstream services.
 //!
-//! Uses the same translation as the sidecar renderer to determine the listeners, their
-//! destinations and the endpoints. Permissions are those that the destination's sidecars enforce.
+//! Evaluates the IR of the outbound, whose routes are matched like a gateway's.
+//! Permissions are those that the destination's sidecars enforce.
 
 mod access;
 mod context;
-mod limits;
-mod rule;
 mod telemetry;
 #[cfg(test)]
 mod tests;
@@ -19,21 +17,22 @@ use torii_api_types::explain::{
     OutboundQuery, default_port,
 };
 use torii_index::{SidecarView, VipOutbound};
-use torii_ir::{Diagnostics, Endpoint, Endpoints, ResourceRef};
+use torii_ir::{self as ir, Diagnostics, Endpoint, Endpoints, ResourceRef};
 use torii_resource::ResourceKey;
 use torii_resource::http_path;
 use torii_resource::kinds;
 use torii_resource::tags::SERVICE;
+use torii_translate::SidecarTranslator;
 use torii_translate::outbound::{
-    AddressOutbound, OutboundResolver, ServedOutbound, TargetRule, WeightedDestination, outbounds,
+    AddressOutbound, OutboundResolver, ServedOutbound, WeightedDestination, outbounds,
 };
-use torii_translate::policy::outbound::OutboundTraffic;
+use torii_translate::policy::telemetry::ProxyHost;
 use torii_translate::upstream::backend::UpstreamKind;
-use torii_translate::upstream::cluster::{self, ClusterSpec};
-use torii_translate::upstream::policies::PolicySource;
+use torii_translate::upstream::resolve;
 
-use crate::backend;
+use crate::headers::Headers;
 use crate::observations::Observations;
+use crate::{action, backend, limits, matching};
 
 pub use context::{OutboundContext, OutboundQueryError};
 
@@ -240,73 +239,88 @@ fn route_outcome(
         reason: reason.to_owned(),
     };
     let view = &context.view;
-    let tag_sets = view.proxy.tag_sets();
-    let Some(client) = OutboundResolver::new(view, &tag_sets) else {
+    let sidecar = SidecarTranslator::new(view, ProxyHost::ASSUMED, report);
+    let Some(client) = sidecar.resolver() else {
         return refused("the proxy has no outbounds");
     };
-    let Some(mut target) = client.target(outbound, report) else {
+    let Some((node, target)) = sidecar.outbound(outbound, report) else {
         return refused("the matching route has no usable destination");
     };
     let protocol = client.protocol(&target);
     explanation.protocol = Some(protocol.as_str().to_owned());
-    if query.request.tls && protocol.is_http() {
-        return refused(
-            "this outbound expects plain HTTP, not TLS; use http://, because the sidecar encrypts the traffic itself",
-        );
-    }
-    let traffic = OutboundTraffic::resolve(&client, outbound, &mut target, protocol, report);
     let request = &query.request;
-    let normalized = http_path::resolve_dot_segments(&request.target);
-    let normalized = normalized.filter(|_| target.normalizes_path());
-    let path = normalized.as_deref().unwrap_or(&request.target);
-    let mut rules = target.rules.iter().filter(|_| protocol.is_http());
-    let matched = rules.find(|candidate| rule::matches(&candidate.rule, request, path));
+    let mut headers = Headers::from_request(request, request.target.clone());
+    let mut matched = None;
+    if let ir::OutboundTraffic::Http(http) = &node.traffic {
+        if request.tls {
+            return refused(
+                "this outbound expects plain HTTP, not TLS; use http://, because the sidecar encrypts the traffic itself",
+            );
+        }
+        if let Some(path) =
+            http_path::resolve_dot_segments(&request.target).filter(|_| http.normalizes_path)
+        {
+            headers.path = path;
+        }
+        for (name, value) in &request.headers {
+            headers.add(name, value);
+        }
+        let mut routes = http.routes.iter().enumerate();
+        matched = routes.find(|(_, route)| matching::check(route, &headers).is_ok());
+    }
+    // The routes are those of the rules, followed by the default.
+    let rule = matched.and_then(|(index, _)| target.rules.get(index));
+    let route = matched.map(|(_, route)| route);
     let http = protocol
         .is_http()
-        .then(|| matched.map(std::slice::from_ref).unwrap_or_default());
+        .then(|| rule.map(std::slice::from_ref).unwrap_or_default());
     let notes = telemetry::notes(view, outbound.service, http, report);
     explanation.notes.extend(notes);
-    explanation.route = match matched.map(|matched| &matched.rule.source) {
+    explanation.route = match rule.and(route).map(|route| &route.source) {
         Some(source) => Some(format!("{}, {}", source.resource, source.field)),
-        None => target.route.map(ToString::to_string),
+        None => target
+            .source
+            .as_ref()
+            .map(|source| source.resource.to_string()),
     };
-    if let Some(TargetRule { rule, mirrors, .. }) = matched {
-        if let Some(redirect) = &rule.redirect {
+    let destinations = rule.map_or(&target.default_destinations, |rule| &rule.destinations);
+    let cluster =
+        |share: &WeightedDestination| node.clusters.iter().find(|node| node.name == share.cluster);
+    match route.map(|route| (route, &route.rule.action)) {
+        Some((route, ir::Action::Redirect(redirect))) => {
             return OutboundOutcome::Redirected {
                 status: redirect.status as u16,
-                location: rule::location(rule, redirect, &request.authority, path),
+                location: action::location(route, redirect, "http", &mut headers),
             };
         }
-        explanation.notes.extend(mirrors.iter().map(|(to, share)| {
-            format!(
-                "{}% of the requests are mirrored to {}",
-                share.get(),
-                to.service()
-            )
-        }));
+        Some((_, ir::Action::Fail(ir::FailedRule { status, reason }))) => {
+            return refused(&format!("{reason}, so the sidecar answers {status}"));
+        }
+        Some((_, ir::Action::Forward(forward))) => {
+            let clusters = destinations.iter().filter_map(cluster);
+            let clusters = clusters.map(|node| (&node.cluster, node.endpoints.as_ref()));
+            let method = &explanation.request.method;
+            let limits = limits::for_route(&forward.traffic, &Vec::from_iter(clusters), method);
+            // Only those that a targetRef policy contributes to are shown.
+            explanation.limits = (!limits.set_by.is_empty()).then(|| Box::new(limits));
+        }
+        None if protocol.is_http() => {
+            return refused(
+                "the rule for the prefix / has no usable backend, so the sidecar answers 404",
+            );
+        }
+        None if destinations.is_empty() => {
+            return refused(
+                "all backends of the rule have weight 0, so the sidecar closes the connection",
+            );
+        }
+        Some((_, ir::Action::Respond(_))) | None => {}
     }
-    let destinations = matched.map_or(&target.default_destinations, |rule| &rule.destinations);
-    if destinations.is_empty() {
-        return refused(if matched.is_some() {
-            "all backends of the rule have weight 0, so the sidecar answers 500"
-        } else if protocol.is_http() {
-            "the rule for the prefix / has no usable backend, so the sidecar answers 404"
-        } else {
-            "all backends of the rule have weight 0, so the sidecar closes the connection"
-        });
-    }
-    if protocol.is_http() {
-        let requests = matched
-            .and_then(|rule| rule.traffic.as_ref())
-            .unwrap_or(&traffic.requests);
-        let limits = limits::for_outbound(
-            &client,
-            outbound,
-            requests,
-            destinations,
-            &explanation.request.method,
-        );
-        explanation.limits = limits.map(Box::new);
+    for (to, share) in rule.iter().flat_map(|rule| &rule.mirrors) {
+        let (share, service) = (share.get(), to.service());
+        explanation.notes.push(format!(
+            "{share}% of the requests are mirrored to {service}"
+        ));
     }
     let total: f64 = destinations
         .iter()
@@ -316,6 +330,7 @@ fn route_outcome(
         let trace = backend::share(&share.cluster, share.weight, total);
         let destination = TracedDestination {
             share,
+            cluster: cluster(share),
             pod: share
                 .pod_protocol
                 .map(|_| (outbound.address, outbound.port)),
@@ -352,6 +367,8 @@ fn route_outcome(
 #[derive(Clone, Copy)]
 struct TracedDestination<'a> {
     share: &'a WeightedDestination,
+    /// `None` if it is not served.
+    cluster: Option<&'a ir::OutboundCluster>,
     /// The IP and port, if the destination is a single pod.
     pod: Option<(&'a str, u32)>,
     http: bool,
@@ -367,7 +384,12 @@ fn trace_endpoints(
     notes: &mut Vec<String>,
     report: &mut Diagnostics,
 ) -> BackendTrace {
-    let TracedDestination { share, pod, http } = destination;
+    let TracedDestination {
+        share,
+        cluster,
+        pod,
+        http,
+    } = destination;
     let other_tags = share.destination.iter().filter(|(key, _)| *key != SERVICE);
     let tags = other_tags.map(|(key, value)| format!("{key}={value}"));
     let mesh = share.mesh.iter().map(|mesh| format!("kuma.io/mesh={mesh}"));
@@ -388,32 +410,31 @@ fn trace_endpoints(
             ..trace
         };
     };
-    let spec = ClusterSpec {
-        name: &share.cluster,
-        destination: &share.destination,
-        info,
-        http,
-        policy_source: PolicySource::Outbound {
-            policies: client.policies,
-            service: share.service(),
-            balancer: None,
-        },
-    };
-    let Some((cluster, in_mesh)) = cluster::translate(upstreams, spec, report) else {
+    let Some(ir::OutboundCluster {
+        cluster,
+        endpoints: in_mesh,
+        ..
+    }) = cluster
+    else {
         let reason = "the cluster is not served because of an error; see the notes".to_owned();
         return BackendTrace {
             problem: Some(problem(reason)),
             ..trace
         };
     };
-    let in_mesh = match pod {
-        Some((ip, port)) => Some(pod_endpoint(&context.view, in_mesh, ip, port, share)),
-        None => in_mesh,
-    };
-    let endpoints: Vec<_> = backend::endpoints(&cluster, in_mesh.as_ref()).collect();
-    let empty_reason = in_mesh
-        .as_ref()
-        .and_then(|endpoints| endpoints.no_endpoints);
+    let pod = pod.map(|(ip, port)| {
+        let ready = resolve::addresses(
+            upstreams,
+            &share.cluster,
+            &share.destination,
+            info.kind,
+            report,
+        );
+        pod_endpoint(&context.view, ready, ip, port, share)
+    });
+    let in_mesh = pod.as_ref().or(in_mesh.as_ref());
+    let endpoints: Vec<_> = backend::endpoints(cluster, in_mesh).collect();
+    let empty_reason = in_mesh.and_then(|endpoints| endpoints.no_endpoints);
     let reason = match (empty_reason, &share.mesh) {
         (Some(_), Some(mesh)) => Some(format!(
             "mesh {mesh} has no ready gateway with this service and a crossMesh listener with these tags"
@@ -456,13 +477,12 @@ fn trace_endpoints(
 /// the `ready` endpoints of its service, in which case only its service tag is known.
 fn pod_endpoint(
     view: &SidecarView,
-    ready: Option<Endpoints>,
+    ready: Vec<Endpoint>,
     ip: &str,
     port: u32,
     share: &WeightedDestination,
 ) -> Endpoints {
-    let mut ready = ready.into_iter().flat_map(|ready| ready.endpoints);
-    let known = ready.find(|endpoint| endpoint.host == ip);
+    let known = ready.into_iter().find(|endpoint| endpoint.host == ip);
     let (tags, source) = known.map(|known| (known.tags, known.source)).unzip();
     let mesh = || ResourceRef::of::<kinds::Mesh>("", view.mesh.name.clone()).field("");
     Endpoints {

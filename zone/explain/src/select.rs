@@ -228,12 +228,7 @@ pub(crate) fn route<'m>(
                 notes.push(note);
             }
         }
-        let is_match = matching::check(&route.matcher, headers).or_else(|reason| {
-            let preflight = route.preflight_match();
-            let is_preflight = preflight.is_some_and(|own| matching::check(&own, headers).is_ok());
-            is_preflight.then_some(()).ok_or(reason)
-        });
-        let reason = match (is_match, found) {
+        let reason = match (matching::check(route, headers), found) {
             (Ok(()), None) => {
                 found = Some(route);
                 step.chosen = Some(route_choice(route, "first match".to_owned()));

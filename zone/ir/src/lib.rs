@@ -25,13 +25,16 @@ pub mod format;
 mod gateway;
 pub mod header;
 mod health;
+mod inbound;
 mod listener;
+mod mesh;
 pub mod name;
 mod outbound;
 mod passthrough;
 mod patch;
 mod permission;
 mod proxy_id;
+mod redirect;
 mod retry;
 mod route;
 mod route_order;
@@ -61,22 +64,27 @@ pub use health::{
     CircuitBreaker, Detection, Detector, Detectors, FailurePercentage, HealthCheck, Limits,
     OutlierDetection, Probe, ProbeRequest, SuccessRate,
 };
+pub use inbound::{
+    Application, ClientRequestTimeouts, Clients, ForClients, Inbound, InboundChain, MtlsMode,
+    Permission,
+};
 pub use listener::{
     Chain, ClientTimeouts, ClientVerification, ConnectionRate, DownstreamTls, Listener, TcpRoute,
     Traffic,
 };
-pub use outbound::{OutboundHostRewrite, OutboundPathRewrite, OutboundRule, StringMatch};
+pub use mesh::{Sidecar, SniRoute, SniTarget, ZoneProxy};
+pub use outbound::{HttpOutbound, Outbound, OutboundCluster, OutboundTraffic};
 pub use passthrough::{Passthrough, PassthroughProtocol, PassthroughRule, PassthroughTarget};
 pub use patch::{
     FilterOperation, Patch, PatchTarget, Patches, ResourceOperation, ResourceSelector,
 };
 pub use permission::{AllowedClients, ClientMatch};
 pub use proxy_id::ProxyId;
+pub use redirect::{Redirect, RedirectPort, RedirectStatus};
 pub use retry::{HostSelection, RateLimitedBackOff, ResetHeader, RetryOptions};
 pub use route::{
     Action, Backend, BackendEdits, ExactHosts, FailedRule, Fallback, Forward, HostRewrite, Mirror,
-    PathRewrite, Redirect, RedirectPort, RedirectStatus, Route, RouteId, RouteTable, Rule, Target,
-    TieBreak, VirtualHost, shadowed_routes,
+    PathRewrite, Route, RouteId, RouteTable, Rule, Target, TieBreak, VirtualHost, shadowed_routes,
 };
 pub use route_order::RouteOrder;
 pub use secret::{Certificate, Secret, SecretContent, SecretName, SecretString};

@@ -15,8 +15,8 @@ use torii_core::{PolicyRank, Stamp};
 use crate::edge::{Challenges, DirectResponse};
 use crate::name::UNRESOLVED_CLUSTER;
 use crate::{
-    AllowedClients, HeaderEdits, HttpPolicies, Percentage, ResourceRef, Retry, RouteOrder, Source,
-    TrafficPolicy, is_default, route_order,
+    AllowedClients, HeaderEdits, HttpPolicies, Percentage, Redirect, ResourceRef, Retry,
+    RouteOrder, Source, TrafficPolicy, is_default, route_order,
 };
 
 /// The virtual hosts of an HTTP filter chain.
@@ -142,6 +142,10 @@ pub struct Route {
     /// The conditions on the request.
     #[serde(rename = "match")]
     pub matcher: HttpMatch,
+    /// Whether a path prefix is compared and replaced as text, regardless of segments. It may then
+    /// end in a slash. Only the routes of sidecars have such prefixes.
+    #[serde(rename = "textPrefix", skip_serializing_if = "is_default")]
+    pub text_prefix: bool,
     /// Applies to the forwarded request or to the redirect's location.
     #[serde(skip_serializing_if = "is_default")]
     pub rewrite: Option<PathRewrite>,
@@ -168,6 +172,8 @@ pub enum TieBreak {
     },
     /// The Gateway API, which also has its own order of matches.
     GatewayApi(RouteOrder),
+    /// The routes of a sidecar's outbound, which are never compared. Their list has the order.
+    Listed,
 }
 
 impl TieBreak {
@@ -175,7 +181,9 @@ impl TieBreak {
     fn compare(&self, other: &Self) -> (Ordering, &'static str) {
         match (self, other) {
             (Self::Age(own), Self::Age(other)) => (own.cmp(other), "the older route comes first"),
-            (Self::GatewayApi(_), _) | (_, Self::GatewayApi(_)) => (Ordering::Equal, ""),
+            (Self::GatewayApi(_) | Self::Listed, _) | (_, Self::GatewayApi(_) | Self::Listed) => {
+                (Ordering::Equal, "")
+            }
             (Self::Age(_), Self::Policy { .. }) => (Ordering::Less, ""),
             (Self::Policy { .. }, Self::Age(_)) => (Ordering::Greater, ""),
             (
@@ -435,64 +443,11 @@ pub enum HostRewrite {
     Literal(String),
     /// Sets the hostname of the selected endpoint, if it has one.
     Backend,
-}
-
-/// The status and location of a redirect. The path is that of the request after the route's
-/// rewrite.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub struct Redirect {
-    /// The response status.
-    pub status: RedirectStatus,
-    /// `None` keeps the scheme of the request. That can differ from the listener's scheme if a load
-    /// balancer terminates TLS.
-    #[serde(skip_serializing_if = "is_default")]
-    pub scheme: Option<String>,
-    /// `None` keeps the host of the request.
-    #[serde(skip_serializing_if = "is_default")]
-    pub host: Option<String>,
-    /// The port of the location.
-    pub port: RedirectPort,
-}
-
-/// The redirect statuses that Envoy can send. The discriminant is the status code.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "camelCase")]
-pub enum RedirectStatus {
-    /// 301.
-    MovedPermanently = 301,
-    /// 302.
-    Found = 302,
-    /// 303.
-    SeeOther = 303,
-    /// 307.
-    TemporaryRedirect = 307,
-    /// 308.
-    PermanentRedirect = 308,
-}
-
-impl RedirectStatus {
-    /// Returns the status with this code, if Envoy can redirect with it.
-    pub fn from_code(code: u32) -> Option<Self> {
-        let all = [
-            Self::MovedPermanently,
-            Self::Found,
-            Self::SeeOther,
-            Self::TemporaryRedirect,
-            Self::PermanentRedirect,
-        ];
-        all.into_iter().find(|status| *status as u32 == code)
-    }
-}
-
-/// The port of a redirect's location.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "camelCase")]
-pub enum RedirectPort {
-    /// The port in the request's host, if any. The listener's port is not used because external
-    /// ports are often mapped to different ones.
-    FromRequest,
-    /// The default port of the scheme, which is omitted from the URL.
-    SchemeDefault,
-    /// This port, from 1 to 65535.
-    Number(u32),
+    /// Sets the request path, with every match of an RE2 expression replaced.
+    FromPath {
+        /// The expression.
+        pattern: String,
+        /// May refer to capture groups as `\1`.
+        substitution: String,
+    },
 }

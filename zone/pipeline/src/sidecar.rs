@@ -1,9 +1,10 @@
 //! Renders the xDS resources of a sidecar (mesh-traffic §2.1-§2.4).
 
-pub(crate) mod inbound;
 mod outbound;
 mod outbound_cache;
 mod outbounds;
+pub(crate) mod probe;
+mod redirection;
 mod renderer;
 mod shared;
 mod telemetry;
@@ -18,16 +19,17 @@ use torii_ir::SecretName;
 use torii_ir::{DiagnosticLocation, Diagnostics};
 use torii_resource::ResourceKey;
 use torii_resource::kinds;
+use torii_translate::SidecarTranslator;
 use torii_translate::outbound::AddressOutbound;
+use torii_translate::policy::telemetry::ProxyHost;
 use torii_translate::tls::CaBundle;
 
 use crate::patch;
-use crate::sidecar::inbound::redirection::check_host;
-use crate::sidecar::inbound::{cluster, listener, model, rules, security, traffic};
 use crate::sidecar::outbound::dns_table::{self, Records};
 use crate::sidecar::outbound::passthrough;
 use crate::sidecar::outbound_cache::OutboundCache;
 use torii_render::ProxyIdentity;
+use torii_render::mesh::{application, inbound};
 use torii_render::tls::secret;
 use torii_render::{DataplaneFeatures, DnsMode, PortReuse};
 use torii_render::{Rendered, TypeUrl, XdsSnapshot};
@@ -36,7 +38,6 @@ use torii_translate::versions;
 use outbounds::RenderedOutbounds;
 pub use renderer::SidecarRenderer;
 pub(crate) use shared::SharedSidecarState;
-use telemetry::SidecarTelemetry;
 
 /// Renders the complete configuration of a sidecar: a listener and a workload cluster per inbound,
 /// a listener and destination clusters per outbound, and the secrets that they reference.
@@ -76,16 +77,18 @@ impl OwnResources {
     ) -> Self {
         let mut report = Diagnostics::default();
         let mut snapshot = XdsSnapshot::new();
-        let key = outbound::dataplane_key(view);
-        let telemetry = SidecarTelemetry::new(view, features, &mut report);
-        add_inbounds(view, features, &telemetry, &key, &mut snapshot, &mut report);
-        check_host(view, features, &key, &mut report);
+        let sidecar = translator(view, features, &mut report);
+        let reuse_port = features.port_reuse == PortReuse::All;
+        for node in sidecar.inbounds(&features.host_addresses, &mut report) {
+            snapshot.insert(TypeUrl::Cluster, application::render(&node));
+            snapshot.insert(TypeUrl::Listener, inbound::render(&node, reuse_port));
+        }
+        redirection::check_host(view, features, &view.proxy.id.key(), &mut report);
         if let Some(redirection) = view.proxy.transparent_proxying() {
             passthrough::add_listeners(view, redirection, features, &mut snapshot, &mut report);
         }
-        security::report_unused(view, &mut report);
-        telemetry.add_resources(view, &mut snapshot, outbounds, &mut report);
-        patch::sidecar::patch_own(&mut snapshot, &telemetry.patches, &mut report);
+        telemetry::add_resources(&sidecar, &mut snapshot, outbounds, reuse_port, &mut report);
+        patch::sidecar::patch_own(&mut snapshot, &sidecar.patches, &mut report);
         // Not patched, because all sidecars of the mesh share the table.
         if let Some(mode) = dns_mode(view, features) {
             snapshot.insert(TypeUrl::Listener, dns_table::build(mode, records));
@@ -146,34 +149,17 @@ fn remove_own_addresses(view: &SidecarView, snapshot: &mut XdsSnapshot) {
     }
 }
 
-fn add_inbounds(
-    view: &SidecarView,
-    features: &DataplaneFeatures,
-    telemetry: &SidecarTelemetry<'_>,
-    key: &ResourceKey,
-    snapshot: &mut XdsSnapshot,
+fn translator<'a>(
+    view: &'a SidecarView,
+    features: &'a DataplaneFeatures,
     report: &mut Diagnostics,
-) {
-    let networking = view.proxy.spec.networking.as_ref();
-    let inbounds = networking
-        .map(|networking| model::inbounds(networking, key, report))
-        .unwrap_or_default();
-    let reuse_port = features.port_reuse == PortReuse::All;
-    for inbound in &inbounds {
-        let matched = view.matched_for_inbound(inbound.port);
-        let mut rules = rules::rules(view, inbound, &matched, report);
-        let security = security::for_sidecar(view, inbound, &matched, &mut rules, report);
-        telemetry.apply_to_inbound(inbound, &matched, &mut rules, report);
-        rules.traffic = traffic::resolve(inbound, &matched);
-        snapshot.insert(
-            TypeUrl::Cluster,
-            cluster::build(inbound, &rules.traffic, &features.host_addresses),
-        );
-        snapshot.insert(
-            TypeUrl::Listener,
-            listener::build(inbound, &security, &rules, reuse_port),
-        );
-    }
+) -> SidecarTranslator<'a> {
+    let host = ProxyHost {
+        log_pipe: features.log_pipe.as_deref(),
+        system_ca: features.system_ca.as_deref(),
+        agent: &features.telemetry,
+    };
+    SidecarTranslator::new(view, host, report)
 }
 
 /// Returns the secrets that the snapshot's resources reference.

@@ -22,13 +22,13 @@ use torii_proto::envoy::config::endpoint::v3::{
 };
 use torii_proto::envoy::google::protobuf::Duration;
 
-use crate::default_circuit_breaker;
 use torii_render::ProxyIdentity;
 use torii_render::cluster::{BUFFER_LIMIT, STREAM_WINDOW};
 use torii_render::policy::circuit_breaker;
 use torii_render::tls::secret;
 use torii_render::wire;
 use torii_render::{TypeUrl, XdsSnapshot};
+use torii_translate::policy::circuit_breaker::legacy;
 
 /// Interval and timeout of the keepalive pings that both ends send. A firewall can drop a
 /// connection's state without notifying either end.
@@ -117,7 +117,7 @@ fn base_cluster(name: &str) -> Cluster {
         per_connection_buffer_limit_bytes: wire::uint32(BUFFER_LIMIT),
         ..Cluster::default()
     };
-    circuit_breaker::apply(&default_circuit_breaker(), &mut cluster);
+    circuit_breaker::apply(&legacy::translate(&[]), &mut cluster);
     cluster
 }
 

@@ -77,7 +77,7 @@ fn find(name: &str) -> Option<&'static FilterKind> {
 }
 
 /// Builds an enabled filter.
-fn enabled_filter(name: &str, config: Any) -> HttpFilter {
+pub(crate) fn enabled_filter(name: &str, config: Any) -> HttpFilter {
     HttpFilter {
         name: name.to_owned(),
         config_type: Some(ConfigType::TypedConfig(config)),

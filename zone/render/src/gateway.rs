@@ -2,15 +2,15 @@
 //!
 //! These modules read only the IR. They decide nothing about what is served, and they cannot fail.
 
-mod action;
+pub(crate) mod action;
 mod client;
-pub mod filter_chain;
+pub(crate) mod filter_chain;
 mod host_tables;
 mod listener;
 mod own_routes;
-pub mod redirect;
+mod redirect;
 pub(crate) mod route;
-mod route_table;
+pub(crate) mod route_table;
 mod runtime;
 mod tags;
 mod udp;

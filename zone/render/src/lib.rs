@@ -1,7 +1,7 @@
 //! Renders the [IR](torii_ir) as Envoy xDS resources.
 //!
-//! [`GatewayRenderer`] and [`render_listeners`] read only the IR and cannot fail. The public modules
-//! render single IR nodes, from which `torii-pipeline` assembles the proxies that have no complete IR.
+//! [`GatewayRenderer`], [`render_listeners`] and [`mesh`] read only the IR and cannot fail. The other
+//! public modules render single nodes, for the parts of a proxy that `torii-pipeline` assembles.
 //!
 //! Pure: no I/O, clock, randomness or unordered maps, so the same input always produces the same
 //! bytes.
@@ -21,6 +21,7 @@ pub mod gateway;
 pub mod header;
 mod host_rewrite;
 pub mod http;
+pub mod mesh;
 pub mod policy;
 mod resource;
 pub mod route_match;

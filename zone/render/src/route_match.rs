@@ -19,6 +19,9 @@ pub(crate) fn paths(route: &Route) -> Vec<(PathSpecifier, Option<PathRewrite>)> 
         PathMatch::Regex(pattern) => {
             return vec![(PathSpecifier::SafeRegex(regex(pattern)), rewrite)];
         }
+        PathMatch::Prefix(text) if route.text_prefix => {
+            return vec![(PathSpecifier::Prefix(text.clone()), rewrite)];
+        }
         PathMatch::Prefix(root) => root,
     };
     let below = PathSpecifier::Prefix(format!("{root}/"));
@@ -47,16 +50,24 @@ pub(crate) fn paths(route: &Route) -> Vec<(PathSpecifier, Option<PathRewrite>)> 
 
 /// Builds the match of a route for one of its path specifiers.
 pub(crate) fn route_match(matcher: &HttpMatch, path: PathSpecifier) -> RouteMatch {
+    with_header_order(matcher, path, rank)
+}
+
+/// Like [`route_match`], with the conditions on the method and on headers sorted by `order`.
+pub(crate) fn with_header_order(
+    matcher: &HttpMatch,
+    path: PathSpecifier,
+    order: fn(&ValueMatch) -> u8,
+) -> RouteMatch {
     RouteMatch {
         path_specifier: Some(path),
-        headers: header_matchers(matcher),
+        headers: header_matchers(matcher, order),
         query_parameters: query_matchers(&matcher.query),
         ..RouteMatch::default()
     }
 }
 
-/// Returns the header matchers: the method, and then the headers in [`rank`] order.
-fn header_matchers(matcher: &HttpMatch) -> Vec<HeaderMatcher> {
+fn header_matchers(matcher: &HttpMatch, order: fn(&ValueMatch) -> u8) -> Vec<HeaderMatcher> {
     let method = matcher
         .method
         .map(|method| ValueMatch::Exact(method.to_owned()));
@@ -66,7 +77,7 @@ fn header_matchers(matcher: &HttpMatch) -> Vec<HeaderMatcher> {
         .iter()
         .map(|header| (&*header.name, &header.value));
     let mut headers: Vec<_> = method.chain(headers).collect();
-    headers.sort_by_key(|(_, value)| rank(value));
+    headers.sort_by_key(|(_, value)| order(value));
     headers
         .into_iter()
         .map(|(name, value)| header_matcher(name, value))
@@ -86,7 +97,7 @@ pub fn header_matcher(name: &str, value: &ValueMatch) -> HeaderMatcher {
 }
 
 /// Returns the query matchers in the order that Kuma gives them.
-pub fn query_matchers(query: &[QueryMatch]) -> Vec<QueryParameterMatcher> {
+fn query_matchers(query: &[QueryMatch]) -> Vec<QueryParameterMatcher> {
     let mut queries: Vec<_> = query.iter().collect();
     queries.sort_by_key(|query| rank(&query.value));
     let matchers = queries.into_iter().map(|query| QueryParameterMatcher {

@@ -6,8 +6,8 @@
 //! Gateway API. The `routing` module builds the route tables and clusters of all three, and `gateway`
 //! assembles the result. The cost of a translation is proportional to the change.
 //!
-//! Sidecars, zone ingresses and zone egresses have no complete IR yet. Their renderers call
-//! [`policy`], [`upstream`] and [`outbound`] for the nodes that they share with gateways.
+//! [`SidecarTranslator`] and [`zone_proxy`] translate the other proxies, with the same [`policy`] and
+//! [`upstream`] modules.
 //!
 //! Pure: no I/O, clock, randomness or unordered maps. This crate imports no Envoy message.
 //!
@@ -17,19 +17,23 @@ mod diagnostics;
 mod edge;
 mod gateway;
 mod gateway_api;
+pub mod inbound;
 mod kuma;
 pub mod last_known_good;
 mod mesh_routes;
 pub mod outbound;
 pub mod policy;
 mod routing;
+mod sidecar;
 pub mod tls;
 pub mod upstream;
 pub mod versions;
 mod wildcard;
+pub mod zone_proxy;
 
 pub use gateway::{ProxyTranslator, Translation, Translator};
 pub use gateway_api::xds_names::{listener_uses, route_uses};
+pub use sidecar::SidecarTranslator;
 
 #[cfg(test)]
 mod testing;

@@ -1,6 +1,8 @@
 //! Resolves the outbounds of a sidecar to rules and destinations (mesh-traffic §2.3).
 
 mod address;
+mod key;
+mod listener;
 mod model;
 mod route_rule;
 mod routes;
@@ -16,6 +18,7 @@ use crate::upstream::backend::{self, DestinationInfo, ServiceInfo, UpstreamKind}
 use crate::upstream::policies::SidecarPolicies;
 
 pub use address::AddressOutbound;
+pub use key::{OutboundKey, is_dual_stack};
 pub use model::{ServedOutbound, inbound_has_listener, outbounds};
 pub use target::{OutboundTarget, TargetRule, WeightedDestination};
 
@@ -43,7 +46,7 @@ impl<'a> OutboundResolver<'a> {
         &self,
         outbound: ServedOutbound<'_>,
         report: &mut Diagnostics,
-    ) -> Option<OutboundTarget<'a>> {
+    ) -> Option<OutboundTarget> {
         let routes = OutboundRoutes {
             matched: &self.policies.client.matched,
             upstreams: &self.policies.client.upstreams,
@@ -90,7 +93,7 @@ impl<'a> OutboundResolver<'a> {
     }
 
     /// Returns the protocol of the outbound's listener.
-    pub fn protocol(&self, target: &OutboundTarget<'_>) -> Protocol {
+    pub fn protocol(&self, target: &OutboundTarget) -> Protocol {
         target
             .protocol
             .unwrap_or_else(|| self.upstream_protocol(target))
@@ -101,7 +104,7 @@ impl<'a> OutboundResolver<'a> {
     /// A destination that never had endpoints is ignored, and one that lost its endpoints keeps its
     /// last known protocol. The protocol of a cross-mesh gateway is unknown here, and the proxy
     /// cannot see into TLS that the client originates (mesh-traffic §2.3, §5.5).
-    pub fn upstream_protocol(&self, target: &OutboundTarget<'_>) -> Protocol {
+    pub fn upstream_protocol(&self, target: &OutboundTarget) -> Protocol {
         let protocols = target
             .destinations()
             .flat_map(|weighted| match weighted.mesh {

@@ -10,3 +10,4 @@ pub mod policies;
 pub mod resolve;
 mod service_backend;
 pub mod sni;
+pub mod system_ca;

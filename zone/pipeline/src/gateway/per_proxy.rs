@@ -11,8 +11,8 @@ use torii_translate::policy::telemetry::ProxyHost;
 use torii_translate::{ProxyTranslator, Translation};
 
 use crate::gateway::SharedResources;
+use crate::patch;
 use crate::sidecar::SidecarRenderer;
-use crate::{patch, system_ca};
 use torii_render::DEFAULT_SYSTEM_CA;
 use torii_render::ProxyIdentity;
 use torii_render::ecds::{EcdsListeners, EcdsRouteTables};
@@ -22,6 +22,7 @@ use torii_render::tls::secret;
 use torii_render::traffic_log;
 use torii_render::{Rendered, TypeUrl, XdsResource, XdsSnapshot};
 use torii_render::{ScopedListeners, ScopedRouteTables};
+use torii_translate::upstream::system_ca;
 
 /// The inputs that are specific to one proxy of a group.
 #[derive(Clone, Debug)]
@@ -106,9 +107,12 @@ impl PerProxyRenderer {
         let system_ca = input.system_ca.as_deref();
         if system_ca != Some(DEFAULT_SYSTEM_CA) {
             for (name, node) in &shared.system_verified_clusters {
-                match system_ca::render_cluster(name, node, system_ca, &mut report) {
-                    Some(resource) => snapshot.upsert(TypeUrl::Cluster, resource),
-                    None => drop(snapshot.remove(TypeUrl::Cluster, name)),
+                if system_ca::check(name, node, system_ca, &mut report) {
+                    let path = system_ca.unwrap_or_default();
+                    let resource = torii_render::cluster::render(name, node, path);
+                    snapshot.upsert(TypeUrl::Cluster, resource);
+                } else {
+                    snapshot.remove(TypeUrl::Cluster, name);
                 }
             }
         }

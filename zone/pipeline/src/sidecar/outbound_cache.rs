@@ -1,31 +1,13 @@
 //! Tracks the rendered outbounds of a sidecar so that individual outbounds can be rendered again.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::SocketAddr;
 use std::sync::Arc;
 
 use torii_ir::Diagnostic;
 use torii_ir::Diagnostics;
+use torii_translate::outbound::OutboundKey;
 
 use torii_render::{TypeUrl, XdsResource, XdsSnapshot};
-
-/// Identifies an outbound of a proxy. Outbounds are rendered in key order, and the last of several
-/// resources with the same name wins.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum OutboundKey {
-    /// The outbound at this index in the Dataplane.
-    Declared(usize),
-    /// The outbound for a VIP and port of a mesh hostname.
-    Vip {
-        /// The first hostname of the VIP.
-        name: Arc<str>,
-        /// Index into the hostname's VIPs.
-        address: usize,
-        port: u16,
-    },
-    /// The outbound for an address of a Kubernetes Service, a pod or an ExternalService.
-    Address(SocketAddr),
-}
 
 /// The resources that one outbound adds to its proxy's snapshot.
 #[derive(Debug, Default)]

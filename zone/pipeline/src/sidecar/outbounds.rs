@@ -6,10 +6,11 @@ use std::sync::Arc;
 
 use torii_index::{SidecarView, UpstreamView, ViewChanges};
 use torii_ir::{Diagnostic, Diagnostics};
+use torii_translate::outbound::OutboundKey;
 
 use crate::interner::resources::ResourceInterner;
-use crate::sidecar::outbound;
-use crate::sidecar::outbound_cache::{OutboundCache, OutboundKey, RenderedOutbound};
+use crate::sidecar::outbound::{self, OutboundRenderer};
+use crate::sidecar::outbound_cache::{OutboundCache, RenderedOutbound};
 use torii_render::DataplaneFeatures;
 use torii_render::ecds::{split_listener, split_sidecar_listeners};
 use torii_render::{TypeUrl, XdsResource, XdsSnapshot};
@@ -26,8 +27,15 @@ pub(super) struct RenderedOutbounds {
 impl RenderedOutbounds {
     pub(super) fn new(view: &SidecarView, features: &DataplaneFeatures) -> Self {
         let (mut snapshot, mut report) = (XdsSnapshot::new(), Diagnostics::default());
-        let key = outbound::dataplane_key(view);
-        let cache = outbound::render_all(view, features, &key, &mut snapshot, &mut report);
+        let (renderer, mut cache) = (
+            OutboundRenderer::new(view, features),
+            OutboundCache::default(),
+        );
+        for key in OutboundKey::all(view, &mut report) {
+            let rendered = renderer.render(&key);
+            cache.insert(key, rendered, &mut snapshot);
+        }
+        cache.finish();
         Self {
             snapshot,
             cache,
@@ -88,8 +96,8 @@ impl IncrementalOutbounds {
         if changes == ViewChanges::default() {
             return true;
         }
-        let removed = outbound::changed_keys(&self.view, &changes);
-        let added = outbound::changed_keys(view, &changes);
+        let removed = OutboundKey::changed(&self.view, &changes);
+        let added = OutboundKey::changed(view, &changes);
         let outbounds = &self.rendered.cache;
         let Some(mut keys) = outbounds
             .keys_for_services(&changes.services)
@@ -130,7 +138,8 @@ impl IncrementalOutbounds {
         if keys.iter().any(|key| outbounds.has_diagnostics(key)) {
             return false;
         }
-        let Some(assignments) = outbound::assignments(view, &self.features, keys) else {
+        let Some(assignments) = OutboundRenderer::new(view, &self.features).assignments(keys)
+        else {
             return false;
         };
         let type_url = TypeUrl::Endpoint;

@@ -18,11 +18,10 @@ use torii_proto::envoy::extensions::upstreams::http::v3::http_protocol_options::
     ExplicitHttpConfig, UpstreamProtocolOptions,
 };
 
-use crate::ingress::listener::sni_match;
-use crate::sidecar::inbound::traffic::IDLE_TIMEOUT_MILLIS;
 use crate::tunnel::message::{ReverseConnectionClusterConfig, ReverseTunnel, Validation};
 use crate::tunnel::{PING_INTERVAL_MILLIS, base_cluster, http2_options, no_idle_timeout};
 use torii_render::cluster::BUFFER_LIMIT;
+use torii_render::mesh::zone_proxy::sni_match;
 use torii_render::stats;
 use torii_render::tls::context::{HANDSHAKE_TIMEOUT_MILLIS, tunnel_server};
 use torii_render::tls::inspector::tls_inspector;
@@ -129,7 +128,7 @@ fn forwarding_listener(proxy: &ZoneProxy, port: u32, cluster_name: &str) -> XdsR
     let tcp_proxy = TcpProxy {
         stat_prefix: stats::name(cluster_name),
         cluster_specifier: Some(ClusterSpecifier::Cluster(cluster_name.to_owned())),
-        idle_timeout: wire::millis(IDLE_TIMEOUT_MILLIS),
+        idle_timeout: Some(wire::duration(torii_ir::InboundChain::IDLE_TIMEOUT)),
         // The initiator ignores the hostname and forwards everything to its ingress listener.
         tunneling_config: Some(TunnelingConfig {
             hostname: "ingress:1".to_owned(),

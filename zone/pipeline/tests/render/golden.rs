@@ -8,11 +8,17 @@ use std::fmt::Write as _;
 
 use serde_json::{Map, Value, json};
 
+use torii_index::{Index, ProxyId};
+use torii_ir::Diagnostics;
 use torii_pipeline::{ConfigDocument, RedactionMode, render_gateway};
 use torii_render::Rendered;
+use torii_translate::policy::telemetry::ProxyHost;
+use torii_translate::{SidecarTranslator, zone_proxy};
 
 use crate::ir::translate_to_json;
-use crate::support::{gateway_view, golden_inputs, golden_resources, problem_lines};
+use crate::support::{
+    changes, gateway_view, golden_inputs, golden_resources, parse_resources, problem_lines,
+};
 
 fn snapshot_sections(rendered: &Rendered, shows: &str) -> Value {
     let document =
@@ -72,14 +78,19 @@ fn dependencies(rendered: &Rendered) -> Value {
     Value::Object(dependencies.collect())
 }
 
-#[test]
-fn ir_and_rendered_config_match_golden_files() {
+fn settings(directory: &str) -> insta::Settings {
     let mut settings = insta::Settings::new();
-    settings.set_snapshot_path("../golden");
+    settings.set_snapshot_path(directory);
     settings.set_prepend_module_to_snapshot(false);
     settings.set_omit_expression(true);
     // Other crates in the workspace may enable the serde_json feature that preserves key order.
     settings.set_sort_maps(true);
+    settings
+}
+
+#[test]
+fn ir_and_rendered_config_match_golden_files() {
+    let mut settings = settings("../golden");
     for (name, input) in golden_inputs() {
         let view = gateway_view(&golden_resources(&input), "gw");
         let rendered = render_gateway(&view);
@@ -93,4 +104,30 @@ fn ir_and_rendered_config_match_golden_files() {
         settings.set_description(input.clone());
         settings.bind(|| insta::assert_yaml_snapshot!(name, snapshot_sections(&rendered, shows)));
     }
+}
+
+#[test]
+fn ir_of_sidecars_and_zone_proxies_matches_golden_files() {
+    let (resources, _) = parse_resources(include_str!("../golden/mesh/resources.yaml"));
+    let mut index = Index::new("east").with_placeholders();
+    index.apply(changes(&resources));
+    let report = &mut Diagnostics::default();
+    let ids = resources
+        .iter()
+        .filter_map(|resource| ProxyId::from_key(&resource.key));
+    for id in ids {
+        let ir = if let Some(view) = index.ingress(&id) {
+            json!(zone_proxy::ingress(&view, report))
+        } else if let Some(view) = index.egress(&id) {
+            json!(zone_proxy::egress(&view, |_| true, None, report))
+        } else {
+            let view = index.sidecar(&id).unwrap();
+            json!(
+                SidecarTranslator::new(&view, ProxyHost::ASSUMED, report).translate(false, report)
+            )
+        };
+        settings("../golden/mesh")
+            .bind(|| insta::assert_yaml_snapshot!(format!("{}.ir", id.name), ir));
+    }
+    assert!(report.is_clean(), "{report:?}");
 }

@@ -15,31 +15,53 @@ use crate::policy::{load_balancer, retry};
 use crate::route_match;
 use crate::{fractional_percent, header, wire};
 
-/// Builds the action, without its path rewrite.
+/// Builds the action of a gateway's route, without its path rewrite.
 pub(super) fn forward(forward: &Forward, context: HostContext<'_>) -> RouteAction {
+    let mut weights: Vec<u32> = forward
+        .backends
+        .iter()
+        .map(|backend| backend.weight)
+        .collect();
+    let mut mirrors = forward.mirrors.iter();
+    if mirrors.any(|mirror| mirror.percentage.get() < 100.0) {
+        decorrelate(&mut weights);
+    }
+    let mut action = for_any_proxy(forward, weights, context.retry);
+    action.set_cluster_not_found_response_code(if forward.grpc {
+        ClusterNotFoundResponseCode::ServiceUnavailable
+    } else {
+        ClusterNotFoundResponseCode::InternalServerError
+    });
+    for (policy, mirror) in action
+        .request_mirror_policies
+        .iter_mut()
+        .zip(&forward.mirrors)
+    {
+        // Services that check the Host header would reject `shop.example.com-shadow`.
+        policy.disable_shadow_host_suffix_append = true;
+        let mutation = tags::mirror_mutation(context.tags, mirror, &forward.backends);
+        policy.request_headers_mutations.extend(mutation);
+    }
+    action
+}
+
+/// Builds what the actions of gateways and sidecars have in common. `weights` are those of the
+/// backends, and `host_retry` is the policy of the virtual host.
+pub(crate) fn for_any_proxy(
+    forward: &Forward,
+    weights: impl IntoIterator<Item = u32>,
+    host_retry: Option<&RetryPolicy>,
+) -> RouteAction {
     let traffic = &forward.traffic;
     let retry_policy = match traffic.retry.as_ref().map(retry::policy) {
-        policy if policy.as_ref() == context.retry => None,
+        policy if policy.as_ref() == host_retry => None,
         // An empty policy overrides the virtual host's policy and disables retries.
         None => Some(RetryPolicy::default()),
         policy => policy,
     };
-    let mirrors = forward.mirrors.iter();
-    let not_found = if forward.grpc {
-        ClusterNotFoundResponseCode::ServiceUnavailable
-    } else {
-        ClusterNotFoundResponseCode::InternalServerError
-    };
     RouteAction {
-        cluster_not_found_response_code: not_found as i32,
-        idle_timeout: traffic
-            .stream_idle_timeout
-            .as_ref()
-            .map(|time| wire::duration(time.value)),
-        timeout: traffic
-            .request_timeout
-            .as_ref()
-            .map(|time| wire::duration(time.value)),
+        idle_timeout: wire::timeout(traffic.stream_idle_timeout.as_ref()),
+        timeout: wire::timeout(traffic.request_timeout.as_ref()),
         retry_policy,
         hash_policy: load_balancer::hash_policies(traffic.hash.as_ref()),
         host_rewrite_specifier: forward.host.as_ref().map(|rewrite| match rewrite {
@@ -47,43 +69,37 @@ pub(super) fn forward(forward: &Forward, context: HostContext<'_>) -> RouteActio
             HostRewrite::Backend => {
                 HostRewriteSpecifier::AutoHostRewrite(BoolValue { value: true })
             }
+            HostRewrite::FromPath {
+                pattern,
+                substitution,
+            } => HostRewriteSpecifier::HostRewritePathRegex(regex_rewrite(pattern, substitution)),
         }),
-        cluster_specifier: Some(cluster_specifier(forward)),
-        request_mirror_policies: mirrors
-            .map(|mirror| mirror_policy(mirror, &forward.backends, context.tags))
-            .collect(),
+        cluster_specifier: Some(cluster_specifier(&forward.backends, weights)),
+        request_mirror_policies: forward.mirrors.iter().map(mirror_policy).collect(),
         ..RouteAction::default()
     }
 }
 
-fn mirror_policy(mirror: &Mirror, backends: &[Backend], tags: &str) -> RequestMirrorPolicy {
+fn mirror_policy(mirror: &Mirror) -> RequestMirrorPolicy {
     RequestMirrorPolicy {
         cluster: mirror.target.cluster().to_owned(),
         runtime_fraction: Some(RuntimeFractionalPercent {
             default_value: Some(fractional_percent::from_percentage(mirror.percentage)),
             ..RuntimeFractionalPercent::default()
         }),
-        // Services that check the Host header would reject `shop.example.com-shadow`.
-        disable_shadow_host_suffix_append: true,
-        request_headers_mutations: tags::mirror_mutation(tags, mirror, backends)
-            .into_iter()
-            .collect(),
         ..RequestMirrorPolicy::default()
     }
 }
 
 /// Returns a single cluster if there is only one and it has no edits, and weighted clusters otherwise.
-fn cluster_specifier(forward: &Forward) -> ClusterSpecifier {
-    let backends = &forward.backends;
-    if let [only] = &backends[..]
+fn cluster_specifier(
+    backends: &[Backend],
+    weights: impl IntoIterator<Item = u32>,
+) -> ClusterSpecifier {
+    if let [only] = backends
         && only.edits.is_none()
     {
         return ClusterSpecifier::Cluster(only.target.cluster().to_owned());
-    }
-    let mut weights: Vec<u32> = backends.iter().map(|backend| backend.weight).collect();
-    let mut mirrors = forward.mirrors.iter();
-    if mirrors.any(|mirror| mirror.percentage.get() < 100.0) {
-        decorrelate(&mut weights);
     }
     let clusters = backends.iter().zip(weights).map(|(backend, weight)| {
         let edits = backend.edits.clone().unwrap_or_default();

@@ -124,7 +124,7 @@ pub(super) fn tcp(route: &ir::TcpRoute, context: ChainContext<'_>) -> Filter {
 }
 
 /// Returns the TCP proxy's cluster specifier. All weights must be nonzero.
-pub fn cluster_specifier(weights: &[(&str, u32)]) -> ClusterSpecifier {
+pub(crate) fn cluster_specifier(weights: &[(&str, u32)]) -> ClusterSpecifier {
     match weights {
         [(only, _)] => ClusterSpecifier::Cluster((*only).to_owned()),
         several => ClusterSpecifier::WeightedClusters(WeightedCluster {

@@ -21,7 +21,7 @@ const REQUEST_HOST: &str = r"%CEL(re.extract(request.host, '^(.*?)(:[0-9]*)?$', 
 const REQUEST_PORT: &str = r"%CEL(re.extract(request.host, '(:[0-9]*)?$', '\\1'))%";
 
 /// Builds the redirect action, without its path rewrite.
-pub fn action(redirect: &Redirect) -> RedirectAction {
+pub(super) fn action(redirect: &Redirect) -> RedirectAction {
     let code = match redirect.status {
         RedirectStatus::MovedPermanently => RedirectResponseCode::MovedPermanently,
         RedirectStatus::Found => RedirectResponseCode::Found,

@@ -13,8 +13,8 @@ use torii_proto::envoy::config::route::v3::route_match::PathSpecifier;
 use torii_proto::envoy::config::route::v3::virtual_host::TlsRequirementType;
 use torii_proto::envoy::config::route::v3::weighted_cluster::ClusterWeight;
 use torii_proto::envoy::config::route::v3::{
-    CookieMatcher, DirectResponseAction, RetryPolicy, Route, RouteConfiguration, RouteMatch,
-    VirtualHost,
+    CookieMatcher, DirectResponseAction, RetryPolicy, Route, RouteAction, RouteConfiguration,
+    RouteMatch, VirtualHost,
 };
 use torii_proto::envoy::google::protobuf::{BoolValue, UInt64Value};
 
@@ -108,7 +108,7 @@ pub(super) fn write_host_tail(host: &ir::VirtualHost, virtual_host: &mut Vec<u8>
     }
 }
 
-fn retries_safe_methods(action: &Action) -> bool {
+pub(crate) fn retries_safe_methods(action: &Action) -> bool {
     matches!(action, Action::Forward(forward) if forward.traffic.retry.as_ref().is_some_and(|retry| retry.safe_methods))
 }
 
@@ -116,8 +116,38 @@ fn retries_safe_methods(action: &Action) -> bool {
 /// routes, which then have the same name.
 pub(super) fn write(route: &ir::Route, context: HostContext<'_>, virtual_host: &mut Vec<u8>) {
     let rule = &route.rule;
+    let mut message = without_match(rule, |forward| action::forward(forward, context));
+    message.name = route.id.to_string();
+    if let Action::Forward(forward) = &rule.action {
+        tags::adjust_for_route(context.tags, forward, &mut message);
+        if !retries_safe_methods(&rule.action) {
+            message
+                .request_headers_to_add
+                .push(retry::override_header());
+        }
+        let limit = forward.traffic.rate_limit.as_ref();
+        message.metadata =
+            limit.map(|limit| rate_limit::route_metadata(&limit.source.resource.name));
+    }
+    let filter_configs = encode_filter_configs(route, context);
+    for (mut pinned, cookie) in pin_backends(rule, &mut message) {
+        write_matches(
+            route,
+            &mut pinned,
+            Some(&cookie),
+            &filter_configs,
+            virtual_host,
+        );
+    }
+    write_matches(route, &mut message, None, &filter_configs, virtual_host);
+}
+
+/// Builds the header edits and the action of a route of a gateway or a sidecar.
+pub(crate) fn without_match(
+    rule: &ir::Rule,
+    forward: impl FnOnce(&ir::Forward) -> RouteAction,
+) -> Route {
     let mut message = Route {
-        name: route.id.to_string(),
         request_headers_to_add: header::options(&rule.request.values),
         request_headers_to_remove: rule.request.remove.clone(),
         response_headers_to_add: header::options(&rule.response.values),
@@ -125,19 +155,7 @@ pub(super) fn write(route: &ir::Route, context: HostContext<'_>, virtual_host: &
         ..Route::default()
     };
     match &rule.action {
-        Action::Forward(forward) => {
-            let traffic = &forward.traffic;
-            message.action = Some(EnvoyAction::Route(action::forward(forward, context)));
-            tags::adjust_for_route(context.tags, forward, &mut message);
-            if !retries_safe_methods(&rule.action) {
-                message
-                    .request_headers_to_add
-                    .push(retry::override_header());
-            }
-            let limit = traffic.rate_limit.as_ref();
-            message.metadata =
-                limit.map(|limit| rate_limit::route_metadata(&limit.source.resource.name));
-        }
+        Action::Forward(spec) => message.action = Some(EnvoyAction::Route(forward(spec))),
         Action::Redirect(spec) => {
             message
                 .response_headers_to_add
@@ -166,17 +184,21 @@ pub(super) fn write(route: &ir::Route, context: HostContext<'_>, virtual_host: &
             }));
         }
     }
-    let filter_configs = encode_filter_configs(route, context);
-    for (mut pinned, cookie) in pin_backends(rule, &mut message) {
-        write_matches(
-            route,
-            &mut pinned,
-            Some(&cookie),
-            &filter_configs,
-            virtual_host,
-        );
+    message
+}
+
+/// Sets the match of a route, and the path rewrite of its action.
+pub(crate) fn set_match(
+    route_match: RouteMatch,
+    rewrite: Option<&ir::PathRewrite>,
+    message: &mut Route,
+) {
+    message.r#match = Some(route_match);
+    match &mut message.action {
+        Some(EnvoyAction::Route(action)) => action::set_path_rewrite(rewrite, action),
+        Some(EnvoyAction::Redirect(action)) => redirect::set_path_rewrite(rewrite, action),
+        _ => {}
     }
-    write_matches(route, &mut message, None, &filter_configs, virtual_host);
 }
 
 /// Makes each weighted backend of a rule with sessions set a cookie. Returns a route for each, which
@@ -234,14 +256,7 @@ fn write_matches(
     });
     for (mut route_match, rewrite) in variants {
         route_match.cookies.extend(cookie.cloned());
-        message.r#match = Some(route_match);
-        match &mut message.action {
-            Some(EnvoyAction::Route(action)) => action::set_path_rewrite(rewrite.as_ref(), action),
-            Some(EnvoyAction::Redirect(action)) => {
-                redirect::set_path_rewrite(rewrite.as_ref(), action)
-            }
-            _ => {}
-        }
+        set_match(route_match, rewrite.as_ref(), message);
         let mut encoded = message.encode_to_vec();
         encoded.extend_from_slice(filter_configs);
         wire::append(virtual_host, ROUTES, &encoded);

@@ -164,7 +164,7 @@ impl EncodedTable {
 }
 
 /// Returns the clusters of a route's backends, mirrors and policies.
-fn clusters(route: &ir::Route) -> impl Iterator<Item = &Arc<str>> {
+pub(crate) fn clusters(route: &ir::Route) -> impl Iterator<Item = &Arc<str>> {
     let forward = match &route.rule.action {
         Action::Forward(forward) => Some(forward),
         Action::Redirect(_) | Action::Respond(_) | Action::Fail(_) => None,

@@ -157,6 +157,7 @@ pub(crate) fn translate<'a>(
                     r#match: j,
                 },
                 source: resource.field(match_field(i, j)),
+                text_prefix: false,
                 tie_break: ir::TieBreak::Age(route.served().created),
                 rewrite: parsed
                     .rewrite

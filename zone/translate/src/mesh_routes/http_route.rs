@@ -90,6 +90,7 @@ pub(crate) fn translate<'a>(
                 r#match: index,
             },
             source,
+            text_prefix: false,
             tie_break: TieBreak::Policy {
                 hostname: host_rule.hostname.clone(),
                 rank: origin.policy.rank().clone(),

@@ -1,16 +1,14 @@
-//! Translates a merged rule of MeshHTTPRoutes into the rules of an outbound.
+//! Translates a merged rule of MeshHTTPRoutes into the routes of an outbound.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
-use torii_ir::{
-    HostRewrite, HttpMatch, OutboundHostRewrite, OutboundPathRewrite, OutboundRule, PathMatch,
-    PathRewrite, RedirectPort, StringMatch,
-};
+use torii_ir::{self as ir, HttpMatch, PathMatch, PathRewrite, RedirectPort};
 use torii_resource::kinds::mesh_http_route::{HttpRouteMatch, HttpRoutePathType};
 
 use crate::mesh_routes::http_route;
 use crate::mesh_routes::http_rule::MergedRule;
+use crate::outbound::rule;
 
 /// Kuma's sort key of a match on a sidecar. Unlike on a gateway, a match without a path comes after
 /// all others.
@@ -48,9 +46,18 @@ pub(super) fn matches_all(criteria: &HttpRouteMatch) -> bool {
         && criteria.query_params.is_empty()
 }
 
-/// Returns one or two outbound rules for each match, each with its rank.
-pub(super) fn translate(merged: &MergedRule) -> impl Iterator<Item = (Rank, OutboundRule)> {
+/// Returns one or two routes for each match, each with its rank.
+pub(super) fn translate(merged: &MergedRule) -> impl Iterator<Item = (Rank, ir::Route)> {
     let filters = &merged.filters;
+    let redirect = filters.redirect.as_ref().map(|spec| {
+        // Unlike on a gateway, a new host also replaces the request's port.
+        let mut redirect = http_route::redirect(spec, RedirectPort::FromRequest);
+        if redirect.host.is_some() && redirect.port == RedirectPort::FromRequest {
+            redirect.port = RedirectPort::SchemeDefault;
+        }
+        redirect
+    });
+    let rule = rule::without_backends(filters.request.clone(), filters.response.clone(), redirect);
     let matches = merged.matches().iter().enumerate();
     matches.flat_map(move |(index, criteria)| {
         let mut matcher = HttpMatch::from(criteria);
@@ -59,78 +66,38 @@ pub(super) fn translate(merged: &MergedRule) -> impl Iterator<Item = (Rank, Outb
         matcher
             .headers
             .retain(|header| names.insert(header.name.clone()));
-        paths(&matcher.path, filters.path.as_ref())
-            .into_iter()
-            .map(move |(path, path_rewrite)| {
-                let redirect = filters.redirect.as_ref();
-                let rule = OutboundRule {
-                    source: merged.origin.match_source(index),
-                    path: Some(path),
-                    method: matcher
-                        .method
-                        .map(|method| StringMatch::Exact(method.to_owned())),
-                    headers: matcher.headers.clone(),
-                    query: matcher.query.clone(),
-                    redirect: redirect
-                        .map(|spec| http_route::redirect(spec, RedirectPort::FromRequest)),
-                    path_rewrite,
-                    host_rewrite: match &filters.host {
-                        Some(HostRewrite::Literal(host)) => {
-                            Some(OutboundHostRewrite::Literal(host.clone()))
-                        }
-                        // Validation allows this only on gateways.
-                        Some(HostRewrite::Backend) | None => None,
-                    },
-                    request: filters.request.clone(),
-                    response: filters.response.clone(),
-                };
-                (criteria.into(), rule)
-            })
+        let (paths, rule) = (paths(&matcher.path, filters.path.as_ref()), rule.clone());
+        paths.into_iter().map(move |(path, rewrite)| {
+            let source = merged.origin.match_source(index);
+            let matcher = HttpMatch {
+                path,
+                ..matcher.clone()
+            };
+            let position = (merged.origin.number(), index);
+            let route = rule::route(source, position, matcher, rule.clone());
+            (criteria.into(), ir::Route { rewrite, ..route })
+        })
     })
 }
 
 /// Returns the conditions on the path, each with its rewrite. A prefix needs one for the path itself
-/// and one for the paths below it.
-fn paths(
-    path: &PathMatch,
-    rewrite: Option<&PathRewrite>,
-) -> Vec<(StringMatch, Option<OutboundPathRewrite>)> {
-    let (exact, below) = match rewrite {
-        None => (None, None),
-        Some(PathRewrite::Full(path)) => {
-            let full = OutboundPathRewrite::Regex {
-                pattern: ".*".to_owned(),
-                substitution: path.replace('\\', "\\\\"),
-            };
-            (Some(full.clone()), Some(full))
-        }
-        Some(PathRewrite::Regex {
-            pattern,
-            substitution,
-        }) => {
-            let regex = OutboundPathRewrite::Regex {
-                pattern: pattern.clone(),
-                substitution: substitution.clone(),
-            };
-            (Some(regex.clone()), Some(regex))
-        }
+/// and a text prefix for the paths below it.
+fn paths(path: &PathMatch, rewrite: Option<&PathRewrite>) -> Vec<(PathMatch, Option<PathRewrite>)> {
+    let [exact, below] = match rewrite {
         Some(PathRewrite::Prefix(prefix)) => {
             let below = format!("{}/", prefix.trim_end_matches('/'));
-            (
-                Some(OutboundPathRewrite::Prefix(or_root(prefix))),
-                Some(OutboundPathRewrite::Prefix(below)),
-            )
+            [or_root(prefix), below].map(|prefix| Some(PathRewrite::Prefix(prefix)))
         }
+        other => [other.cloned(), other.cloned()],
     };
     match path {
-        PathMatch::Exact(path) => vec![(StringMatch::Exact(path.clone()), exact)],
-        PathMatch::Regex(pattern) => vec![(StringMatch::Regex(pattern.clone()), exact)],
+        PathMatch::Exact(_) | PathMatch::Regex(_) => vec![(path.clone(), exact)],
         PathMatch::Prefix(root) if root.is_empty() && exact == below => {
-            vec![(StringMatch::Prefix("/".to_owned()), below)]
+            vec![(PathMatch::Prefix("/".to_owned()), below)]
         }
         PathMatch::Prefix(root) => vec![
-            (StringMatch::Exact(or_root(root)), exact),
-            (StringMatch::Prefix(format!("{root}/")), below),
+            (PathMatch::Exact(or_root(root)), exact),
+            (PathMatch::Prefix(format!("{root}/")), below),
         ],
     }
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use torii_index::{Protocol, UpstreamView};
-use torii_ir::{Category, DiagnosticLocation, Diagnostics};
+use torii_ir::{Category, DiagnosticLocation, Diagnostics, HostRewrite, ResourceRef};
 use torii_resource::kinds::{MeshHTTPRoute, MeshTCPRoute, TrafficRoute};
 use torii_resource::policy::Policy;
 use torii_resource::tags::{MESH, Tags};
@@ -42,7 +42,7 @@ impl<'a> OutboundRoutes<'a, '_> {
         &self,
         traffic_route: Option<&'a Policy<TrafficRoute>>,
         report: &mut Diagnostics,
-    ) -> Option<OutboundTarget<'a>> {
+    ) -> Option<OutboundTarget> {
         let (matched, outbound) = (self.matched, self.outbound);
         let http_routes = matched.of_kind::<MeshHTTPRoute>();
         let tcp_routes = matched.of_kind::<MeshTCPRoute>();
@@ -101,7 +101,7 @@ impl<'a> OutboundRoutes<'a, '_> {
         (!protocols.is_empty()).then(|| Protocol::common(protocols).unwrap_or(Protocol::Tcp))
     }
 
-    fn http_target(&self, layers: &[Layer<'a>], report: &mut Diagnostics) -> OutboundTarget<'a> {
+    fn http_target(&self, layers: &[Layer<'a>], report: &mut Diagnostics) -> OutboundTarget {
         let listener = self.outbound.listener_name();
         // Both are ordered from strongest to weakest.
         let (mut keys, mut origins) = (Vec::new(), BTreeMap::<_, Vec<RuleOrigin>>::new());
@@ -140,13 +140,16 @@ impl<'a> OutboundRoutes<'a, '_> {
                     continue;
                 }
             }
-            rules.extend(route_rule::translate(&merged).map(|(rank, rule)| {
+            // Validation allows the backend's hostname only on gateways.
+            let host = merged.filters.host.clone();
+            let host = host.filter(|host| *host != HostRewrite::Backend);
+            rules.extend(route_rule::translate(&merged).map(|(rank, route)| {
                 let rule = TargetRule {
-                    rule,
+                    route,
+                    host: host.clone(),
                     destinations: destinations.clone(),
                     mirrors: mirrors.clone(),
                     routes: merged.routes.clone(),
-                    traffic: None,
                 };
                 (rank, rule)
             }));
@@ -187,7 +190,7 @@ impl<'a> OutboundRoutes<'a, '_> {
 
     /// Connections stay with the outbound's own service if the rule is invalid or has no usable
     /// backend, unless all backends have weight 0.
-    fn tcp_target(&self, layer: Layer<'a>, report: &mut Diagnostics) -> OutboundTarget<'a> {
+    fn tcp_target(&self, layer: Layer<'a>, report: &mut Diagnostics) -> OutboundTarget {
         let (listener, item) = (self.outbound.listener_name(), layer.item.index);
         let backends = tcp_route::backends(layer.policy, item, self.upstreams, &listener, report);
         let backends = backends.unwrap_or_default();
@@ -204,7 +207,8 @@ impl<'a> OutboundRoutes<'a, '_> {
         let mut target = OutboundTarget::direct(self.outbound);
         target.protocol = Some(Protocol::Tcp);
         if report_zero_weights(&backends, &listener, report) || !destinations.is_empty() {
-            target.route = Some(&layer.policy.key);
+            target.source =
+                Some(ResourceRef::from(&**layer.policy).field(format!("spec.to[{item}]")));
             target.default_destinations = destinations;
         }
         target

@@ -5,10 +5,9 @@ use std::sync::Arc;
 
 use torii_index::Protocol;
 use torii_ir::{
-    Balancer, DiagnosticLocation, Diagnostics, OutboundRule, Percentage, ResourceRef, TrafficPolicy,
+    self as ir, Balancer, DiagnosticLocation, Diagnostics, Percentage, ResourceRef, Source,
 };
 use torii_proto::kuma::mesh::v1alpha1::traffic_route::Split;
-use torii_resource::ResourceKey;
 use torii_resource::kinds::TrafficRoute;
 use torii_resource::policy::Policy;
 use torii_resource::tags::{ANY, MESH, SERVICE, Tags};
@@ -26,9 +25,9 @@ const NO_WEIGHT: &str = "at least one destination must have a weight greater tha
 
 /// The routing rules and destinations of an outbound.
 #[derive(Debug)]
-pub struct OutboundTarget<'a> {
-    /// The TrafficRoute or MeshTCPRoute that sets the default destinations, if any.
-    pub route: Option<&'a ResourceKey>,
+pub struct OutboundTarget {
+    /// The field of the TrafficRoute or MeshTCPRoute that sets the default destinations, if any.
+    pub source: Option<Source>,
     /// HTTP rules in order. The first match wins.
     pub rules: Vec<TargetRule>,
     /// Destinations of traffic that matches no rule. Empty if such requests get 404, or if
@@ -46,16 +45,16 @@ pub struct OutboundTarget<'a> {
 /// An HTTP rule and where it sends requests.
 #[derive(Clone, Debug)]
 pub struct TargetRule {
-    /// The conditions and the changes to the request.
-    pub rule: OutboundRule,
+    /// The route as it is without destinations.
+    pub(crate) route: ir::Route,
+    /// `None` keeps the Host header, except toward external services.
+    pub(crate) host: Option<ir::HostRewrite>,
     /// Empty if the rule redirects, or if its requests get 500 because all backends have weight 0.
     pub destinations: Vec<WeightedDestination>,
     /// Receivers of copies of the requests, each with its share of them.
     pub mirrors: Vec<(WeightedDestination, Percentage)>,
     /// The MeshHTTPRoutes that the rule was merged from. Empty for a TrafficRoute.
     pub routes: Vec<Arc<TargetRefPolicy>>,
-    /// The timeouts and retries of this rule. `None` if it has those of the outbound.
-    pub traffic: Option<TrafficPolicy>,
 }
 
 /// A destination and its relative weight.
@@ -80,11 +79,11 @@ impl WeightedDestination {
     }
 }
 
-impl<'a> OutboundTarget<'a> {
+impl OutboundTarget {
     /// Creates the target that sends all traffic to the outbound's own service.
     pub(super) fn direct(outbound: ServedOutbound<'_>) -> Self {
         Self {
-            route: None,
+            source: None,
             rules: Vec::new(),
             default_destinations: vec![weighted_destination(outbound.tags.clone(), 1)],
             balancer: None,
@@ -99,14 +98,16 @@ impl<'a> OutboundTarget<'a> {
     /// Invalid rules are reported and skipped. Returns `None` if the TrafficRoute has no default
     /// destination.
     pub(super) fn resolve(
-        route: Option<&'a Policy<TrafficRoute>>,
+        route: Option<&Policy<TrafficRoute>>,
         outbound: ServedOutbound<'_>,
         report: &mut Diagnostics,
     ) -> Option<Self> {
+        let source =
+            route.map(|route| ResourceRef::from_key::<TrafficRoute>(&route.key).field("conf"));
         let Some((route, conf)) = route.and_then(|route| Some((route, route.spec.conf.as_ref()?)))
         else {
             return Some(Self {
-                route: route.map(|route| &route.key),
+                source,
                 ..Self::direct(outbound)
             });
         };
@@ -119,17 +120,17 @@ impl<'a> OutboundTarget<'a> {
             let path = format!("conf.http[{index}]");
             let source = ResourceRef::from_key::<TrafficRoute>(&route.key).field(path.clone());
             let destinations = split_destinations(&spec.split, &spec.destination, outbound.tags);
-            match rule::translate(spec, source) {
+            match rule::translate(spec, source, index) {
                 Err((field, reason)) => report.error(location, format!("{path}.{field}"), reason),
                 Ok(_) if destinations.is_empty() => {
                     report.error(location, format!("{path}.split"), NO_WEIGHT)
                 }
-                Ok(rule) => rules.push(TargetRule {
-                    rule,
+                Ok((route, host)) => rules.push(TargetRule {
+                    route,
+                    host,
                     destinations,
                     mirrors: Vec::new(),
                     routes: Vec::new(),
-                    traffic: None,
                 }),
             }
         }
@@ -140,7 +141,7 @@ impl<'a> OutboundTarget<'a> {
             return None;
         }
         Some(Self {
-            route: Some(&route.key),
+            source,
             rules,
             default_destinations,
             balancer: conf
@@ -173,7 +174,7 @@ impl<'a> OutboundTarget<'a> {
     }
 
     /// Returns whether `.` and `..` are resolved in a path before the rules are matched.
-    pub fn normalizes_path(&self) -> bool {
+    pub(crate) fn normalizes_path(&self) -> bool {
         self.rules.iter().any(|rule| !rule.routes.is_empty())
     }
 
@@ -243,7 +244,7 @@ mod tests {
         policy
     }
 
-    fn resolve<'a>(route: Option<&'a Policy<TrafficRoute>>, tags: &Tags) -> OutboundTarget<'a> {
+    fn resolve(route: Option<&Policy<TrafficRoute>>, tags: &Tags) -> OutboundTarget {
         let outbound = ServedOutbound::for_vip("240.0.0.1", 80, tags);
         OutboundTarget::resolve(route, outbound, &mut Diagnostics::default()).unwrap()
     }

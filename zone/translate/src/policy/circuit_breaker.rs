@@ -23,7 +23,7 @@ pub(crate) fn for_cluster(context: &ClusterContext<'_>) -> ir::CircuitBreaker {
 }
 
 /// Returns the settings toward the application of a sidecar's inbound, if a policy has any.
-pub(super) fn for_inbound(matched: &MatchedPolicies) -> Option<ir::CircuitBreaker> {
+pub(crate) fn for_inbound(matched: &MatchedPolicies) -> Option<ir::CircuitBreaker> {
     let merged = matched.inbound::<MeshCircuitBreaker>()?;
     let mut breaker = legacy::translate(&[]);
     // The application is the only endpoint, so it is ejected only if a policy asks for that.

@@ -11,33 +11,30 @@ use torii_resource::policy::{self, Policy};
 use torii_resource::tags::{PROTOCOL, Tags};
 
 use crate::policy::context::{PolicyContext, PolicyScope, PolicyTarget};
-use crate::policy::inbound::{ForSources, InboundContext};
+use crate::policy::inbound::InboundContext;
 use crate::policy::translate_or_report;
-
-/// The faults of an inbound, in order. Every entry that matches a request applies.
-#[derive(Debug)]
-pub struct InboundFaults<'a> {
-    /// Those of FaultInjections.
-    pub legacy: Vec<ForSources<'a, ir::FaultInjection>>,
-    /// Those of MeshFaultInjections.
-    pub mesh: Vec<mesh::ClientFaults>,
-}
 
 /// Returns the faults of an inbound. As in Kuma, a sidecar ignores the MeshFaultInjections of an
 /// inbound that has a FaultInjection, and a zone egress applies both kinds.
-pub fn for_inbound<'a>(
-    context: &InboundContext<'a>,
+pub(super) fn for_inbound(
+    context: &InboundContext<'_>,
     report: &mut Diagnostics,
-) -> InboundFaults<'a> {
+) -> Vec<ir::ForClients<ir::FaultInjection>> {
     let policies = context.select::<FaultInjection>();
-    InboundFaults {
-        legacy: context.translate_all(&policies, legacy::translate, report),
-        mesh: if context.is_external || policies.is_empty() {
-            mesh::inbound(context.matched, context.xds_name, report)
-        } else {
-            Vec::new()
-        },
+    let mut all = context.translate_all(&policies, legacy::translate, report);
+    if context.is_external || policies.is_empty() {
+        for entry in mesh::inbound(context.matched, context.xds_name, report) {
+            let clients = ir::Clients::Matching {
+                client: entry.client,
+                except: entry.except,
+            };
+            all.extend(entry.faults.into_iter().map(|value| ir::ForClients {
+                clients: clients.clone(),
+                value,
+            }));
+        }
     }
+    all
 }
 
 /// Returns the faults of a gateway's route. Those of MeshFaultInjections belong to the virtual host

@@ -1,46 +1,75 @@
-//! Describes a sidecar's inbound to the policies that apply to it, and applies the `rules` and `from`
-//! of MeshTimeout and MeshCircuitBreaker.
+//! Describes an inbound to the policies that apply to it.
 
 use std::cmp::Reverse;
 
-use torii_index::{OutboundView, Protocol, SidecarView};
-use torii_ir::{self as ir, DiagnosticLocation, Diagnostics, Duration, Sourced};
-use torii_proto::kuma::mesh::v1alpha1::Selector;
+use torii_index::{Protocol, SidecarView};
+use torii_ir::{
+    self as ir, ClientRequestTimeouts, DiagnosticLocation, Diagnostics, Duration, Sourced,
+    SpiffeIdPattern,
+};
 use torii_resource::json_kind::JsonKind as _;
-use torii_resource::kinds::{MeshLoadBalancingStrategy, MeshTimeout};
+use torii_resource::kinds::MeshTimeout;
 use torii_resource::policy::{ConnectionPolicy, Policy, all_for_inbound};
 use torii_resource::tags::Tags;
-use torii_resource::targetref::{
-    Destination, MatchedPolicies, Merged, SpiffeIdMatch, SpiffeIdMatchType,
-};
+use torii_resource::targetref::{MatchedPolicies, Merged, SpiffeIdMatchType};
 
-use crate::policy::{InvalidField, circuit_breaker, load_balancer, timeout};
+use crate::policy::{InvalidField, fault_injection, rate_limit, timeout};
+use crate::upstream::cluster::ir_protocol;
+
+/// Timeout for connecting to the application without a MeshTimeout (policies §7.2).
+const CONNECT_TIMEOUT: Duration = Duration::from_millis(10_000);
 
 /// An inbound of a sidecar, or the filter chain of an external service at a zone egress.
 #[derive(Clone, Copy, Debug)]
-pub struct InboundContext<'a> {
+pub(crate) struct InboundContext<'a> {
     /// The proxy, with the source/destination policies of its mesh.
-    pub view: &'a SidecarView,
+    pub(crate) view: &'a SidecarView,
     /// The tags of the inbound or the external service.
-    pub tags: &'a Tags,
+    pub(crate) tags: &'a Tags,
     /// The targetRef policies that select it.
-    pub matched: &'a MatchedPolicies,
+    pub(crate) matched: &'a MatchedPolicies,
     /// Whether it belongs to a zone egress.
-    pub is_external: bool,
+    pub(crate) is_external: bool,
     /// The name of the listener, for diagnostics.
-    pub xds_name: &'a str,
-}
-
-/// The value of a source/destination policy, which applies only to the requests of its sources.
-#[derive(Debug)]
-pub struct ForSources<'a, T> {
-    /// The clients, any of which may match. Never empty.
-    pub sources: &'a [Selector],
-    /// The translated policy.
-    pub value: T,
+    pub(crate) xds_name: &'a str,
 }
 
 impl<'a> InboundContext<'a> {
+    /// Returns a chain with the rate limits and faults, which accepts every client and has default
+    /// timeouts. A policy that Envoy would reject is reported and omitted.
+    pub(crate) fn chain(
+        &self,
+        service: &str,
+        cluster: &str,
+        protocol: Protocol,
+        report: &mut Diagnostics,
+    ) -> ir::InboundChain {
+        let (rate_limits, connection_rate) = rate_limit::for_inbound(self, report);
+        ir::InboundChain {
+            mesh: self.view.mesh.name.clone(),
+            service: service.to_owned(),
+            cluster: cluster.to_owned(),
+            protocol: ir_protocol(protocol),
+            grpc: protocol == Protocol::Grpc,
+            external: self.is_external,
+            connection_permissions: Vec::new(),
+            request_permission: None,
+            authorizes_requests: false,
+            connection_rate,
+            rate_limits,
+            faults: fault_injection::for_inbound(self, report),
+            tcp_idle_timeout: Sourced {
+                value: ir::InboundChain::IDLE_TIMEOUT,
+                source: None,
+            },
+            request_headers_timeout: None,
+            requests: ir::TrafficPolicy::default(),
+            client_timeouts: Vec::new(),
+            logs: Vec::new(),
+            tracing: None,
+        }
+    }
+
     /// Returns the source/destination policies of kind `K` for the inbound, strongest first.
     pub(super) fn select<K: ConnectionPolicy>(&self) -> Vec<&'a Policy<K>> {
         all_for_inbound(self.view.policies(), self.tags)
@@ -52,7 +81,7 @@ impl<'a> InboundContext<'a> {
         policies: &[&'a Policy<K>],
         translate: fn(&Policy<K>) -> Result<Option<T>, InvalidField>,
         report: &mut Diagnostics,
-    ) -> Vec<ForSources<'a, T>> {
+    ) -> Vec<ir::ForClients<T>> {
         let mut translated = Vec::new();
         for &policy in policies {
             let sources = K::sources(&policy.spec);
@@ -60,7 +89,11 @@ impl<'a> InboundContext<'a> {
                 continue;
             }
             match translate(policy) {
-                Ok(value) => translated.extend(value.map(|value| ForSources { sources, value })),
+                Ok(value) => translated.extend(value.map(|value| {
+                    let selectors = sources.iter().map(|source| source.r#match.clone());
+                    let clients = ir::Clients::Selectors(selectors.collect());
+                    ir::ForClients { clients, value }
+                })),
                 Err(InvalidField { field, reason }) => {
                     let location = DiagnosticLocation {
                         xds_name: self.xds_name,
@@ -74,79 +107,39 @@ impl<'a> InboundContext<'a> {
     }
 }
 
-/// The settings of an inbound. Whatever is `None` keeps its default.
-#[derive(Clone, Debug, Default, PartialEq)]
-pub struct InboundTraffic {
-    /// Timeouts of the connections to the application.
-    pub upstream: Option<ir::Timeouts>,
-    /// Idle timeout of a TCP connection.
-    pub tcp_idle: Option<Sourced<Duration>>,
-    /// Timeout from the first byte of a request to the end of its headers. Never zero.
-    pub request_headers: Option<Sourced<Duration>>,
-    /// The timeouts and the hash of requests.
-    pub requests: ir::TrafficPolicy,
-    /// Overrides of the timeouts in `requests`. The first entry that matches a client applies.
-    pub by_client: Vec<ClientRequestTimeouts>,
-    /// Limits and outlier detection toward the application.
-    pub circuit_breaker: Option<ir::CircuitBreaker>,
-}
-
-/// The timeouts of the requests from some clients.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ClientRequestTimeouts {
-    /// The identity of the clients.
-    pub client: SpiffeIdMatch,
-    /// Timeout from the end of a request to the end of its response.
-    pub request: Option<Sourced<Duration>>,
-    /// Idle timeout of a request.
-    pub stream_idle: Option<Sourced<Duration>>,
-}
-
-impl InboundTraffic {
-    /// Resolves the policies that select an inbound with this protocol. `defaults` are the timeouts
-    /// of its cluster without a policy.
-    pub fn for_sidecar(
-        matched: &MatchedPolicies,
-        protocol: Protocol,
-        defaults: ir::Timeouts,
-    ) -> Self {
-        let mut traffic = Self {
-            by_client: by_client(matched),
-            circuit_breaker: circuit_breaker::for_inbound(matched),
-            ..Self::default()
-        };
-        if let Some(merged) = matched.inbound::<MeshTimeout>() {
-            let timeouts = timeout::for_inbound(merged, protocol, defaults);
-            traffic.upstream = Some(timeouts.upstream);
-            traffic.tcp_idle = timeouts.tcp_idle;
-            traffic.request_headers = timeouts.request_headers;
-            traffic.requests.request_timeout = timeouts.requests.request;
-            traffic.requests.stream_idle_timeout = timeouts.requests.stream_idle;
-        }
-        traffic
+/// Sets the timeouts of `chain`, and returns those of the connections to the application.
+pub(crate) fn apply_timeouts(
+    matched: &MatchedPolicies,
+    protocol: Protocol,
+    chain: &mut ir::InboundChain,
+) -> ir::Timeouts {
+    let default = |value| Sourced {
+        value,
+        source: None,
+    };
+    let defaults = ir::Timeouts {
+        connect: default(CONNECT_TIMEOUT),
+        idle: default(ir::InboundChain::IDLE_TIMEOUT),
+        max_stream: default(Duration::ZERO),
+        max_connection: None,
+    };
+    chain.client_timeouts = client_timeouts(matched);
+    let Some(merged) = matched.inbound::<MeshTimeout>() else {
+        return defaults;
+    };
+    let timeouts = timeout::for_inbound(merged, protocol, defaults);
+    if let Some(idle) = timeouts.tcp_idle {
+        chain.tcp_idle_timeout = idle;
     }
-
-    /// Resolves the policies of a zone egress's filter chain for an external destination. Only the
-    /// hash policies of a MeshExternalService apply there.
-    pub fn for_egress(client: &OutboundView, destination: &Tags) -> Self {
-        let mut traffic = Self::default();
-        if let destination @ Destination::Resource { .. } =
-            client.upstreams.destination(destination)
-        {
-            let strategy = client
-                .matched
-                .to::<MeshLoadBalancingStrategy>(destination, &[]);
-            traffic.requests.hash = strategy
-                .as_ref()
-                .and_then(load_balancer::mesh::request_hash);
-        }
-        traffic
-    }
+    chain.request_headers_timeout = timeouts.request_headers;
+    chain.requests.request_timeout = timeouts.requests.request;
+    chain.requests.stream_idle_timeout = timeouts.requests.stream_idle;
+    timeouts.upstream
 }
 
 /// Returns one entry per SPIFFE ID condition, most specific first. Each also has the values of the
 /// prefixes that cover it.
-fn by_client(matched: &MatchedPolicies) -> Vec<ClientRequestTimeouts> {
+fn client_timeouts(matched: &MatchedPolicies) -> Vec<ClientRequestTimeouts> {
     let layers = matched
         .inbound_layers(MeshTimeout::DESCRIPTOR.name)
         .into_iter();
@@ -170,7 +163,10 @@ fn by_client(matched: &MatchedPolicies) -> Vec<ClientRequestTimeouts> {
         let merged = Merged::new(covering.map(|(_, layer)| *layer).collect())?;
         let timeouts = timeout::for_inbound_clients(merged);
         Some(ClientRequestTimeouts {
-            client: client.clone(),
+            client: match client.match_type {
+                SpiffeIdMatchType::Exact => SpiffeIdPattern::Exact(client.value.clone()),
+                SpiffeIdMatchType::Prefix => SpiffeIdPattern::Prefix(client.value.clone()),
+            },
             request: timeouts.request,
             stream_idle: timeouts.stream_idle,
         })

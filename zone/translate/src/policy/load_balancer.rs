@@ -3,7 +3,7 @@
 
 pub mod legacy;
 pub mod locality;
-pub(super) mod mesh;
+pub(crate) mod mesh;
 
 use torii_ir::{self as ir, Diagnostics};
 use torii_resource::kinds::MeshLoadBalancingStrategy;

@@ -1,5 +1,7 @@
 //! Resolves the timeouts, retries and hash policies of a sidecar's outbound and of its rules.
 
+use std::sync::Arc;
+
 use torii_index::Protocol;
 use torii_ir::{self as ir, Diagnostics, Duration, Sourced};
 use torii_resource::kinds::MeshLoadBalancingStrategy;
@@ -10,28 +12,28 @@ use crate::policy::load_balancer::locality;
 use crate::policy::{retry, route, timeout};
 
 /// The settings of an outbound's listener, which its own service selects.
-#[derive(Clone, Debug, PartialEq)]
-pub struct OutboundTraffic {
-    /// The settings of the requests whose rule has none of its own.
-    pub requests: ir::TrafficPolicy,
+pub(crate) struct OutboundTraffic {
+    /// The settings of the requests that match no rule.
+    pub(crate) requests: Arc<ir::TrafficPolicy>,
+    /// The settings of each rule.
+    pub(crate) rules: Vec<Arc<ir::TrafficPolicy>>,
     /// Idle timeout of the application's HTTP connections. A MeshTimeout does not change it, because
     /// that would drain the listener.
-    pub http_idle: Sourced<Duration>,
+    pub(crate) http_idle: Sourced<Duration>,
     /// Timeout from the first byte of a request to the end of its headers. Never zero.
-    pub request_headers: Option<Sourced<Duration>>,
+    pub(crate) request_headers: Option<Sourced<Duration>>,
     /// Idle timeout of a TCP connection.
-    pub tcp_idle: Sourced<Duration>,
+    pub(crate) tcp_idle: Sourced<Duration>,
     /// Maximum number of attempts to open a TCP connection.
-    pub max_connect_attempts: Option<Sourced<u32>>,
+    pub(crate) max_connect_attempts: Option<Sourced<u32>>,
 }
 
 impl OutboundTraffic {
-    /// Resolves the settings of an outbound that uses `protocol`, and stores those of each rule in
-    /// `target` where they differ.
-    pub fn resolve(
+    /// Resolves the settings of an outbound that uses `protocol`.
+    pub(crate) fn resolve(
         resolver: &OutboundResolver<'_>,
         outbound: ServedOutbound<'_>,
-        target: &mut OutboundTarget<'_>,
+        target: &OutboundTarget,
         protocol: Protocol,
         report: &mut Diagnostics,
     ) -> Self {
@@ -65,19 +67,19 @@ impl OutboundTraffic {
             rule: None,
             xds_name: &outbound.listener_name(),
         };
-        let requests = route::translate(&context, report);
-        for rule in target
-            .rules
-            .iter_mut()
-            .filter(|rule| !rule.routes.is_empty())
-        {
-            let routes = &rule.routes;
-            let traffic = route::translate(&PolicyContext { routes, ..context }, report);
-            rule.traffic = (traffic != requests).then_some(traffic);
-        }
+        let requests = Arc::new(route::translate(&context, report));
+        let rules = target.rules.iter().map(|rule| match &rule.routes[..] {
+            [] => requests.clone(),
+            routes => Arc::new(route::translate(
+                &PolicyContext { routes, ..context },
+                report,
+            )),
+        });
+        let rules = rules.collect();
         let timeouts = timeout::for_outbound(&context, report);
         Self {
             requests,
+            rules,
             http_idle: timeouts.http_idle,
             request_headers: timeouts.request_headers,
             tcp_idle: timeouts.tcp_idle,

@@ -10,7 +10,8 @@ use std::sync::Arc;
 
 use torii_index::{BackendAccess, MeshAccess, MeshSettings, SidecarProxy, UpstreamView};
 use torii_ir::{
-    AccessRule, AccessRules, ClientCondition, Endpoint, PermissionAction, ResourceRef, Source,
+    AccessRule, AccessRules, ClientCondition, Endpoint, Permission, PermissionAction, ResourceRef,
+    Source, Sourced,
 };
 use torii_proto::kuma::mesh::v1alpha1::mesh::mesh_services::Mode as ServicesMode;
 use torii_resource::json_kind::JsonKind as _;
@@ -19,7 +20,7 @@ use torii_resource::kinds::{
     Dataplane, Mesh, MeshIdentity, MeshTrafficPermission, TrafficPermission, ZoneEgress,
 };
 use torii_resource::policy::{self, Policy};
-use torii_resource::tags::{SERVICE, Tags};
+use torii_resource::tags::{ANY, SERVICE, Tags};
 use torii_resource::targetref::{MatchedPolicies, TargetRefPolicy};
 use torii_resource::{Kind as _, defaults};
 
@@ -76,6 +77,31 @@ impl Authorization<'_> {
             action,
             source,
             by_rules: matches!(self, Self::Rules(_)),
+        }
+    }
+}
+
+impl From<Authorization<'_>> for Permission {
+    fn from(authorization: Authorization<'_>) -> Self {
+        match authorization {
+            Authorization::Open => Self::Open,
+            Authorization::Rules(rules) => Self::Rules(rules),
+            Authorization::TrafficPermission(permission) => {
+                let sources = permission.iter().flat_map(|policy| &policy.spec.sources);
+                let clients = sources.map(|source| {
+                    let mut tags = source.r#match.clone();
+                    // Wildcard tags are not checked.
+                    tags.retain(|_, value| value != ANY);
+                    ClientCondition {
+                        tags,
+                        ..ClientCondition::default()
+                    }
+                });
+                Self::Listed(Sourced {
+                    value: clients.collect(),
+                    source: permission.map(|policy| super::source(policy, "sources")),
+                })
+            }
         }
     }
 }

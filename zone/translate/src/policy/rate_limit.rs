@@ -12,34 +12,43 @@ use torii_resource::kinds::RateLimit;
 use torii_resource::policy::{self, Policy};
 
 use crate::policy::context::{PolicyContext, PolicyScope, PolicyTarget};
-use crate::policy::inbound::{ForSources, InboundContext};
+use crate::policy::inbound::InboundContext;
 use crate::policy::translate_or_report;
 use crate::upstream::policies::SidecarPolicies;
 
-/// The limits of an inbound, in order. The first that matches a request applies.
-#[derive(Debug)]
-pub struct InboundLimits<'a> {
-    /// Those of RateLimits.
-    pub legacy: Vec<ForSources<'a, ir::RateLimit>>,
-    /// Those of MeshRateLimits.
-    pub mesh: mesh::InboundRateLimits,
-}
-
-/// Returns the limits of an inbound. As in Kuma, a sidecar ignores the MeshRateLimits of an inbound
-/// that has a RateLimit, and a zone egress applies both kinds.
-pub fn for_inbound<'a>(
-    context: &InboundContext<'a>,
+/// Returns the limits on the requests and on the connections of an inbound. As in Kuma, a sidecar
+/// ignores the MeshRateLimits of an inbound that has a RateLimit, and a zone egress applies both kinds.
+pub(super) fn for_inbound(
+    context: &InboundContext<'_>,
     report: &mut Diagnostics,
-) -> InboundLimits<'a> {
+) -> (
+    Vec<ir::ForClients<Option<ir::RateLimit>>>,
+    Option<ir::ConnectionRate>,
+) {
     let policies = context.select::<RateLimit>();
-    InboundLimits {
-        legacy: context.translate_all(&policies, legacy::translate, report),
-        mesh: if context.is_external || policies.is_empty() {
-            mesh::inbound(context.matched, context.xds_name, report)
-        } else {
-            mesh::InboundRateLimits::default()
-        },
+    let translate = |policy: &_| Ok(legacy::translate(policy)?.map(Some));
+    let mut limits = context.translate_all(&policies, translate, report);
+    if !context.is_external && !policies.is_empty() {
+        return (limits, None);
     }
+    let mesh = mesh::inbound(context.matched, context.xds_name, report);
+    let by_client = mesh
+        .by_client
+        .into_iter()
+        .map(|(id, limit)| (Some(id), limit));
+    let all = by_client.chain(mesh.requests.map(|limit| (None, Some(limit))));
+    limits.extend(all.map(|(spiffe_id, value)| {
+        let client = ir::ClientCondition {
+            spiffe_id,
+            ..ir::ClientCondition::default()
+        };
+        let clients = ir::Clients::Matching {
+            client,
+            except: Vec::new(),
+        };
+        ir::ForClients { clients, value }
+    }));
+    (limits, mesh.connections)
 }
 
 /// Returns the limit of a sidecar's requests to a service outside the mesh. Other requests are

@@ -97,7 +97,7 @@ fn is_loop(route: &ir::Route, domain: &str, secure: bool, port: u32) -> bool {
             .is_none_or(|value| value.eq_ignore_ascii_case(current))
     };
     let keeps_port = match route.tie_break {
-        TieBreak::Age(_) => RedirectPort::FromRequest,
+        TieBreak::Age(_) | TieBreak::Listed => RedirectPort::FromRequest,
         TieBreak::Policy { .. } => RedirectPort::Number(port),
         TieBreak::GatewayApi(_) if port == if secure { 443 } else { 80 } => {
             RedirectPort::SchemeDefault

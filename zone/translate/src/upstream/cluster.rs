@@ -130,11 +130,7 @@ pub(crate) fn with_policies(
             .iter()
             .filter(|(key, _)| *key != SERVICE)
             .collect(),
-        protocol: match protocol {
-            Protocol::Http => ir::Protocol::Http1,
-            Protocol::Http2 | Protocol::Grpc => ir::Protocol::Http2,
-            Protocol::Tcp | Protocol::Kafka => ir::Protocol::Tcp,
-        },
+        protocol: ir_protocol(protocol),
         timeouts: timeout::for_cluster(&context),
         circuit_breaker: circuit_breaker::for_cluster(&context),
         health_check: health_check::for_cluster(&context, spec.name, report).map(Box::new),
@@ -145,6 +141,16 @@ pub(crate) fn with_policies(
     };
     load_balancer::apply_to_cluster(&context, &mut cluster);
     cluster
+}
+
+/// Kafka is proxied as plain TCP, because its filter exists only in Envoy's contrib builds and other
+/// builds would reject the listener (DEVIATE, mesh-traffic §2.1).
+pub(crate) fn ir_protocol(protocol: Protocol) -> ir::Protocol {
+    match protocol {
+        Protocol::Http => ir::Protocol::Http1,
+        Protocol::Http2 | Protocol::Grpc => ir::Protocol::Http2,
+        Protocol::Tcp | Protocol::Kafka => ir::Protocol::Tcp,
+    }
 }
 
 /// Returns how to connect to the proxies of a destination, or reports why that is impossible.

@@ -37,11 +37,11 @@ use torii_proto::envoy::google::protobuf::{BoolValue, Duration};
 use torii_proto::envoy::r#type::matcher::v3::StringMatcher;
 use torii_proto::envoy::r#type::matcher::v3::string_matcher::MatchPattern;
 
-use crate::sidecar::outbound::passthrough;
 use torii_render::header;
 use torii_render::wire;
 use torii_render::{DataplaneFeatures, DnsMode};
 use torii_render::{XdsResource, XdsResourceVersion};
+use torii_translate::outbound::is_dual_stack;
 
 /// Listener names that data plane agents expect.
 const DYNAMIC_CONFIG_LISTENER: &str = "_kuma:dynamicconfig";
@@ -59,7 +59,7 @@ pub(crate) type Records<'a> = BTreeMap<&'a str, (Ipv4Addr, Option<Ipv6Addr>)>;
 /// Returns the hostnames that a sidecar's application can resolve.
 pub(crate) fn records<'a>(view: &'a SidecarView, features: &DataplaneFeatures) -> Records<'a> {
     let redirection = view.proxy.transparent_proxying();
-    let ipv6 = redirection.is_some_and(|ports| passthrough::is_dual_stack(ports, features));
+    let ipv6 = redirection.is_some_and(|ports| is_dual_stack(ports, features.ipv6));
     let mut records = Records::new();
     for vip in view.outbound.iter().flat_map(|client| client.vips()) {
         let Some(v4) = vip.addresses.first() else {

@@ -18,16 +18,16 @@ use torii_proto::envoy::extensions::upstreams::http::v3::http_protocol_options::
 use torii_proto::envoy::extensions::upstreams::http::v3::http_protocol_options::{ExplicitHttpConfig, UpstreamProtocolOptions};
 use torii_proto::envoy::google::protobuf::BoolValue;
 use torii_proto::kuma::mesh::v1alpha1::dataplane::networking::TransparentProxying;
-use torii_proto::kuma::mesh::v1alpha1::dataplane::networking::transparent_proxying::IpFamilyMode;
+use torii_translate::outbound::is_dual_stack;
 use torii_translate::policy::passthrough;
 use torii_vip::ActiveVipCidrs;
 
-use crate::sidecar::inbound::cluster::passthrough_bind_config;
-use crate::sidecar::inbound::redirection::ClosedPorts;
 use crate::sidecar::outbound::allowed_destinations::{self, PassthroughClusters, uses_http2};
 use crate::sidecar::outbound::passthrough_chain::{cidr_range, tcp_proxy_chain};
+use crate::sidecar::redirection::ClosedPorts;
 use torii_render::DataplaneFeatures;
 use torii_render::cluster::tcp_keepalive;
+use torii_render::mesh::application::passthrough_bind_config;
 use torii_render::stats;
 use torii_render::wire;
 use torii_render::{TypeUrl, XdsResource, XdsSnapshot};
@@ -38,20 +38,6 @@ const BLACKHOLE_CLUSTER: &str = "outbound:nowhere";
 const HTTP_OPTIONS: &str = "envoy.extensions.upstreams.http.v3.HttpProtocolOptions";
 const CONNECT_TIMEOUT_MILLIS: u32 = 5_000;
 
-/// Returns whether IPv6 connections are redirected too. Without an `ipFamilyMode`, they are if the
-/// host has IPv6, because that is the default of both installers.
-pub(crate) fn is_dual_stack(
-    redirection: &TransparentProxying,
-    features: &DataplaneFeatures,
-) -> bool {
-    redirection.redirect_port_inbound_v6 != 0
-        || match redirection.ip_family_mode() {
-            IpFamilyMode::DualStack | IpFamilyMode::IPv6 => true,
-            IpFamilyMode::IPv4 => false,
-            IpFamilyMode::UnSpecified => features.ipv6,
-        }
-}
-
 /// Adds the passthrough listeners and their clusters to `snapshot`.
 pub(crate) fn add_listeners(
     view: &SidecarView,
@@ -61,7 +47,7 @@ pub(crate) fn add_listeners(
     report: &mut Diagnostics,
 ) {
     let v4 = IpAddr::V4(Ipv4Addr::UNSPECIFIED);
-    let v6 = is_dual_stack(redirection, features).then_some(IpAddr::V6(Ipv6Addr::UNSPECIFIED));
+    let v6 = is_dual_stack(redirection, features.ipv6).then_some(IpAddr::V6(Ipv6Addr::UNSPECIFIED));
     let allowed = passthrough::translate(view, report).allowed;
     let closed = ClosedPorts::new(view, features);
     for bind_ip in [Some(v4), v6].into_iter().flatten() {

@@ -258,6 +258,7 @@ fn matches(route: &ResolvedRoute, rules: &[Arc<ir::Rule>], hostname: &Arc<str>) 
                     r#match: found.index,
                 },
                 source: route.resource.field(field),
+                text_prefix: false,
                 tie_break: ir::TieBreak::GatewayApi(ir::RouteOrder {
                     hostname: hostname.clone(),
                     grpc: (route.kind == RouteKind::Grpc).then_some(found.grpc_lengths),

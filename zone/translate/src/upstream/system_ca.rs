@@ -1,18 +1,17 @@
-//! Renders the clusters that verify their servers with the trust store of the proxy's host.
+//! Checks the clusters that verify their servers with the trust store of the proxy's host.
 
 use torii_ir::{self as ir, DiagnosticLocation, Diagnostics};
-use torii_render::XdsResource;
 use torii_resource::Kind as _;
 use torii_resource::kinds::ExternalService;
 
-/// Renders a cluster for a proxy that may have no trust store. Reports an error and returns `None` if
-/// the cluster needs one.
-pub(crate) fn render_cluster(
+/// Returns whether a proxy that may have no trust store can serve a cluster, and reports an error if
+/// not.
+pub fn check(
     name: &str,
     cluster: &ir::Cluster,
     system_ca: Option<&str>,
     report: &mut Diagnostics,
-) -> Option<XdsResource> {
+) -> bool {
     if let (None, Some(endpoint)) = (system_ca, cluster.system_verified_endpoints().next()) {
         let location = DiagnosticLocation {
             xds_name: name,
@@ -25,7 +24,7 @@ pub(crate) fn render_cluster(
             "spec.tls.verification.caCert"
         };
         report.error(location, field, reason);
-        return None;
+        return false;
     }
     if let (None, Some(tls)) = (system_ca, cluster.system_verified_service()) {
         let location = DiagnosticLocation {
@@ -34,11 +33,7 @@ pub(crate) fn render_cluster(
         };
         let reason = "requests fail because the proxy has no system trust store to verify the server: set caCertificateRefs, or install ca-certificates on the proxy's host and restart the proxy";
         report.error(location, "spec.validation.wellKnownCACertificates", reason);
-        return None;
+        return false;
     }
-    Some(torii_render::cluster::render(
-        name,
-        cluster,
-        system_ca.unwrap_or_default(),
-    ))
+    true
 }

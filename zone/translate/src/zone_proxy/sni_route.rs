@@ -6,23 +6,14 @@ use std::sync::Arc;
 use torii_index::{
     Endpoint, ExportedMesh, ExportedService, IngressView, ProxyConnection, ServiceBackend,
 };
-use torii_ir::{self as ir, ResourceRef};
+use torii_ir::{self as ir, ResourceRef, SniRoute};
 use torii_ir::{DiagnosticLocation, Diagnostics};
 use torii_resource::tags::{SERVICE, Tags, match_rank};
 use torii_resource::{CompactMap, kinds};
-use torii_translate::upstream::name;
-use torii_translate::upstream::resolve::{EndpointValidator, egress_endpoints};
-use torii_translate::upstream::sni::{backend_server_names, backend_sni, sni};
 
-/// A set of server names and the endpoints that they route to.
-#[derive(Debug)]
-pub(crate) struct SniRoute {
-    /// Lowercase, as Envoy compares them.
-    pub(crate) server_names: Vec<String>,
-    /// Name of the cluster.
-    pub(crate) cluster: String,
-    pub(crate) endpoints: ir::Endpoints,
-}
+use crate::upstream::name;
+use crate::upstream::resolve::{EndpointValidator, egress_endpoints};
+use crate::upstream::sni::{backend_server_names, backend_sni, sni};
 
 /// The server names in use on a listener, each with its cluster. A name can be used only once.
 #[derive(Debug)]
@@ -122,7 +113,7 @@ pub(crate) fn sni_routes(
                 routes.push(SniRoute {
                     server_names: vec![server_name],
                     cluster,
-                    endpoints: to_endpoints(addresses),
+                    target: to_target(addresses),
                 });
             }
         }
@@ -138,7 +129,7 @@ pub(crate) fn sni_routes(
             routes.push(SniRoute {
                 server_names,
                 cluster,
-                endpoints: to_endpoints(addresses),
+                target: to_target(addresses),
             });
         }
     }
@@ -201,11 +192,11 @@ fn usable_addresses<'a>(
 }
 
 /// Sorts the endpoints and keeps one for each address. A connected one has no tags, and sorts first.
-fn to_endpoints(mut endpoints: Vec<ir::Endpoint>) -> ir::Endpoints {
+fn to_target(mut endpoints: Vec<ir::Endpoint>) -> ir::SniTarget {
     endpoints.sort_unstable();
     endpoints.dedup_by(|next, kept| (&next.host, next.port) == (&kept.host, kept.port));
-    ir::Endpoints {
+    ir::SniTarget::Proxies(ir::Endpoints {
         endpoints,
         ..ir::Endpoints::default()
-    }
+    })
 }

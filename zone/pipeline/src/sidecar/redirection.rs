@@ -4,12 +4,11 @@
 use std::collections::BTreeSet;
 
 use torii_index::SidecarView;
-use torii_ir::{DiagnosticLocation, Diagnostics};
-use torii_resource::ResourceKey;
-use torii_translate::outbound::inbound_has_listener;
-
-use crate::sidecar::inbound::model::MtlsMode;
+use torii_ir::{DiagnosticLocation, Diagnostics, MtlsMode};
 use torii_render::DataplaneFeatures;
+use torii_resource::ResourceKey;
+use torii_translate::inbound::mtls_mode;
+use torii_translate::outbound::inbound_has_listener;
 
 /// The ports on which a sidecar closes redirected connections that match no inbound listener. It
 /// passes the others to the host without authentication.
@@ -39,7 +38,7 @@ impl ClosedPorts {
 /// exists to accept clients that have none.
 fn requires_mtls(view: &SidecarView) -> bool {
     let networking = view.proxy.spec.networking.as_ref();
-    let is_strict = |matched: &_| MtlsMode::new(&view.mesh.spec, matched) == MtlsMode::Strict;
+    let is_strict = |matched: &_| mtls_mode(&view.mesh.spec, matched) == MtlsMode::Strict;
     let mut inbounds = networking.iter().flat_map(|networking| &networking.inbound);
     (is_strict(&view.matched)
         || inbounds.any(|inbound| is_strict(&view.matched_for_inbound(inbound.port))))

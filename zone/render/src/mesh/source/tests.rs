@@ -1,20 +1,18 @@
 //! Tests the `x-kuma-tags` regex against headers in the format that proxies send.
 
-use torii_resource::tags::SERVICE;
+use torii_core::tags::SERVICE;
 
 use super::*;
 
-fn selector(pairs: &[(&str, &str)]) -> Selector {
-    Selector {
-        r#match: pairs
-            .iter()
-            .map(|(key, value)| ((*key).to_owned(), (*value).to_owned()))
-            .collect(),
-    }
+fn selector(pairs: &[(&str, &str)]) -> Tags {
+    let pairs = pairs.iter();
+    pairs
+        .map(|(key, value)| ((*key).to_owned(), (*value).to_owned()))
+        .collect()
 }
 
-fn regex(sources: &[Selector]) -> String {
-    match matcher(sources).unwrap().header_match_specifier {
+fn regex(sources: &[Tags]) -> String {
+    match any_of(sources).header_match_specifier {
         Some(HeaderMatchSpecifier::StringMatch(StringMatcher {
             match_pattern: Some(MatchPattern::SafeRegex(pattern)),
             ..
@@ -44,8 +42,7 @@ fn source_regex_lists_tags_in_order() {
         regex(&[selector(&[("a", "1")]), selector(&[("b", "*")])]),
         "(.*&a=([^&]*,)?1[,&].*|.*&b=.*)"
     );
-    assert!(matcher(&[]).is_none());
-    assert_eq!(matcher(&[selector(&[])]).unwrap().name, "x-kuma-tags");
+    assert_eq!(any_of(&[selector(&[])]).name, "x-kuma-tags");
 }
 
 /// RE2 and the `regex` crate agree on all syntax used in these patterns.

@@ -16,11 +16,10 @@ use torii_proto::kuma::mesh::v1alpha1::Dataplane as DataplaneSpec;
 use torii_proto::kuma::mesh::v1alpha1::dataplane::networking::inbound::{
     Health, ServiceProbe, State,
 };
-use torii_resource::{ResourceKey, kinds};
-
-use crate::sidecar::inbound::cluster;
-use crate::sidecar::inbound::model::{self, ServedInbound};
+use torii_render::mesh::application::passthrough_bind_config;
 use torii_render::wire;
+use torii_resource::{ResourceKey, kinds};
+use torii_translate::inbound::{self, ServedInbound};
 
 /// Defaults of a `serviceProbe`.
 const DEFAULT_INTERVAL: Duration = seconds(1);
@@ -52,7 +51,7 @@ fn probed_inbounds(dataplane: &DataplaneSpec) -> Vec<ServedInbound<'_>> {
     };
     // Diagnostics are discarded here, because the sidecar renderer reports them.
     let unused_key = ResourceKey::of::<kinds::Dataplane>("", "");
-    let mut inbounds = model::inbounds(networking, &unused_key, &mut Diagnostics::default());
+    let mut inbounds = inbound::inbounds(networking, &unused_key, &mut Diagnostics::default());
     inbounds.retain(|inbound| inbound.probe.is_some());
     inbounds
 }
@@ -91,7 +90,7 @@ fn cluster_health_check(inbound: &ServedInbound<'_>, host: &[IpAddr]) -> Cluster
             endpoints: vec![endpoint],
             ..LocalityEndpoints::default()
         }],
-        upstream_bind_config: cluster::bind_config(inbound, host),
+        upstream_bind_config: inbound.redirected_ip(host).map(passthrough_bind_config),
         ..ClusterHealthCheck::default()
     }
 }

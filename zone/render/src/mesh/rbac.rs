@@ -2,9 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use torii_ir::{AccessRule, AccessRules, ClientCondition, PermissionAction, SpiffeIdPattern};
+use torii_core::tags::SERVICE;
+use torii_ir::{
+    self as ir, AccessRule, AccessRules, ClientCondition, PermissionAction, Sourced,
+    SpiffeIdPattern,
+};
 use torii_proto::envoy::config::listener::v3::Filter;
-use torii_proto::envoy::config::listener::v3::filter::ConfigType;
 use torii_proto::envoy::config::rbac::v3::permission::{self, Rule};
 use torii_proto::envoy::config::rbac::v3::principal::{Authenticated, Identifier, Set};
 use torii_proto::envoy::config::rbac::v3::rbac::Action;
@@ -16,21 +19,12 @@ use torii_proto::envoy::extensions::filters::network::rbac::v3::Rbac;
 use torii_proto::envoy::google::protobuf::Any;
 use torii_proto::envoy::r#type::matcher::v3::StringMatcher;
 use torii_proto::envoy::r#type::matcher::v3::string_matcher::MatchPattern;
-use torii_resource::kinds::TrafficPermission;
-use torii_resource::policy::Policy;
-use torii_resource::tags::{ANY, SERVICE};
-use torii_translate::policy::permission::Authorization;
 
-use torii_render::filters::permission::{per_route, uri_principal};
-use torii_render::stats;
-use torii_render::wire;
+use crate::filters::permission::{per_route, uri_principal};
+use crate::{stats, wire};
 
 /// Builds the filter that closes the connections of denied clients, unless all are accepted.
-pub(crate) fn filter(
-    mesh: &str,
-    listener: &str,
-    authorization: &Authorization<'_>,
-) -> Option<Filter> {
+pub(super) fn filter(mesh: &str, listener: &str, authorization: &ir::Permission) -> Option<Filter> {
     let (rules, shadow_rules) = rule_sets(mesh, authorization)?;
     let rbac = Rbac {
         rules: Some(rules),
@@ -38,15 +32,12 @@ pub(crate) fn filter(
         stat_prefix: format!("{}.", stats::name(listener)),
         ..Rbac::default()
     };
-    Some(Filter {
-        name: "envoy.filters.network.rbac".to_owned(),
-        config_type: Some(ConfigType::TypedConfig(wire::any(&rbac))),
-    })
+    Some(super::network_filter("envoy.filters.network.rbac", &rbac))
 }
 
 /// Returns the configuration of the HTTP filter itself, which denies every request. The routes
 /// override it, so a new rule applies to open connections and drains none.
-pub(crate) fn http_filter_config() -> Any {
+pub(super) fn http_filter_config() -> Any {
     wire::any(&HttpRbac {
         rules: Some(Rules::default()),
         ..HttpRbac::default()
@@ -55,7 +46,7 @@ pub(crate) fn http_filter_config() -> Any {
 
 /// Builds the configuration of the HTTP filter for the routes. `permissive` exempts the filter
 /// chains that do not terminate mTLS.
-pub(crate) fn route_config(mesh: &str, authorization: &Authorization<'_>, permissive: bool) -> Any {
+pub(super) fn route_config(mesh: &str, authorization: &ir::Permission, permissive: bool) -> Any {
     let Some((mut rules, shadow_rules)) = rule_sets(mesh, authorization) else {
         return per_route(&HttpRbac::default());
     };
@@ -74,29 +65,29 @@ pub(crate) fn route_config(mesh: &str, authorization: &Authorization<'_>, permis
 }
 
 /// Returns the rules and the shadow rules, or `None` if all clients are accepted.
-fn rule_sets(mesh: &str, authorization: &Authorization<'_>) -> Option<(Rules, Option<Rules>)> {
+fn rule_sets(mesh: &str, authorization: &ir::Permission) -> Option<(Rules, Option<Rules>)> {
     match authorization {
-        Authorization::Open => None,
-        Authorization::TrafficPermission(permission) => Some((sources(mesh, *permission), None)),
-        Authorization::Rules(rules) => Some((allowed(mesh, rules), shadow_denied(mesh, rules))),
+        ir::Permission::Open => None,
+        ir::Permission::Listed(clients) => Some((listed(mesh, clients), None)),
+        ir::Permission::Rules(rules) => Some((allowed(mesh, rules), shadow_denied(mesh, rules))),
     }
 }
 
-/// Allows the sources of a permission. Wildcard tags are not checked.
-fn sources(mesh: &str, permission: Option<&Policy<TrafficPermission>>) -> Rules {
+fn listed(mesh: &str, clients: &Sourced<Vec<ClientCondition>>) -> Rules {
     let mut rules = Rules::default();
-    if let Some(permission) = permission.filter(|policy| !policy.spec.sources.is_empty()) {
-        let principals = permission.spec.sources.iter().map(|source| {
-            let mut tags = source.r#match.clone();
-            tags.retain(|_, value| value != ANY);
-            let condition = ClientCondition {
-                tags,
-                ..ClientCondition::default()
-            };
-            client(mesh, &condition)
-        });
+    if let Some(source) = clients
+        .source
+        .as_ref()
+        .filter(|_| !clients.value.is_empty())
+    {
+        let principals = clients
+            .value
+            .iter()
+            .map(|condition| client(mesh, condition));
         let allowed = policy(Rule::Any(true), principals.collect());
-        rules.policies.insert(permission.key.name.clone(), allowed);
+        rules
+            .policies
+            .insert(source.resource.name.to_string(), allowed);
     }
     rules
 }

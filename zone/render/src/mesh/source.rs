@@ -1,36 +1,34 @@
 //! Matches the `x-kuma-tags` header, which identifies the source of a request (policies §6.4).
 
-use torii_ir::header::GATEWAY_TAG;
-use torii_ir::{ClientCondition, SpiffeIdPattern};
+use torii_core::tags::{ANY, Tags};
+use torii_ir::header::{GATEWAY_TAG, TAGS};
+use torii_ir::{ClientCondition, Clients, SpiffeIdPattern};
 use torii_proto::envoy::config::route::v3::HeaderMatcher;
 use torii_proto::envoy::config::route::v3::header_matcher::HeaderMatchSpecifier;
 use torii_proto::envoy::r#type::matcher::v3::string_matcher::MatchPattern;
 use torii_proto::envoy::r#type::matcher::v3::{RegexMatcher, StringMatcher};
-use torii_proto::kuma::mesh::v1alpha1::Selector;
-use torii_resource::tags::{ANY, Tags};
 
-/// Header in which mesh proxies send their tags.
-pub(crate) const HEADER: &str = "x-kuma-tags";
+/// Builds the matchers for the requests of `clients`, all of which must hold.
+pub(super) fn matchers(clients: &Clients) -> Vec<HeaderMatcher> {
+    match clients {
+        Clients::Selectors(sources) => vec![any_of(sources)],
+        Clients::Matching { client, except } => matching(client, except),
+    }
+}
 
-/// Builds a matcher for requests from any of `sources`. Returns `None` if there are no sources, in
-/// which case nothing matches.
-pub(crate) fn matcher(sources: &[Selector]) -> Option<HeaderMatcher> {
-    let patterns: Vec<_> = sources
-        .iter()
-        .map(|source| pattern(&source.r#match))
-        .collect();
+fn any_of(sources: &[Tags]) -> HeaderMatcher {
+    let patterns: Vec<_> = sources.iter().map(pattern).collect();
     let regex = match &patterns[..] {
-        [] => return None,
         [only] => only.clone(),
         several => format!("({})", several.join("|")),
     };
-    Some(regex_matcher(HEADER, regex))
+    regex_matcher(TAGS, regex)
 }
 
 /// Builds the matchers for requests from `client` that come from none of `except`. Tags match only
 /// the requests of sidecars.
-pub(crate) fn client(client: &ClientCondition, except: &[ClientCondition]) -> Vec<HeaderMatcher> {
-    let tagged = |client: &ClientCondition| regex_matcher(HEADER, pattern(&client.tags));
+fn matching(client: &ClientCondition, except: &[ClientCondition]) -> Vec<HeaderMatcher> {
+    let tagged = |client: &ClientCondition| regex_matcher(TAGS, pattern(&client.tags));
     let own = (!client.tags.is_empty()).then(|| tagged(client));
     let others = except.iter().map(|other| HeaderMatcher {
         invert_match: true,
@@ -46,7 +44,7 @@ pub(crate) fn client(client: &ClientCondition, except: &[ClientCondition]) -> Ve
 
 /// Builds a matcher for requests from a client with this SPIFFE ID. Envoy replaces the header with
 /// the URIs of the verified certificate before any filter runs, and removes it without mTLS.
-pub(crate) fn identity(id: &SpiffeIdPattern) -> HeaderMatcher {
+fn identity(id: &SpiffeIdPattern) -> HeaderMatcher {
     let regex = match id {
         SpiffeIdPattern::Exact(id) => format!(".*;URI={}(;.*)?", escape_regex(id)),
         SpiffeIdPattern::Prefix(prefix) => format!(".*;URI={}.*", escape_regex(prefix)),
@@ -70,9 +68,9 @@ fn regex_matcher(header: &str, regex: String) -> HeaderMatcher {
 }
 
 /// Builds a matcher for requests whose header does not contain `entry`.
-pub(crate) fn lacks(entry: String) -> HeaderMatcher {
+pub(super) fn lacks(entry: String) -> HeaderMatcher {
     HeaderMatcher {
-        name: HEADER.to_owned(),
+        name: TAGS.to_owned(),
         header_match_specifier: Some(HeaderMatchSpecifier::StringMatch(StringMatcher {
             match_pattern: Some(MatchPattern::Contains(entry)),
             ..StringMatcher::default()

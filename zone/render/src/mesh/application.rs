@@ -2,9 +2,7 @@
 
 use std::net::IpAddr;
 
-use torii_ir::Timeouts;
-use torii_index::Protocol;
-use torii_translate::policy::inbound::InboundTraffic;
+use torii_ir::{self as ir, Protocol, Timeouts};
 use torii_proto::envoy::config::cluster::v3::Cluster;
 use torii_proto::envoy::config::cluster::v3::cluster::{ClusterDiscoveryType, DiscoveryType};
 use torii_proto::envoy::config::core::v3::socket_address::PortSpecifier;
@@ -21,11 +19,8 @@ use torii_proto::envoy::extensions::upstreams::http::v3::http_protocol_options::
     ExplicitHttpConfig, UpstreamProtocolOptions,
 };
 
-use crate::sidecar::inbound::model::{InboundWorkload, ServedInbound};
-use crate::sidecar::inbound::traffic::{apply_circuit_breaker, upstream_timeouts};
-use torii_render::XdsResource;
-use torii_render::stats;
-use torii_render::{http, wire};
+use crate::policy::{circuit_breaker, panic_threshold};
+use crate::{XdsResource, http, stats, wire};
 
 /// Source addresses of the sidecar's connections to its application under transparent proxying.
 /// Traffic from them is not redirected back to the sidecar (mesh-traffic §0.1).
@@ -33,35 +28,39 @@ const PASSTHROUGH_SOURCE_V4: &str = "127.0.0.6";
 const PASSTHROUGH_SOURCE_V6: &str = "::6";
 
 /// Builds the Envoy cluster for an inbound.
-pub(crate) fn build(
-    inbound: &ServedInbound<'_>,
-    traffic: &InboundTraffic,
-    host: &[IpAddr],
-) -> XdsResource {
-    let timeouts = upstream_timeouts(traffic);
-    let workload = inbound.workload;
+pub fn render(inbound: &ir::Inbound) -> XdsResource {
+    let (chain, workload) = (&inbound.chain, &inbound.application);
+    let timeouts = &workload.timeouts;
     let ip = workload.address.parse::<IpAddr>();
     let discovery = if ip.is_ok() {
         DiscoveryType::Static
     } else {
         DiscoveryType::StrictDns
     };
-    let stats_name = stats::name(&inbound.cluster);
+    let stats_name = stats::name(&chain.cluster);
     let mut cluster = Cluster {
-        name: inbound.cluster.clone(),
-        alt_stat_name: if stats_name == inbound.cluster {
+        name: chain.cluster.clone(),
+        alt_stat_name: if stats_name == chain.cluster {
             String::new()
         } else {
             stats_name
         },
         cluster_discovery_type: Some(ClusterDiscoveryType::Type(discovery as i32)),
         connect_timeout: Some(wire::duration(timeouts.connect.value)),
-        load_assignment: Some(load_assignment(&inbound.cluster, workload)),
-        upstream_bind_config: bind_config(inbound, host),
+        load_assignment: Some(load_assignment(&chain.cluster, workload)),
+        upstream_bind_config: workload.redirected_ip.map(passthrough_bind_config),
         ..Cluster::default()
     };
-    apply_circuit_breaker(traffic, &mut cluster);
-    if let Some(options) = protocol_options(workload.protocol, &timeouts) {
+    let breaker = &workload.circuit_breaker;
+    if workload.detects_outliers {
+        circuit_breaker::apply(breaker, &mut cluster);
+    } else {
+        cluster.circuit_breakers = Some(circuit_breaker::breakers(breaker.limits));
+    }
+    if let Some(percent) = breaker.panic_threshold {
+        panic_threshold::set(percent, &mut cluster);
+    }
+    if let Some(options) = protocol_options(chain.protocol, timeouts) {
         // A single key encodes deterministically. With more keys, the map must be encoded by
         // `wire`.
         cluster.typed_extension_protocol_options.insert(
@@ -69,13 +68,13 @@ pub(crate) fn build(
             wire::any(&options),
         );
     }
-    XdsResource::new(inbound.cluster.clone(), &cluster)
+    XdsResource::new(chain.cluster.clone(), &cluster)
 }
 
-fn load_assignment(cluster: &str, workload: InboundWorkload<'_>) -> ClusterLoadAssignment {
+fn load_assignment(cluster: &str, workload: &ir::Application) -> ClusterLoadAssignment {
     let endpoint = LbEndpoint {
         host_identifier: Some(HostIdentifier::Endpoint(Endpoint {
-            address: Some(wire::address(workload.address, workload.port)),
+            address: Some(wire::address(&workload.address, workload.port)),
             ..Endpoint::default()
         })),
         ..LbEndpoint::default()
@@ -90,19 +89,9 @@ fn load_assignment(cluster: &str, workload: InboundWorkload<'_>) -> ClusterLoadA
     }
 }
 
-/// Returns the source address for connections to the application, or `None` if any address will do.
-/// `host` has the addresses of the sidecar's host, or none if they are unknown.
-pub(crate) fn bind_config(inbound: &ServedInbound<'_>, host: &[IpAddr]) -> Option<BindConfig> {
-    let ip: IpAddr = inbound.workload.address.parse().ok()?;
-    // A packet with a loopback source cannot leave the host, for example to a container on a bridge.
-    let is_local =
-        host.is_empty() || host.contains(&ip) || inbound.workload.address == inbound.address;
-    (inbound.transparent && !ip.is_loopback() && is_local).then(|| passthrough_bind_config(ip))
-}
-
 /// Returns the source address from which the sidecar can connect to its own host without being
 /// redirected to itself.
-pub(crate) fn passthrough_bind_config(destination: IpAddr) -> BindConfig {
+pub fn passthrough_bind_config(destination: IpAddr) -> BindConfig {
     let address = if destination.is_ipv6() {
         PASSTHROUGH_SOURCE_V6
     } else {
@@ -120,11 +109,9 @@ pub(crate) fn passthrough_bind_config(destination: IpAddr) -> BindConfig {
 
 fn protocol_options(protocol: Protocol, timeouts: &Timeouts) -> Option<HttpProtocolOptions> {
     let config = match protocol {
-        Protocol::Http => ProtocolConfig::HttpProtocolOptions(Http1ProtocolOptions::default()),
-        Protocol::Http2 | Protocol::Grpc => {
-            ProtocolConfig::Http2ProtocolOptions(Http2ProtocolOptions::default())
-        }
-        Protocol::Tcp | Protocol::Kafka => return None,
+        Protocol::Http1 => ProtocolConfig::HttpProtocolOptions(Http1ProtocolOptions::default()),
+        Protocol::Http2 => ProtocolConfig::Http2ProtocolOptions(Http2ProtocolOptions::default()),
+        Protocol::Tcp | Protocol::Udp => return None,
     };
     Some(HttpProtocolOptions {
         common_http_protocol_options: Some(http::upstream_options(timeouts, None)),

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 use torii_index::Protocol;
-use torii_ir::{DiagnosticLocation, Diagnostics};
+use torii_ir::{DiagnosticLocation, Diagnostics, MtlsMode};
 use torii_proto::kuma::mesh::v1alpha1::Mesh;
 use torii_proto::kuma::mesh::v1alpha1::certificate_authority_backend::Mode;
 use torii_proto::kuma::mesh::v1alpha1::dataplane::Networking;
@@ -15,71 +15,66 @@ use torii_resource::ResourceKey;
 use torii_resource::kinds::mesh_tls::MeshTlsMode;
 use torii_resource::tags::{PROTOCOL, SERVICE, Tags};
 use torii_resource::targetref::MatchedPolicies;
-use torii_translate::outbound::inbound_has_listener;
-use torii_translate::policy::tls;
 
-/// The mTLS mode of inbound connections (mesh-traffic §1.9).
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum MtlsMode {
-    /// The mesh has no mTLS.
-    Off,
-    /// Accepts only mTLS from proxies of the mesh.
-    Strict,
-    /// Accepts mTLS from proxies of the mesh and plaintext from any client.
-    Permissive,
-}
+use crate::outbound::inbound_has_listener;
+use crate::policy::tls;
 
-impl MtlsMode {
-    /// Returns the mode of an inbound that the `matched` policies select.
-    pub(crate) fn new(mesh: &Mesh, matched: &MatchedPolicies) -> Self {
-        match (Self::for_mesh(mesh), tls::mode(matched)) {
-            (mode @ Self::Off, _) | (mode, None) => mode,
-            (_, Some(MeshTlsMode::Strict)) => Self::Strict,
-            (_, Some(MeshTlsMode::Permissive)) => Self::Permissive,
-        }
-    }
-
-    fn for_mesh(mesh: &Mesh) -> Self {
-        let enabled = mesh.mtls.as_ref().and_then(|mtls| {
-            mtls.backends
-                .iter()
-                .find(|backend| !backend.name.is_empty() && backend.name == mtls.enabled_backend)
-        });
-        match enabled.map(|backend| backend.mode()) {
-            None => Self::Off,
-            Some(Mode::Strict) => Self::Strict,
-            Some(Mode::Permissive) => Self::Permissive,
-        }
+/// Returns the mTLS mode of an inbound that the `matched` policies select.
+pub fn mtls_mode(mesh: &Mesh, matched: &MatchedPolicies) -> MtlsMode {
+    let enabled = mesh.mtls.as_ref().and_then(|mtls| {
+        mtls.backends
+            .iter()
+            .find(|backend| !backend.name.is_empty() && backend.name == mtls.enabled_backend)
+    });
+    match (enabled.map(|backend| backend.mode()), tls::mode(matched)) {
+        (None, _) => MtlsMode::Off,
+        (_, Some(MeshTlsMode::Strict)) | (Some(Mode::Strict), None) => MtlsMode::Strict,
+        (_, Some(MeshTlsMode::Permissive)) | (Some(Mode::Permissive), None) => MtlsMode::Permissive,
     }
 }
 
 /// A validated inbound.
 #[derive(Debug)]
-pub(crate) struct ServedInbound<'a> {
+pub struct ServedInbound<'a> {
     /// Name of the Envoy listener.
-    pub(crate) listener: String,
+    pub listener: String,
+    /// Index in the Dataplane's inbounds.
+    pub(crate) index: usize,
     /// Address that the listener binds.
-    pub(crate) address: &'a str,
-    pub(crate) port: u32,
+    pub address: &'a str,
+    /// Port that the listener binds.
+    pub port: u32,
     /// Whether connections reach the listener through transparent proxy redirection.
     pub(crate) transparent: bool,
     /// Name of the Envoy cluster.
     pub(crate) cluster: String,
-    pub(crate) workload: InboundWorkload<'a>,
-    /// Whether the upstream is an external service. If so, the Host header is rewritten to its
-    /// hostname and the client's identity is not forwarded.
-    pub(crate) external: bool,
+    /// Where the traffic goes.
+    pub workload: InboundWorkload<'a>,
     pub(crate) service: &'a str,
     pub(crate) tags: &'a Tags,
     /// Health probe of the application, if configured.
-    pub(crate) probe: Option<&'a ServiceProbe>,
+    pub probe: Option<&'a ServiceProbe>,
+}
+
+impl ServedInbound<'_> {
+    /// Returns the application's address if connections to it would be redirected back to the sidecar.
+    /// `host` has the addresses of the sidecar's host, or none if they are unknown.
+    pub fn redirected_ip(&self, host: &[IpAddr]) -> Option<IpAddr> {
+        let ip: IpAddr = self.workload.address.parse().ok()?;
+        // A packet with a loopback source cannot leave the host, for example to a container on a bridge.
+        let is_local =
+            host.is_empty() || host.contains(&ip) || self.workload.address == self.address;
+        (self.transparent && !ip.is_loopback() && is_local).then_some(ip)
+    }
 }
 
 /// The application that an inbound forwards to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct InboundWorkload<'a> {
-    pub(crate) address: &'a str,
-    pub(crate) port: u32,
+pub struct InboundWorkload<'a> {
+    /// An IP address or a DNS name.
+    pub address: &'a str,
+    /// From 1 to 65535.
+    pub port: u32,
     /// Unknown protocols are treated as TCP.
     pub(crate) protocol: Protocol,
 }
@@ -95,7 +90,7 @@ impl InboundWorkload<'_> {
 }
 
 /// Returns the valid inbounds of a Dataplane in document order.
-pub(crate) fn inbounds<'a>(
+pub fn inbounds<'a>(
     networking: &'a Networking,
     dataplane: &ResourceKey,
     report: &mut Diagnostics,
@@ -113,7 +108,7 @@ pub(crate) fn inbounds<'a>(
         if !inbound_has_listener(spec) {
             continue;
         }
-        let mut inbound = resolve_inbound(spec, networking, transparent);
+        let mut inbound = resolve_inbound(index, spec, networking, transparent);
         let first = listeners.get(&inbound.listener).copied();
         let error = validate(&inbound).or_else(|| {
             let reason = "an earlier inbound has the same address and port: remove one of them";
@@ -161,6 +156,7 @@ pub(crate) fn inbounds<'a>(
 }
 
 fn resolve_inbound<'a>(
+    index: usize,
     spec: &'a Spec,
     networking: &'a Networking,
     transparent: bool,
@@ -184,14 +180,15 @@ fn resolve_inbound<'a>(
             port,
             protocol: Protocol::parse(protocol).unwrap_or(Protocol::Tcp),
         },
-        external: false,
+        index,
         service: spec.tags.get(SERVICE).map_or("", String::as_str),
         tags: &spec.tags,
         probe: spec.service_probe.as_ref(),
     }
 }
 
-fn listener_name(address: &str, port: u32) -> String {
+/// Returns the name of the Envoy listener for inbound connections to this address.
+pub fn listener_name(address: &str, port: u32) -> String {
     if address.contains(':') {
         format!("inbound:[{address}]:{port}")
     } else {
