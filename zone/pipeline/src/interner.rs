@@ -4,6 +4,8 @@ pub(crate) mod resources;
 
 use std::sync::Arc;
 
+use torii_render::TypeUrl;
+
 use crate::sidecar::SharedSidecarState;
 use resources::ResourceInterner;
 
@@ -12,4 +14,11 @@ use resources::ResourceInterner;
 pub struct XdsInterner {
     pub(crate) resources: ResourceInterner,
     pub(crate) sidecars: Arc<SharedSidecarState>,
+}
+
+impl XdsInterner {
+    /// Returns how many resources of a type the renderers have encoded, including duplicates.
+    pub fn encoded(&self, type_url: TypeUrl) -> usize {
+        self.resources.count(type_url)
+    }
 }

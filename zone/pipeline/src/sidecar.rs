@@ -55,7 +55,7 @@ pub fn render_sidecar(
     let outbounds = RenderedOutbounds::new(view, features);
     let records = dns_table::records(view, features);
     let own = OwnResources::new(view, identity, features, &records, &outbounds.cache);
-    own.with_outbounds(view, &outbounds)
+    own.with_outbounds(view, &outbounds, &outbounds.snapshot)
 }
 
 /// Everything in a sidecar's configuration except its outbounds, which replicas share.
@@ -105,8 +105,15 @@ impl OwnResources {
     }
 
     /// Returns the complete configuration, in time that does not depend on the number of outbounds.
-    fn with_outbounds(&self, view: &SidecarView, outbounds: &RenderedOutbounds) -> Rendered {
+    /// `routes` has their route configurations.
+    fn with_outbounds(
+        &self,
+        view: &SidecarView,
+        outbounds: &RenderedOutbounds,
+        routes: &XdsSnapshot,
+    ) -> Rendered {
         let mut resources = outbounds.snapshot.clone();
+        resources.copy_type_from(TypeUrl::Route, routes);
         remove_own_addresses(view, &mut resources);
         for (type_url, resource) in self.snapshot.iter() {
             resources.insert(type_url, resource.clone());

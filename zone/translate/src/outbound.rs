@@ -11,7 +11,12 @@ mod target;
 
 use torii_index::{Protocol, SidecarView, UpstreamView};
 use torii_ir::Diagnostics;
+use torii_resource::kinds::{
+    MeshHealthCheck, MeshLoadBalancingStrategy, MeshProxyPatch, MeshTrace, TrafficTrace,
+};
+use torii_resource::policy;
 use torii_resource::tags::Tags;
+use torii_resource::targetref::{Layer, TargetRefKind};
 
 use crate::outbound::routes::OutboundRoutes;
 use crate::upstream::backend::{self, DestinationInfo, ServiceInfo, UpstreamKind};
@@ -21,6 +26,22 @@ pub use address::AddressOutbound;
 pub use key::{OutboundKey, is_dual_stack};
 pub use model::{ServedOutbound, inbound_has_listener, outbounds};
 pub use target::{OutboundTarget, TargetRule, WeightedDestination};
+
+/// Returns whether a policy may put the proxy's tags or workload into its outbounds. If none does and
+/// nothing is logged, they depend on the tags only through the tags header and the
+/// [selection of policies](torii_index::OutboundView::selected_tags).
+pub fn depends_on_workload(view: &SidecarView) -> bool {
+    fn sets<K: TargetRefKind>(view: &SidecarView, field: &str) -> bool {
+        let mut policies = view.matched.of_kind::<K>().iter();
+        policies.any(|policy| Layer::all(policy, &policy.to).any(|layer| layer.sets(field)))
+    }
+    sets::<MeshHealthCheck>(view, "http")
+        || sets::<MeshLoadBalancingStrategy>(view, "localityAwareness.localZone")
+        || !view.matched.of_kind::<MeshTrace>().is_empty()
+        || policy::for_proxy(view.policies::<TrafficTrace>(), &view.proxy.tag_sets()).is_some()
+        // A patch can test or move the tags header.
+        || !view.matched.of_kind::<MeshProxyPatch>().is_empty()
+}
 
 /// Resolves the outbounds of one sidecar.
 #[derive(Clone, Copy, Debug)]

@@ -10,8 +10,10 @@ use std::sync::Arc;
 use torii_resource::policy::{
     AnyPolicy, AttachmentPoint, Candidate, ConnectionPolicy, Policy, PolicyKind, applies_to,
 };
-use torii_resource::tags::{TagRank, Tags};
+use torii_resource::tags::{ANY, TagRank, Tags, match_rank};
 use torii_resource::targetref::MatchedPolicies;
+
+use crate::view::OutboundView;
 
 type ByName = BTreeMap<Arc<str>, Arc<dyn AnyPolicy>>;
 
@@ -140,6 +142,28 @@ impl PolicySet {
     fn by_kind_name(&self, kind: &str) -> impl Iterator<Item = &Arc<dyn AnyPolicy>> + Clone {
         let table = self.by_kind.get(kind).into_iter();
         table.flat_map(|table| table.values())
+    }
+}
+
+impl OutboundView {
+    /// Reduces one of the proxy's tag sets to what the sources of [its policies](Self::policies)
+    /// require. A value that only wildcards match becomes `*`. Every source matches the result with
+    /// the same rank as `tags`, or matches neither.
+    pub fn selected_tags(&self, tags: &Tags) -> Tags {
+        let tables = self.policies.applying_to(AttachmentPoint::Client);
+        let policies = tables.flat_map(|(_, table)| table.values());
+        let mut selected = Tags::new();
+        for policy in policies.filter(|policy| policy.selects(tags).is_some()) {
+            let sources = policy.selector_fields().into_iter().take(1);
+            let sources = sources.flat_map(|(_, sources)| sources);
+            let matching = sources.filter(|source| match_rank(&source.r#match, tags).is_some());
+            for (key, value) in matching.flat_map(|source| &source.r#match) {
+                if value != ANY || !selected.contains_key(key) {
+                    selected.insert(key.clone(), value.clone());
+                }
+            }
+        }
+        selected
     }
 }
 

@@ -18,6 +18,8 @@ struct InternedResources {
     resources: BTreeMap<(TypeUrl, XdsResourceVersion), Weak<XdsResource>>,
     /// Table size above which the next purge runs.
     purge_threshold: usize,
+    /// Number of resources of each type that were ever passed in.
+    counts: [usize; TypeUrl::ALL.len()],
 }
 
 impl ResourceInterner {
@@ -25,6 +27,7 @@ impl ResourceInterner {
     pub(crate) fn intern(&self, type_url: TypeUrl, resource: Arc<XdsResource>) -> Arc<XdsResource> {
         // Poisoning can be ignored because the map is consistent after every statement.
         let mut table = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        table.counts[type_url as usize] += 1;
         let key = (type_url, resource.version.clone());
         let existing = table.resources.get(&key).and_then(Weak::upgrade);
         if let Some(existing) = existing.filter(|existing| **existing == *resource) {
@@ -38,6 +41,11 @@ impl ResourceInterner {
             table.purge_threshold = 2 * table.resources.len();
         }
         resource
+    }
+
+    pub(super) fn count(&self, type_url: TypeUrl) -> usize {
+        let table = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        table.counts[type_url as usize]
     }
 
     /// Returns a copy of the snapshot in which every resource is interned.

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use torii_index::SidecarView;
 
 use super::outbounds::IncrementalOutbounds;
-use super::shared::{DnsTable, Shared, lock};
+use super::shared::{DnsTable, Shared, TaggedRoutes, lock};
 use super::{OwnResources, dns_mode};
 use crate::interner::XdsInterner;
 use crate::sidecar::outbound::dns_table::Records;
@@ -17,7 +17,7 @@ use torii_render::{Rendered, TypeUrl};
 /// Incrementally renders one sidecar in ECDS form, which preserves connections across updates.
 ///
 /// If only services, hostnames or addresses changed, only the affected outbounds are rendered
-/// again, once for all replicas.
+/// again, once for all proxies that share them.
 #[derive(Debug, Default)]
 pub struct SidecarRenderer {
     last: Option<Box<CachedSidecar>>,
@@ -31,6 +31,7 @@ struct CachedSidecar {
     own: OwnResources,
     /// Keeps the shared state alive.
     _shared: (Shared<IncrementalOutbounds>, Option<Shared<DnsTable>>),
+    _routes: Option<Shared<TaggedRoutes>>,
 }
 
 /// What a proxy's own resources depend on, other than its view.
@@ -62,7 +63,7 @@ impl SidecarRenderer {
             resources: interner,
             sidecars,
         } = &self.interner;
-        let shared_outbounds = sidecars.outbounds(&view, &features, interner);
+        let (shared_outbounds, routes) = sidecars.outbounds(&view, &features, interner);
         let dns_table =
             dns_mode(&view, &features).map(|mode| sidecars.dns_table(&view, &features, mode));
         let outbounds = lock(&shared_outbounds);
@@ -91,13 +92,18 @@ impl SidecarRenderer {
             let (type_url, resource) = lock(table).resource.clone();
             own.snapshot.insert(type_url, resource);
         }
-        let rendered = own.with_outbounds(&view, &outbounds.rendered);
+        let untagged = &outbounds.rendered;
+        let rendered = match &routes {
+            Some(routes) => own.with_outbounds(&view, untagged, &lock(routes).tagged),
+            None => own.with_outbounds(&view, untagged, &untagged.snapshot),
+        };
         drop(outbounds);
         self.last = Some(Box::new(CachedSidecar {
             view,
             inputs,
             own,
             _shared: (shared_outbounds, dns_table),
+            _routes: routes,
         }));
         rendered
     }

@@ -1,29 +1,35 @@
-//! Rendering state that sidecars share: the outbounds of replicas, and the DNS table of a mesh.
+//! Rendering state that sidecars share: their outbounds, and the DNS table of a mesh.
 //!
-//! Both grow with the number of services, so they are rendered once and not once per proxy.
+//! Both grow with the number of services, so they are rendered once and not once per proxy. Replicas
+//! have the same outbounds. Workloads that the same policies select usually differ only in the tags
+//! header, so their outbounds are rendered without their tags, and each gets a copy of the routes.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::{Ipv4Addr, Ipv6Addr};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
 use prost::Message as _;
 
-use torii_index::{ProxyId, SidecarProxy, SidecarView, VipOutbounds};
+use torii_index::{OutboundView, ProxyId, SidecarProxy, SidecarView, VipOutbounds};
 use torii_proto::kuma::mesh::v1alpha1::Dataplane;
 use torii_proto::kuma::mesh::v1alpha1::dataplane::Networking;
 use torii_proto::kuma::mesh::v1alpha1::dataplane::networking::Inbound;
 use torii_resource::kinds::TrafficLog;
 use torii_resource::meta::label;
+use torii_resource::tags::Tags;
 use torii_resource::targetref::{MatchedPolicies, ResourceIdentity, TargetKind};
+use torii_translate::outbound::depends_on_workload;
 use torii_translate::policy::access_log;
+use torii_translate::upstream::policies::tags_header;
 use torii_vip::ActiveVipCidrs;
 
 use super::outbounds::IncrementalOutbounds;
 use crate::interner::resources::ResourceInterner;
 use crate::sidecar::outbound::dns_table;
 use torii_render::ecds::split_listener;
+use torii_render::mesh::outbound::with_tags_header;
 use torii_render::{DataplaneFeatures, DnsMode, PortReuse};
-use torii_render::{TypeUrl, XdsResource};
+use torii_render::{TypeUrl, XdsResource, XdsSnapshot};
 
 /// State that lives as long as a proxy uses it.
 pub(super) type Shared<T> = Arc<Mutex<T>>;
@@ -31,9 +37,14 @@ pub(super) type Shared<T> = Arc<Mutex<T>>;
 /// Finds the state that a sidecar can share with others.
 #[derive(Debug, Default)]
 pub(crate) struct SharedSidecarState {
-    outbounds: Registry<(InputKey, AgentPaths, MatchedPolicies), IncrementalOutbounds>,
+    outbounds: Registry<OutboundsKey, IncrementalOutbounds>,
+    /// By the address of the outbounds, and the tags header.
+    routes: Registry<(usize, String), TaggedRoutes>,
     dns_tables: Registry<(InputKey, DnsMode), DnsTable>,
 }
+
+/// Includes the policies that set a proxy apart, and the ExternalServices that it may not use.
+type OutboundsKey = (InputKey, AgentPaths, MatchedPolicies, Vec<Arc<str>>);
 
 /// The paths of the log pipe and the trust store.
 type AgentPaths = [Option<Arc<str>>; 2];
@@ -57,13 +68,13 @@ fn input_key(proxy: &SidecarProxy, features: &DataplaneFeatures) -> InputKey {
 }
 
 impl SharedSidecarState {
-    /// Returns the up-to-date outbounds of the proxy and its replicas.
+    /// Returns the up-to-date outbounds of the proxy and, if they lack its tags, its routes.
     pub(super) fn outbounds(
         &self,
         view: &SidecarView,
         features: &DataplaneFeatures,
         interner: &ResourceInterner,
-    ) -> Shared<IncrementalOutbounds> {
+    ) -> (Shared<IncrementalOutbounds>, Option<Shared<TaggedRoutes>>) {
         let mut view = view.clone();
         let mut logs = view
             .outbound
@@ -74,8 +85,14 @@ impl SharedSidecarState {
             && logs.next().is_none()
             && !access_log::mesh::logs_outbounds(&view.matched);
         drop(logs);
+        let client = view.outbound.as_ref();
+        let client = client.filter(|_| is_shared && !depends_on_workload(&view));
+        let tags = client.map(|_| tags_header(&view.proxy.tag_sets()));
+        let externals = client.iter().flat_map(|client| &client.upstreams.externals);
+        let denied = externals.filter(|(_, external)| !external.permitted);
+        let denied = denied.map(|(name, _)| name.clone()).collect();
         if is_shared {
-            view.proxy = Arc::new(replica_template(&view.proxy));
+            view.proxy = Arc::new(template(&view.proxy, client));
         }
         let features = DataplaneFeatures {
             log_pipe: features.log_pipe.clone().filter(|_| !is_shared),
@@ -97,11 +114,21 @@ impl SharedSidecarState {
         let distinct = view.matched.filter(|policy| {
             policy.target.kind != TargetKind::Mesh || !policy.is_for_named_services()
         });
-        let key = (input_key(&view.proxy, &features), paths, distinct);
+        let key = (input_key(&view.proxy, &features), paths, distinct, denied);
         let render = || IncrementalOutbounds::new(view.clone(), features, interner.clone());
         let shared = self.outbounds.get_or_insert(key, render);
         lock(&shared).refresh(view);
-        shared
+        let routes = tags.map(|tags| {
+            let key = (Arc::as_ptr(&shared).addr(), tags.clone());
+            let routes = self.routes.get_or_insert(key, || TaggedRoutes {
+                outbounds: shared.clone(),
+                untagged: XdsSnapshot::new(),
+                tagged: XdsSnapshot::new(),
+            });
+            lock(&routes).refresh(&tags, interner);
+            routes
+        });
+        (shared, routes)
     }
 
     /// Returns the up-to-date DNS table of the proxy.
@@ -135,9 +162,22 @@ impl SharedSidecarState {
     }
 }
 
-/// Returns the parts of a proxy that its outbounds depend on, which are equal for replicas.
-fn replica_template(proxy: &SidecarProxy) -> SidecarProxy {
-    let own = proxy.spec.networking.clone().unwrap_or_default();
+/// Returns the parts of a proxy that its outbounds depend on, which are equal for replicas. With
+/// `client`, only the namespace and the tags that its policies select are left of the workload.
+fn template(proxy: &SidecarProxy, client: Option<&OutboundView>) -> SidecarProxy {
+    let mut own = proxy.spec.networking.clone().unwrap_or_default();
+    let reduce = |mut tags: Tags| match client {
+        None => tags,
+        Some(client) => {
+            let mut selected = client.selected_tags(&tags);
+            // The namespace decides which policies of producers are foreign.
+            selected.extend(tags.remove_entry(label::NAMESPACE));
+            selected
+        }
+    };
+    if let Some(gateway) = &mut own.gateway {
+        gateway.tags = reduce(std::mem::take(&mut gateway.tags));
+    }
     let address = if proxy.local_addresses().loopback {
         own.address
     } else if own.address.contains(':') {
@@ -145,10 +185,13 @@ fn replica_template(proxy: &SidecarProxy) -> SidecarProxy {
     } else {
         Ipv4Addr::UNSPECIFIED.to_string()
     };
-    let inbounds = own.inbound.into_iter().map(|inbound| Inbound {
-        tags: inbound.tags,
-        ..Inbound::default()
-    });
+    let tag_sets = own.inbound.into_iter().map(|inbound| reduce(inbound.tags));
+    let inbounds = BTreeSet::from_iter(tag_sets)
+        .into_iter()
+        .map(|tags| Inbound {
+            tags,
+            ..Inbound::default()
+        });
     let networking = Networking {
         address,
         advertised_address: String::new(),
@@ -157,7 +200,9 @@ fn replica_template(proxy: &SidecarProxy) -> SidecarProxy {
     };
     let mut template = unnamed(proxy, networking);
     let labels = WORKLOAD_LABELS.map(|key| Some((key, proxy.identity.labels.get(key)?)));
-    template.identity.labels = labels.into_iter().flatten().collect();
+    let labels = labels.into_iter().flatten();
+    let labels = labels.filter(|(key, _)| client.is_none() || *key == label::NAMESPACE);
+    template.identity.labels = labels.collect();
     template
 }
 
@@ -172,6 +217,35 @@ fn unnamed(proxy: &SidecarProxy, networking: Networking) -> SidecarProxy {
             networking: Some(networking),
             ..Dataplane::default()
         },
+    }
+}
+
+/// The route configurations of shared outbounds, with the tags header of one workload.
+#[derive(Debug)]
+pub(super) struct TaggedRoutes {
+    /// Holding them keeps their address from being reused.
+    outbounds: Shared<IncrementalOutbounds>,
+    untagged: XdsSnapshot,
+    pub(super) tagged: XdsSnapshot,
+}
+
+impl TaggedRoutes {
+    /// Copies the route configurations that changed.
+    fn refresh(&mut self, tags: &str, interner: &ResourceInterner) {
+        const ROUTE: TypeUrl = TypeUrl::Route;
+        let source = &lock(&self.outbounds).rendered.snapshot;
+        for name in source.changed_since(ROUTE, &self.untagged) {
+            let tagged = source
+                .get(ROUTE, name)
+                .map(|routes| with_tags_header(routes, tags));
+            match tagged {
+                Some(tagged) => self
+                    .tagged
+                    .insert(ROUTE, interner.intern(ROUTE, Arc::new(tagged))),
+                None => self.tagged.remove(ROUTE, name),
+            };
+        }
+        self.untagged.copy_type_from(ROUTE, source);
     }
 }
 

@@ -4,6 +4,7 @@
 mod dependencies;
 mod edge_policies;
 mod policy_routes;
+mod shared_outbounds;
 mod sidecars;
 mod zone_proxies;
 

@@ -1,7 +1,9 @@
 //! Renders an outbound of a sidecar, with inline routes (mesh-traffic §2.3, policies §4.9).
 
+use prost::Message as _;
+
 use torii_ir::{self as ir, Action, OutboundTraffic};
-use torii_proto::envoy::config::core::v3::TrafficDirection;
+use torii_proto::envoy::config::core::v3::{HeaderValueOption, TrafficDirection};
 use torii_proto::envoy::config::core::v3::header_value_option::HeaderAppendAction;
 use torii_proto::envoy::config::listener::v3::{FilterChain, Listener};
 use torii_proto::envoy::config::route::v3::{RouteConfiguration, VirtualHost};
@@ -14,8 +16,11 @@ use super::{HTTP_FILTER, TCP_FILTER, network_filter};
 use crate::filters::rate_limit;
 use crate::gateway::{action, filter_chain, route, route_table};
 use crate::policy::{access_log, retry};
-use crate::{DataplaneFeatures, PortReuse, TypeUrl, XdsResource};
+use crate::{DataplaneFeatures, PortReuse, TypeUrl, XdsResource, XdsResourceVersion};
 use crate::{cluster, endpoint, header, route_match, stats, unsent, wire};
+
+/// Field number of `RouteConfiguration.request_headers_to_add`.
+const REQUEST_HEADERS_FIELD: u32 = 6;
 
 /// Renders the clusters with their endpoints, followed by the listener.
 pub fn render(
@@ -150,17 +155,33 @@ fn routes(outbound: &ir::Outbound, http: &ir::HttpOutbound) -> RouteConfiguratio
     if safe_methods {
         retry::retry_safe_methods(&mut host);
     }
-    let overwrite = HeaderAppendAction::OverwriteIfExistsOrAdd;
     RouteConfiguration {
         name: format!("outbound:{}", outbound.service),
         virtual_hosts: vec![host],
-        request_headers_to_add: vec![header::option(
-            ir::header::TAGS,
-            &http.tags_header,
-            overwrite,
-        )],
+        request_headers_to_add: vec![tags_header(&http.tags_header)],
         response_headers_to_remove: vec![unsent::HEADER.to_owned()],
         validate_clusters: Some(BoolValue { value: false }),
         ..RouteConfiguration::default()
     }
+}
+
+fn tags_header(tags: &str) -> HeaderValueOption {
+    header::option(
+        ir::header::TAGS,
+        tags,
+        HeaderAppendAction::OverwriteIfExistsOrAdd,
+    )
+}
+
+/// Returns the unpatched route configuration of an outbound as it is rendered with another
+/// [tags header](ir::HttpOutbound::tags_header).
+pub fn with_tags_header(routes: &XdsResource, tags: &str) -> XdsResource {
+    let header = |_: &_| Some(tags_header(tags).encode_to_vec());
+    let body = wire::rewrite_fields(&routes.body, &[REQUEST_HEADERS_FIELD], header);
+    let mut tagged = routes.clone();
+    if let Some(mut body) = body {
+        body.shrink_to_fit();
+        (tagged.version, tagged.body) = (XdsResourceVersion::from_body(&body), body.into());
+    }
+    tagged
 }
