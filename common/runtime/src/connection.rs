@@ -14,6 +14,7 @@ use hyper::server::conn::{http1, http2};
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, ReadBuf};
+use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use crate::preauth_limit::{EvictionReason, PreauthPermit};
@@ -24,6 +25,8 @@ const PREFACE: &[u8; 24] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 const MAX_HEAD_BYTES: usize = 64 << 10;
 /// Time for in-flight requests to finish on a connection that did not authenticate in time.
 const PREAUTH_DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
+/// Time for a client to finish sending a request that already has its response.
+const DISCARD_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Serves a connection until it closes. After `stop`, only in-flight requests are completed.
 pub(crate) async fn serve<S>(
@@ -50,7 +53,7 @@ pub(crate) async fn serve<S>(
         return;
     };
     let is_http2 = prefix.is_preface();
-    let io = TokioIo::new(Prefixed { prefix, stream });
+    let mut stream = Prefixed { prefix, stream };
     let service = service_fn(move |request: Request<Incoming>| {
         let mut request = request.map(Body::new);
         request.extensions_mut().insert(peer.clone());
@@ -66,7 +69,7 @@ pub(crate) async fn serve<S>(
             .max_send_buf_size(options.max_send_buffer)
             .initial_stream_window_size(options.window_sizes.0)
             .initial_connection_window_size(options.window_sizes.1);
-        let connection = pin!(builder.serve_connection(io, service));
+        let connection = pin!(builder.serve_connection(TokioIo::new(stream), service));
         let start_shutdown = http2::Connection::graceful_shutdown;
         run(connection, start_shutdown, &permit, stop, options).await
     } else {
@@ -75,13 +78,33 @@ pub(crate) async fn serve<S>(
             .timer(TokioTimer::new())
             .max_buf_size(MAX_HEAD_BYTES)
             .header_read_timeout(options.header_read_timeout);
-        let connection = pin!(builder.serve_connection(io, service));
-        let start_shutdown = http1::Connection::graceful_shutdown;
-        run(connection, start_shutdown, &permit, stop, options).await
+        let authn_deadline = Instant::now() + options.authn_timeout;
+        let outcome = {
+            let connection = pin!(builder.serve_connection(TokioIo::new(&mut stream), service));
+            let start_shutdown = http1::Connection::graceful_shutdown;
+            run(connection, start_shutdown, &permit, stop, options).await
+        };
+        if outcome.is_ok() {
+            tokio::select! {
+                biased;
+                () = stop.cancelled() => {}
+                _ = permit.evicted(authn_deadline.duration_since(Instant::now())) => {}
+                () = discard_input(&mut stream) => {}
+            }
+        }
+        outcome
     };
     if let Err(error) = outcome {
         tracing::debug!(server = options.name, %remote, %error, "connection closed with error");
     }
+}
+
+/// Reads until the client closes its side. Closing a socket with unread data resets the connection,
+/// so a client that is still sending a rejected body would lose the response (RFC 9112 §9.6).
+async fn discard_input(stream: &mut (impl AsyncRead + Unpin)) {
+    let mut sink = tokio::io::sink();
+    // The connection closes next, whatever the outcome.
+    let _ = tokio::time::timeout(DISCARD_TIMEOUT, tokio::io::copy(stream, &mut sink)).await;
 }
 
 /// Drives a connection until it closes. `start_shutdown` starts its graceful shutdown.

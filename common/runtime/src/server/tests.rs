@@ -347,3 +347,32 @@ async fn idle_client_does_not_delay_shutdown() {
     get_http1(connecting.await.unwrap()).await;
     stop_server(server).await;
 }
+
+/// Many HTTP/1.1 clients read the response only after they have sent the whole body.
+#[tokio::test]
+async fn client_with_large_rejected_body_receives_the_response() {
+    const BODY_BYTES: usize = 32 << 20;
+    let (config, certificate) = server_tls_config();
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = listener.local_addr().unwrap();
+    let stop = CancellationToken::new();
+    let router = Router::new().fallback(|| async { StatusCode::UNAUTHORIZED });
+    let (config, options) = (Arc::new(config), ServeOptions::new("test"));
+    let task = tokio::spawn(serve_tls(listener, config, router, stop.clone(), options));
+
+    let stream = TcpStream::connect(address).await.unwrap();
+    let name = ServerName::try_from("localhost").unwrap();
+    let mut stream = connector(&certificate).connect(name, stream).await.unwrap();
+    let head = format!("PUT / HTTP/1.1\r\nhost: localhost\r\ncontent-length: {BODY_BYTES}\r\n\r\n");
+    stream.write_all(head.as_bytes()).await.unwrap();
+    stream.write_all(&vec![b' '; BODY_BYTES]).await.unwrap();
+    let mut response = String::new();
+    stream.read_to_string(&mut response).await.unwrap();
+    assert!(response.starts_with("HTTP/1.1 401"), "{response}");
+    stop_server(Server {
+        address,
+        stop,
+        task,
+    })
+    .await;
+}
