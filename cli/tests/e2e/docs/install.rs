@@ -33,7 +33,7 @@ async fn vm_guide_serves_request_across_zones() {
     for (kind, row) in [
         (
             "dataplanes",
-            "east builtin-gateway acknowledged edge-gateway 10.1.0.20",
+            "east builtin-gateway acknowledged edge_default_gateway 10.1.0.20",
         ),
         ("dataplanes", "west sidecar acknowledged orders 10.2.0.30"),
         ("zoneingresses", "west acknowledged 10.2.0.20:10001 1 1."),
