@@ -107,9 +107,8 @@ impl ZoneAdminToken {
         };
         let config = flags.resolve();
         let config = config.map_err(|error| Failure::Usage(error.to_string()))?;
-        self.options
-            .issue(&config.data_dir, &config.name, terminal)
-            .await
+        let name = initial_context::zone_name(&config.name);
+        self.options.issue(&config.data_dir, name, terminal).await
     }
 }
 

@@ -8,6 +8,11 @@ use torii_client::context::{ConnectionFlags, Context, ContextError, ContextFile,
 /// Default name of the context of a global control plane.
 pub(super) const GLOBAL: &str = "global";
 
+/// Returns the default name of a zone's context, which is never that of a global control plane.
+pub(super) fn zone_name(zone: &str) -> &str {
+    if zone == GLOBAL { "zone-global" } else { zone }
+}
+
 /// Saves a new control plane's admin context to `context.yaml` in its data directory, and adds it
 /// to `file` or the default context file.
 ///
@@ -94,6 +99,7 @@ mod tests {
             ("east", 21, "east", "global"),
             ("global", 2, "global-2", "global-2"),
             ("east", 22, "east-2", "global-2"),
+            (zone_name("global"), 23, "zone-global", "global-2"),
             ("global", 3, "global-3", "global-3"),
             ("global", 1, "global", "global"),
         ] {
@@ -103,6 +109,6 @@ mod tests {
             assert_eq!(file.contexts[added], context);
             assert_eq!(file.current.as_deref(), Some(current));
         }
-        assert_eq!(ContextFile::load(&path).unwrap().contexts.len(), 5);
+        assert_eq!(ContextFile::load(&path).unwrap().contexts.len(), 6);
     }
 }

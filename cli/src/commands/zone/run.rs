@@ -48,7 +48,8 @@ impl Run {
         let on_first_start = |admin: &ZoneAdminCredentials| {
             let context =
                 initial_context::build(&[admin.address], admin.port, &admin.ca_pem, &admin.token);
-            initial_context::save(&data_dir, self.server.context_file, &admin.zone, &context);
+            let name = initial_context::zone_name(&admin.zone);
+            initial_context::save(&data_dir, self.server.context_file, name, &context);
         };
         let exit = torii_zone::run(config, shutdown.clone(), on_first_start)
             .await
