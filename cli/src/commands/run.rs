@@ -163,7 +163,7 @@ impl Run {
             _ = signals.next() => proxies.kill().await,
         }
         if service.is_new {
-            service.processes.dir.remove_if_unused(&service.host);
+            service.processes.remove_if_unused(&service.host);
         }
         outcome
     }

@@ -190,6 +190,22 @@ impl Processes {
         Ok(RestClient::via(&target, &ConnectVia::Direct)?)
     }
 
+    /// Like [`DataDir::remove_if_unused`], and also removes the user's context of the removed node.
+    pub(super) fn remove_if_unused(&self, host: &Host) {
+        let own_file = self.dir.file("global/context.yaml");
+        let own = load_context(&own_file);
+        self.dir.remove_if_unused(host);
+        if let Some(own) = own.ok().filter(|_| !own_file.exists()) {
+            // The next start replaces a context that remains.
+            let _ = ContextFile::update(&self.context, |file| {
+                file.contexts.retain(|_, other| other.ca != own.ca);
+                let contexts = &file.contexts;
+                file.current.take_if(|name| !contexts.contains_key(name));
+                Ok::<_, ContextError>(())
+            });
+        }
+    }
+
     /// Corrects the contexts that the control planes wrote at their first start, if the address has
     /// changed since.
     pub(super) fn update_contexts(&self) -> Result<(), ContextError> {
