@@ -137,7 +137,7 @@ pub struct GlobalFlags {
     /// Bind address of the diagnostics port [default: loopback]
     #[arg(long, env = "TORII_GLOBAL_DIAGNOSTICS_ADDRESS", value_name = "IP")]
     pub diagnostics_address: Option<IpAddr>,
-    /// Number of past revisions to retain, for history queries and for zones that reconnect
+    /// Number of past revisions to retain, for history queries and for watches that fall behind
     /// [default: 4096]
     #[arg(long, env = "TORII_GLOBAL_HISTORY_REVISIONS", value_name = "NUMBER")]
     pub history_revisions: Option<usize>,

@@ -9,6 +9,7 @@ use torii_telemetry::metrics::{Description, Type};
 
 const SYNC_DURATION: &str = "torii_kds_sync_duration_seconds";
 const NACKS: &str = "torii_kds_nacks_total";
+const DIGEST_MISMATCHES: &str = "torii_kds_digest_mismatches_total";
 const SYNCS_WAITING: &str = "torii_kds_initial_syncs_waiting";
 const SYNCS_RUNNING: &str = "torii_kds_initial_syncs_running";
 const SYNCS_OVERDUE: &str = "torii_kds_initial_syncs_overdue_total";
@@ -29,6 +30,11 @@ const DESCRIPTIONS: &[Description] = &[
         NACKS,
         Type::Counter,
         "Number of KDS responses that a zone rejected (NACKs), by kind.",
+    ),
+    Description::new(
+        DIGEST_MISMATCHES,
+        Type::Counter,
+        "Number of times that a digest showed that the copy of a zone's resources was wrong, by kind. It is then repaired.",
     ),
     Description::new(
         SYNCS_WAITING,
@@ -68,6 +74,11 @@ pub(crate) fn record_sync_duration(elapsed: Duration) {
 /// Counts a NACK from a zone for resources of `kind`.
 pub(crate) fn record_nack(kind: &str) {
     metrics::counter!(NACKS, "kind" => kind.to_owned()).increment(1);
+}
+
+/// Counts a digest mismatch in a zone's resources of `kind`.
+pub(crate) fn record_digest_mismatch(kind: &str) {
+    metrics::counter!(DIGEST_MISMATCHES, "kind" => kind.to_owned()).increment(1);
 }
 
 /// The metrics of the initial syncs in one direction.

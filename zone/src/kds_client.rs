@@ -6,6 +6,7 @@
 
 mod attestation;
 mod connect;
+mod digests;
 mod global_nodes;
 mod global_to_zone;
 mod ingest;

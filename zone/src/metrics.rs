@@ -17,6 +17,7 @@ const UNHEALTHY_ENDPOINTS: &str = "torii_zone_unhealthy_endpoints";
 const PROXIES: &str = "torii_zone_proxies";
 const CONNECTED: &str = "torii_zone_global_connected";
 const FENCED: &str = "torii_zone_global_fenced";
+const DIGEST_MISMATCHES: &str = "torii_zone_global_digest_mismatches_total";
 const REVISION: &str = "torii_zone_global_revision";
 
 /// Descriptions of this module's metrics.
@@ -60,6 +61,11 @@ const DESCRIPTIONS: &[Description] = &[
         "1 if updates from the global control plane are rejected or pending approval, otherwise 0. See `torii status` for the reason.",
     ),
     Description::new(
+        DIGEST_MISMATCHES,
+        Type::Counter,
+        "Number of times that a digest showed that the copy of the global resources was wrong, by kind. It is then repaired.",
+    ),
+    Description::new(
         REVISION,
         Type::Gauge,
         "Latest global revision that the zone has stored.",
@@ -75,6 +81,11 @@ pub fn describe() {
     torii_audit::metrics::describe();
     torii_store::metrics::describe();
     torii_reconcile::metrics::describe();
+}
+
+/// Counts a digest mismatch in the global's resources of `kind`.
+pub(crate) fn record_digest_mismatch(kind: &str) {
+    metrics::counter!(DIGEST_MISMATCHES, "kind" => kind.to_owned()).increment(1);
 }
 
 /// Records the time taken to persist a KDS transaction.

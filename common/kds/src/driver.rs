@@ -10,6 +10,7 @@ use std::error::Error as _;
 use std::pin::Pin;
 use std::time::Duration;
 
+use futures::future::OptionFuture;
 use futures::{FutureExt as _, Stream, StreamExt as _, stream};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, sleep_until};
@@ -128,7 +129,17 @@ pub fn encode_requests(
     queue: mpsc::Receiver<receiver::ReceiverRequest>,
     node: NodeInfo,
 ) -> impl Stream<Item = DeltaDiscoveryRequest> {
-    ReceiverStream::new(queue).map(move |request| kuma::encode_request(request, &node))
+    let mut is_first = true;
+    ReceiverStream::new(queue).map(move |request| {
+        // A Torii peer reads the metadata of the first request, and the copies would be most of
+        // what a resuming stream sends.
+        let repeats_node = !std::mem::take(&mut is_first) && request.offer.is_some();
+        let mut request = kuma::encode_request(request, &node);
+        if let Some(node) = request.node.as_mut().filter(|_| repeats_node) {
+            node.metadata = None;
+        }
+        request
+    })
 }
 
 /// Builds a server stream that ends with the status sent on `close_status`, or with `UNAVAILABLE`
@@ -159,6 +170,7 @@ where
 {
     let mut timers = Timers::default();
     let mut is_synced = false;
+    let mut next_digest = digest_deadline(&sender);
     loop {
         let event = tokio::select! {
             request = requests.next() => match request {
@@ -173,6 +185,10 @@ where
             () = sleep_until(timers.deadline()) => match timers.check_ack_timeout() {
                 Some(end) => return end,
                 None => sender::SenderEvent::MeshWaitTimeout,
+            },
+            Some(()) = OptionFuture::from(next_digest.map(sleep_until)) => {
+                next_digest = digest_deadline(&sender);
+                sender::SenderEvent::Verify
             },
         };
         let actions = match sender.handle(event) {
@@ -195,6 +211,12 @@ where
         }
         timers.update(&sender);
     }
+}
+
+/// Returns when the next digests are due. The seed spreads out the streams that opened together.
+fn digest_deadline(sender: &Sender) -> Option<Instant> {
+    let sender::DigestConfig { seed, interval } = sender.digests()?;
+    Some(Instant::now() + interval.mul_f64(0.75 + (seed.0 % 500) as f64 / 1000.0))
 }
 
 /// Runs a receiver until the stream ends.

@@ -84,6 +84,7 @@ mod tests {
             removed: vec![WireKey::new("default", "gone")],
             checkpoint: Some("c/1/7".parse().unwrap()),
             full: false,
+            comparison: None,
         }
     }
 

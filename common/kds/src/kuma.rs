@@ -15,10 +15,12 @@ use torii_proto::kuma::mesh::v1alpha1::KumaResource;
 use torii_resource::format::any::{WRAPPER_TYPE_URL, from_kuma_resource};
 use torii_resource::{KindName, Resource, Stamp, registry};
 
+use crate::digest::Comparison;
 use crate::key::WireKey;
-use crate::version::PROGRESS;
+use crate::version::{CHUNK_NONCE_SUFFIX, PROGRESS, ResourceVersion};
 use crate::{receiver, sender};
 
+mod comparison;
 mod instance_id;
 mod node;
 #[cfg(test)]
@@ -210,7 +212,11 @@ pub fn decode_request(request: DeltaDiscoveryRequest) -> sender::SenderEvent {
     let type_name = KindName::new(&request.type_url);
     let nonce = request.response_nonce;
     if nonce.is_empty() {
-        return sender::SenderEvent::Subscribe { type_name };
+        let mut versions = request.initial_resource_versions.iter();
+        return match versions.find_map(comparison::decode_offer) {
+            Some(offer) => sender::SenderEvent::Resume { type_name, offer },
+            None => sender::SenderEvent::Subscribe { type_name },
+        };
     }
     if let Some(error) = request.error_detail {
         return sender::SenderEvent::Nack {
@@ -243,6 +249,11 @@ pub fn encode_response(
     response: &sender::SenderResponse,
     identifier: &str,
 ) -> DeltaDiscoveryResponse {
+    let comparison = response
+        .comparison
+        .iter()
+        .map(comparison::encode_comparison);
+    let removed = response.removed.iter().map(ToString::to_string);
     DeltaDiscoveryResponse {
         system_version_info: response
             .checkpoint
@@ -255,7 +266,7 @@ pub fn encode_response(
             .map(|entry| entry.to_wire())
             .collect(),
         type_url: response.type_name.to_string(),
-        removed_resources: response.removed.iter().map(ToString::to_string).collect(),
+        removed_resources: comparison.chain(removed).collect(),
         nonce: response.nonce.clone(),
         control_plane: Some(ControlPlane {
             identifier: identifier.to_owned(),
@@ -278,8 +289,10 @@ pub fn encode_request(
             ..Node::default()
         }
     };
+    let offer = request.offer.as_ref().and_then(comparison::encode_offer);
     DeltaDiscoveryRequest {
         node: Some(node),
+        initial_resource_versions: offer.into_iter().collect(),
         type_url: request.type_name.to_string(),
         resource_names_subscribe: request.subscribe,
         resource_names_unsubscribe: request.unsubscribe,
@@ -297,6 +310,11 @@ pub fn encode_request(
 /// comes from Kuma and is ignored.
 pub fn decode_response(response: DeltaDiscoveryResponse) -> receiver::ReceivedResponse {
     let type_name = KindName::new(&response.type_url);
+    let comparison = comparison::decode_comparison(&response.removed_resources);
+    let versions = response.resources.iter();
+    let versions = versions
+        .map(|resource| ResourceVersion::parse(&resource.version).unwrap_or_default())
+        .collect();
     let items = response
         .resources
         .into_iter()
@@ -304,15 +322,26 @@ pub fn decode_response(response: DeltaDiscoveryResponse) -> receiver::ReceivedRe
         .collect();
     receiver::ReceivedResponse {
         items,
+        versions,
         type_name,
         nonce: response.nonce,
         checkpoint: response.system_version_info.parse().ok(),
         removed: response
             .removed_resources
             .iter()
+            .skip(usize::from(comparison.is_some()))
             .map(|name| WireKey::parse(name))
             .collect(),
+        comparison,
     }
+}
+
+/// Returns whether a response completes an update of its type, unlike a chunk or a request for
+/// fingerprints.
+pub fn is_complete(response: &DeltaDiscoveryResponse) -> bool {
+    let comparison = comparison::decode_comparison(&response.removed_resources);
+    !response.nonce.ends_with(CHUNK_NONCE_SUFFIX)
+        && !matches!(comparison, Some(Comparison::Differing(_)))
 }
 
 /// Decodes a resource. If that fails, the result still includes the key when it can be recovered.

@@ -3,6 +3,7 @@
 //!
 //! - [`sender`] and [`receiver`] are state machines that turn events into actions. They are pure:
 //!   no I/O, clock or randomness.
+//! - [`digest`] lets both ends find out where they differ, without sending the resources.
 //! - [`fencing`] decides whether a zone accepts updates from a global control plane.
 //! - [`scope`] decides which resources each peer receives, and converts them to and from their wire
 //!   form.
@@ -13,6 +14,7 @@
 //!
 //! Servers, clients and stores live in other crates.
 
+pub mod digest;
 pub mod driver;
 pub mod fencing;
 pub mod frames;

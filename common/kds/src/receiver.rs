@@ -6,17 +6,18 @@
 //! a `torii.Progress` response. With a foreign (non-Torii) peer, it ends when no more responses are
 //! buffered.
 //!
-//! The first response of each type on a stream is a full snapshot. A resource that cannot be
-//! decoded is rejected without affecting the others. The receiver does no I/O and does not validate
-//! resource contents.
+//! The first response of each type on a stream is a full snapshot, less what a resuming receiver
+//! already has ([`crate::digest`]). A resource that cannot be decoded is rejected without affecting
+//! the others. The receiver does no I/O and does not validate resource contents.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use torii_resource::{KindName, Resource};
 
+use crate::digest::{Comparison, Fingerprints, Offer};
 use crate::fencing::{FenceError, FenceState, GlobalFence, PendingApproval};
 use crate::key::WireKey;
-use crate::version::Checkpoint;
+use crate::version::{Checkpoint, ResourceVersion};
 
 mod batch;
 mod state_machine;
@@ -62,8 +63,12 @@ pub struct ReceivedResponse {
     pub checkpoint: Option<Checkpoint>,
     /// Added or updated resources.
     pub items: Vec<ReceivedItem>,
+    /// The sender's version of each item.
+    pub versions: Vec<ResourceVersion>,
     /// Keys of removed resources.
     pub removed: Vec<WireKey>,
+    /// Only from a peer that compares digests.
+    pub comparison: Option<Comparison>,
 }
 
 /// An input to the receiver.
@@ -101,18 +106,25 @@ pub struct ReceiverRequest {
     pub unsubscribe: Vec<String>,
     /// If set, the request is a NACK with this message.
     pub error: Option<String>,
+    /// Set in the subscriptions of a receiver that resumes.
+    pub offer: Option<Offer>,
 }
 
 /// The changes to one type within a transaction.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct TypeChange {
-    /// Whether this came from a full snapshot. `removals` already lists the resources that it
-    /// omitted.
+    /// Whether this came from the first response of a stream, which has every resource that is not
+    /// stored as the peer has it. `removals` already lists those that the peer does not have.
     pub full: bool,
     /// New or changed resources.
     pub upserts: BTreeMap<WireKey, Resource>,
     /// Keys to remove. Each was previously received from this peer.
     pub removals: BTreeSet<WireKey>,
+    /// The fingerprints of `upserts`, if the receiver has a seed.
+    pub fingerprints: Fingerprints,
+    /// All resources of the type after this change, if the peer's digest has just confirmed them.
+    /// [`crate::digest::StoreCheck`] compares them with the store.
+    pub verified: Option<Fingerprints>,
 }
 
 impl TypeChange {
@@ -171,6 +183,10 @@ pub enum ReceiverError {
     /// A transaction could not be stored.
     #[error("failed to store resources from the peer: {0}")]
     Store(String),
+    /// The resources received of this type are not those that the peer has. A new stream repairs
+    /// them.
+    #[error("digest mismatch: the {0} resources that were received differ from the peer's")]
+    DigestMismatch(KindName),
     /// The peer violated the protocol.
     #[error("protocol error: the peer sent {0}")]
     Protocol(&'static str),

@@ -8,6 +8,7 @@
 //! - It responds to every subscription, even with an empty snapshot, unless its state of that type
 //!   may be incomplete ([`FullSnapshot::complete`]).
 //! - It sends full snapshots of a type until the peer has acknowledged one on this stream.
+//!   The first one omits what a resuming peer already has ([`crate::digest`]).
 //! - It splits a snapshot that exceeds the message limit, if the peer supports that
 //!   ([`InitialSyncMode`]).
 //! - At most one response per type is unacknowledged. Changes made in the meantime are coalesced
@@ -21,9 +22,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
 
 use torii_resource::KindName;
 
+use crate::digest::{Comparison, DigestSeed, Offer};
 use crate::key::WireKey;
 use crate::scope::{Changes, SyncEntry};
 use crate::version::Checkpoint;
@@ -94,6 +97,17 @@ pub struct SenderConfig {
     pub limits: MessageLimits,
     /// How to send a snapshot that is too large for one message.
     pub initial_sync: InitialSyncMode,
+    /// Set if the peer compares digests. It can then resume, if it also accepts chunks.
+    pub digests: Option<DigestConfig>,
+}
+
+/// How a sender computes and sends digests.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct DigestConfig {
+    /// The peer's seed.
+    pub seed: DigestSeed,
+    /// Average time between [`SenderEvent::Verify`] events, which the driver creates.
+    pub interval: Duration,
 }
 
 /// The entries of all types at a checkpoint. A missing type has no entries.
@@ -135,6 +149,15 @@ pub enum SenderEvent {
         /// The resource type.
         type_name: KindName,
     },
+    /// Like `Subscribe`, from a peer that already has resources of the type.
+    Resume {
+        /// The resource type.
+        type_name: KindName,
+        /// What the peer has.
+        offer: Offer,
+    },
+    /// Send the digest of each type, as soon as the peer is up to date with it.
+    Verify,
     /// The peer stored a response.
     Ack {
         /// The resource type.
@@ -187,6 +210,8 @@ pub struct SenderResponse {
     pub checkpoint: Option<Checkpoint>,
     /// Whether `entries` is a full snapshot or a chunk of one, rather than a delta.
     pub full: bool,
+    /// Only for a peer that compares digests.
+    pub comparison: Option<Comparison>,
 }
 
 /// An action for the caller to perform.

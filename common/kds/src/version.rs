@@ -22,13 +22,28 @@ pub const CHUNK_NONCE_SUFFIX: &str = "+";
 
 /// The version of an entry: the SHA-256 hash of its encoded body, displayed in lowercase hex as in
 /// Kuma (kds §7).
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ResourceVersion([u8; 32]);
 
 impl ResourceVersion {
     /// Computes the version of an encoded body.
     pub fn from_body(body: &[u8]) -> Self {
         Self(Sha256::digest(body).into())
+    }
+
+    /// Parses the displayed form. Returns `None` for any other text.
+    pub(crate) fn parse(text: &str) -> Option<Self> {
+        let (high, low) = text.split_at_checked(32).filter(|_| text.len() == 64)?;
+        let mut bytes = [0; 32];
+        for (half, text) in bytes.chunks_exact_mut(16).zip([high, low]) {
+            half.copy_from_slice(&u128::from_str_radix(text, 16).ok()?.to_be_bytes());
+        }
+        Some(Self(bytes))
+    }
+
+    pub(crate) fn words(&self) -> impl Iterator<Item = u64> {
+        let (words, _) = self.0.as_chunks();
+        words.iter().map(|word| u64::from_le_bytes(*word))
     }
 }
 

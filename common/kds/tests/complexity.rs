@@ -216,6 +216,8 @@ fn removal_cost_is_independent_of_resource_count() {
                 nonce: "1".to_owned(),
                 checkpoint: "c/1/4".parse().ok(),
                 items,
+                versions: Vec::new(),
+                comparison: None,
                 removed,
             })
         };

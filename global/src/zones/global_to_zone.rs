@@ -8,6 +8,7 @@ use tokio::sync::{mpsc, oneshot};
 use tonic::{Status, Streaming};
 
 use torii_api_types::status::ZoneKind;
+use torii_kds::digest::DIGEST_INTERVAL;
 use torii_kds::driver::{self, CloseReason};
 use torii_kds::kuma::KdsPeer;
 use torii_kds::sender::{self, InitialSyncMode, Sender, SenderAction, SenderEvent};
@@ -105,6 +106,10 @@ async fn run_stream(
         } else {
             InitialSyncMode::SingleMessage
         },
+        digests: peer.digest_seed.map(|seed| sender::DigestConfig {
+            seed,
+            interval: failpoint::digest_interval(DIGEST_INTERVAL),
+        }),
     });
     let observer = ActionObserver {
         slot: SyncSlot::new(&zones.sync_limits.to_zone),

@@ -23,6 +23,10 @@ use torii_store::{Change, Proposal, View};
 
 use super::mesh_placement;
 
+mod stored;
+
+pub(super) use stored::ZoneResources;
+
 /// The result of planning a transaction.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct IngestPlan {

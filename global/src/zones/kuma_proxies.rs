@@ -131,6 +131,7 @@ impl<'a> KumaProxies<'a> {
             nonce,
             unsubscribe: Vec::new(),
             error: None,
+            offer: None,
         };
         let sent = self.queue.try_send(request);
         sent.map_err(|_| driver::CloseReason::QueueFull.status())

@@ -21,6 +21,7 @@ use tonic::codec::{BufferSettings, CompressionEncoding};
 use tonic::{Status, Streaming};
 use tonic_prost::ProstDecoder;
 
+use torii_kds::digest::DigestSeed;
 use torii_kds::kuma::MAX_MESSAGE_BYTES;
 use torii_kds::{driver, frames};
 
@@ -66,8 +67,18 @@ async fn zone_to_global_sync(State(zones): State<KdsServerState>, request: Reque
     };
     let (queue, requests) = mpsc::channel(driver::QUEUE_CAPACITY);
     let (status_tx, status_rx) = oneshot::channel();
-    let node = zone_to_global::node_info(&zones, &client.zone);
-    let serving = zone_to_global::serve(zones, client, registration, responses, queue, status_tx);
+    // Only a Torii zone names its process.
+    let seed = client.headers.process.is_some().then(DigestSeed::random);
+    let node = zone_to_global::node_info(&zones, &client.zone, seed);
+    let serving = zone_to_global::serve(
+        zones,
+        client,
+        registration,
+        seed,
+        responses,
+        queue,
+        status_tx,
+    );
     tokio::spawn(serving);
     let requests = driver::encode_requests(requests, node);
     let chunks = requests.map(|request| frames::grpc_message(&request));

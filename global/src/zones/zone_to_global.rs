@@ -1,39 +1,45 @@
 //! Serves the zone-to-global KDS stream of one zone by committing the receiver state machine's
 //! transactions to the store.
 
-use std::sync::Arc;
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, PoisonError};
 
 use futures::{Stream, TryStreamExt as _, stream};
 use tokio::sync::{Notify, mpsc, oneshot};
 use tonic::{Status, Streaming};
 
+use torii_kds::digest::{DigestSeed, StoreCheck};
+use torii_kds::driver::{self, CloseReason};
 use torii_kds::fencing::GlobalFence;
 use torii_kds::kuma::{self, NodeInfo};
-use torii_kds::receiver::{self, Receiver, Transaction};
+use torii_kds::receiver::{self, Receiver, ReceiverError, Transaction};
 use torii_kds::scope::{self, SyncOrigin};
-use torii_kds::{CHUNK_NONCE_SUFFIX, driver};
 use torii_proto::envoy::service::discovery::v3::DeltaDiscoveryResponse;
 use torii_resource::kinds::Dataplane;
 use torii_resource::{Kind as _, KindName};
+use torii_runtime::rejection_log::untrusted_message;
 
 use super::authn::AuthenticatedZone;
+use super::ingest::ZoneResources;
 use super::kuma_proxies::KumaProxies;
 use super::registry::StreamRegistration;
 use super::session::{ensure_zone, run_until_closed};
 use super::state::KdsServerState;
 use super::sync_limit::SyncSlot;
 use super::{hold, ingest, recovery, zone_type};
+use crate::metrics;
 
 /// Serves a stream until it ends, then sends the final status to the client.
 pub(super) async fn serve(
     zones: KdsServerState,
     client: AuthenticatedZone,
     registration: StreamRegistration,
+    seed: Option<DigestSeed>,
     responses: Streaming<DeltaDiscoveryResponse>,
     queue: mpsc::Sender<receiver::ReceiverRequest>,
     status_tx: oneshot::Sender<Status>,
 ) {
-    let streaming = receive(&zones, &client, responses, queue);
+    let streaming = receive(&zones, &client, seed, responses, queue);
     let status = run_until_closed(&zones, &client, &registration, streaming).await;
     tracing::info!(zone = %client.zone, reason = status.message(), "zone-to-global stream closed");
     // The client may have disconnected already.
@@ -42,7 +48,11 @@ pub(super) async fn serve(
 
 /// Returns the node info that the global control plane sends on a zone-to-global stream. Its ID is
 /// the zone's name (kds §1.6).
-pub(super) fn node_info(zones: &KdsServerState, zone: &str) -> NodeInfo {
+pub(super) fn node_info(
+    zones: &KdsServerState,
+    zone: &str,
+    digest_seed: Option<DigestSeed>,
+) -> NodeInfo {
     NodeInfo {
         id: zone.to_owned(),
         instance: zones.server_info.instance_id.clone(),
@@ -50,12 +60,14 @@ pub(super) fn node_info(zones: &KdsServerState, zone: &str) -> NodeInfo {
         config: String::new(),
         checkpoint: None,
         needs_restore: false,
+        digest_seed,
     }
 }
 
 async fn receive(
     zones: &KdsServerState,
     client: &AuthenticatedZone,
+    seed: Option<DigestSeed>,
     responses: Streaming<DeltaDiscoveryResponse>,
     queue: mpsc::Sender<receiver::ReceiverRequest>,
 ) -> Status {
@@ -75,9 +87,7 @@ async fn receive(
     slot.acquire().await;
     // A zone does not mark the end of its initial sync, but its Dataplanes are most of it.
     let responses = responses.inspect_ok(|response| {
-        if response.type_url == Dataplane::DESCRIPTOR.name
-            && !response.nonce.ends_with(CHUNK_NONCE_SUFFIX)
-        {
+        if response.type_url == Dataplane::DESCRIPTOR.name && kuma::is_complete(response) {
             slot.release();
         }
     });
@@ -92,15 +102,28 @@ async fn receive(
         Ok(view) => view,
         Err(error) => return Status::unavailable(error.to_string()),
     };
-    let receiver = Receiver::new(receiver::ReceiverConfig {
+    let config = |stored_keys| receiver::ReceiverConfig {
         types: kuma::global_types(),
-        stored_keys: scope::stored_keys(&origin, view.iter().map(|resource| &**resource)),
+        stored_keys,
         fence: GlobalFence::disabled(),
-    });
+    };
+    let receiver = match seed {
+        Some(seed) => {
+            let stored = ZoneResources::new(&view, &client.zone, &origin);
+            let is_trusted = zones.trusted_zones.contains(&client.zone);
+            Receiver::new(config(BTreeMap::new())).resuming(seed, stored.versions(is_trusted))
+        }
+        None => {
+            let resources = view.iter().map(|resource| &**resource);
+            Receiver::new(config(scope::stored_keys(&origin, resources)))
+        }
+    };
+    let check = seed.map(|seed| (view.epoch(), Mutex::new(StoreCheck::new(seed))));
     drop(view);
     // Keep the control channel open, although nothing is ever sent on it.
     let (_control, controls) = mpsc::channel(1);
-    let store = |transaction: Transaction| commit_transaction(zones, client, &origin, transaction);
+    let store =
+        |transaction| commit_transaction(zones, client, &origin, check.as_ref(), transaction);
     let receiving = driver::run_receiver(receiver, responses, queue, controls, store, |pending| {
         tracing::warn!(zone = %client.zone, %pending, "unexpected pending approval; fencing is disabled on the global control plane");
     });
@@ -109,7 +132,12 @@ async fn receive(
         hold::release_when_configured(&zones.store, &client.zone).await
     };
     tokio::select! {
-        reason = receiving => reason.status(),
+        reason = receiving => {
+            if let CloseReason::Receiver(ReceiverError::DigestMismatch(kind)) = &reason {
+                report_mismatch(&client.zone, kind, &reason.to_string());
+            }
+            reason.status()
+        }
         Err(error) = releasing => Status::unavailable(error.to_string()),
         never = slot.expire(&client.zone) => match never {},
     }
@@ -134,10 +162,12 @@ fn without_insights(
     })
 }
 
+/// `check` is set for a Torii zone, with the epoch in which its stream opened.
 async fn commit_transaction(
     zones: &KdsServerState,
     client: &AuthenticatedZone,
     origin: &SyncOrigin,
+    check: Option<&(u64, Mutex<StoreCheck>)>,
     transaction: Transaction,
 ) -> Result<(), String> {
     if let Some(reason) = client.name_conflict(&zones.shared) {
@@ -162,6 +192,18 @@ async fn commit_transaction(
     for reason in rejected {
         tracing::warn!(zone = %client.zone, %reason, "rejected resource from zone");
     }
+    if let Some((epoch, check)) = check
+        && let view = zones.store.view()
+        // A restore changes the zone's resources and then closes the stream.
+        && view.epoch() == *epoch
+    {
+        let stored = ZoneResources::new(&view, &client.zone, origin);
+        let mut check = check.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Err(mismatch) = check.check(&transaction, &stored) {
+            report_mismatch(&client.zone, &mismatch.kind, &mismatch.to_string());
+            return Err(mismatch.to_string());
+        }
+    }
     let proxies = transaction
         .types
         .get(&KindName::new(Dataplane::DESCRIPTOR.name));
@@ -170,4 +212,9 @@ async fn commit_transaction(
         held.map_err(|error| error.to_string())?;
     }
     Ok(())
+}
+
+fn report_mismatch(zone: &str, kind: &KindName, reason: &str) {
+    metrics::record_digest_mismatch(kind.as_str());
+    tracing::error!(zone, reason = %untrusted_message(reason), "the copy of a zone's resources is wrong; closing the stream to repair it");
 }

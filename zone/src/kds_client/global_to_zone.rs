@@ -1,8 +1,9 @@
 //! The global-to-zone KDS stream. Drives the receiver state machine and writes its transactions to
 //! the zone's store.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::error::Error as _;
+use std::sync::{Arc, Mutex};
 
 use futures::{Stream, StreamExt as _, TryStreamExt as _};
 use tokio::sync::mpsc;
@@ -10,15 +11,18 @@ use tonic::codec::CompressionEncoding;
 use tonic::transport::Channel;
 use tonic::{Code, Request, Response, Status};
 
+use torii_kds::digest::{DigestSeed, StoreCheck};
 use torii_kds::driver::{self, CloseReason};
 use torii_kds::fencing::{FenceState, GlobalFence, LocalBaseline, PendingApproval};
 use torii_kds::kuma::{self, MAX_MESSAGE_BYTES, NodeInfo, header};
-use torii_kds::receiver::{self, Receiver, ReceiverError};
+use torii_kds::receiver::{self, Receiver, ReceiverError, Transaction};
 use torii_kds::scope::{self, SyncOrigin};
 use torii_proto::envoy::service::discovery::v3::{DeltaDiscoveryRequest, DeltaDiscoveryResponse};
 use torii_proto::kuma::mesh::v1alpha1::sync::client::KDSSyncServiceClient;
+use torii_store::View;
 use torii_store::sim::failpoint;
 
+use super::digests::{GlobalResources, report_mismatch};
 use super::{Disconnected, KdsClient, KdsClientStatus, connect, ingest};
 use crate::config::GlobalAddress;
 use crate::storage::replica;
@@ -45,25 +49,10 @@ pub(super) async fn run(
     kds.update_status(|status| status.approval_pending = false);
     let (queue, requests) = mpsc::channel(driver::QUEUE_CAPACITY);
     let never_synced = !replica::has_synced(&view);
-    let requests = driver::encode_requests(requests, node_info(kds, &fence, never_synced));
-    let requests = requests.inspect(on_first_ack(kds, address));
-    let baseline = view.iter().map(|resource| &**resource);
-    let baseline = LocalBaseline::from_resources(
-        baseline.filter(|resource| replica::is_from_global(resource)),
-    );
-    let receiver = Receiver::new(receiver::ReceiverConfig {
-        types: kuma::zone_types(),
-        stored_keys: scope::stored_keys(
-            &SyncOrigin::Global,
-            view.iter().map(|resource| &**resource),
-        ),
-        fence: if failpoint::is_enabled(failpoint::LAGGING_REPLICA) {
-            GlobalFence::disabled()
-        } else {
-            GlobalFence::new(fence).with_baseline(baseline)
-        },
-    });
-    drop(view);
+    let seed = DigestSeed::random();
+    let node = node_info(kds, &fence, never_synced, seed);
+    let requests = driver::encode_requests(requests, node).inspect(on_first_ack(kds, address));
+    let receiver = new_receiver(view, fence, seed);
     let request = match connect::build_request(kds, requests).await {
         Ok(request) => request,
         Err(error) => return error.to_string().into(),
@@ -71,9 +60,14 @@ pub(super) async fn run(
     // An operator's approval takes effect on a new stream, not through this channel.
     let (control_tx, control_rx) = mpsc::channel(1);
     let responses = Box::pin(open_responses(channel, request));
-    let store = |transaction| {
+    let check = Arc::new(Mutex::new(StoreCheck::new(seed)));
+    let store = |mut transaction: Transaction| {
+        if failpoint::is_enabled(failpoint::SKIPPED_DELETION) {
+            let mut first_responses = transaction.types.values_mut().filter(|change| change.full);
+            first_responses.find_map(|change| change.removals.pop_first());
+        }
         // Spawn a task, so that the write completes even if the stream is dropped.
-        let persist = ingest::persist(kds.clone(), transaction);
+        let persist = ingest::persist(kds.clone(), transaction, Arc::clone(&check));
         let persist = kds.persist_tasks.spawn(persist);
         async move { persist.await.unwrap_or_else(|error| Err(error.to_string())) }
     };
@@ -96,6 +90,31 @@ pub(super) async fn run(
         reason: describe_close(kds, &end),
         name_conflict: matches!(&end, CloseReason::Failed(status) if status.metadata().contains_key(header::NAME_IN_USE)),
     }
+}
+
+/// Creates the receiver of a stream. It resumes only if the fence admits nothing but the Torii
+/// cluster that the zone has synced from.
+fn new_receiver(view: View, state: FenceState, seed: DigestSeed) -> Receiver {
+    let can_resume = state.announced_checkpoint().is_some();
+    let mut config = receiver::ReceiverConfig {
+        types: kuma::zone_types(),
+        stored_keys: BTreeMap::new(),
+        fence: if failpoint::is_enabled(failpoint::LAGGING_REPLICA) {
+            GlobalFence::disabled()
+        } else {
+            GlobalFence::new(state)
+        },
+    };
+    if can_resume {
+        return Receiver::new(config).resuming(seed, GlobalResources(view).versions());
+    }
+    let resources = || view.iter().map(|resource| &**resource);
+    let baseline = resources().filter(|resource| replica::is_from_global(resource));
+    config.fence = config
+        .fence
+        .with_baseline(LocalBaseline::from_resources(baseline));
+    config.stored_keys = scope::stored_keys(&SyncOrigin::Global, resources());
+    Receiver::new(config).with_digests(seed)
 }
 
 /// Requests a resource again once the zone resource with the same name is deleted. Returns when the
@@ -141,7 +160,12 @@ fn open_responses(
 
 /// Returns the node info, which includes the latest checkpoint unless an operator has approved the
 /// next global.
-fn node_info(kds: &KdsClient, fence: &FenceState, never_synced: bool) -> NodeInfo {
+fn node_info(
+    kds: &KdsClient,
+    fence: &FenceState,
+    never_synced: bool,
+    seed: DigestSeed,
+) -> NodeInfo {
     NodeInfo {
         id: kds.config.name.clone(),
         instance: kds.server_info.instance_id.clone(),
@@ -149,6 +173,7 @@ fn node_info(kds: &KdsClient, fence: &FenceState, never_synced: bool) -> NodeInf
         config: r#"{"store":{"type":"memory"}}"#.to_owned(),
         checkpoint: fence.announced_checkpoint().cloned(),
         needs_restore: never_synced,
+        digest_seed: Some(seed),
     }
 }
 
@@ -188,6 +213,9 @@ fn set_pending_approval(
 }
 
 fn describe_close(kds: &KdsClient, end: &CloseReason) -> String {
+    if let CloseReason::Receiver(ReceiverError::DigestMismatch(kind)) = end {
+        report_mismatch(kind, &end.to_string());
+    }
     if let CloseReason::Receiver(ReceiverError::Fenced(error)) = end {
         let reason = error.to_string();
         // The zone reconnects every few seconds, so log only changes.

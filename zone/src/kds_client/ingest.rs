@@ -2,6 +2,7 @@
 //! zone's store.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Instant;
 
 use bytes::Bytes;
@@ -9,6 +10,7 @@ use tokio::sync::watch;
 
 use torii_api::resources::system_change;
 use torii_index::ProxyId;
+use torii_kds::digest::StoreCheck;
 use torii_kds::fencing::FenceState;
 use torii_kds::kuma::restored_kind;
 use torii_kds::receiver::{InvalidResource, Transaction, TypeChange};
@@ -20,6 +22,7 @@ use torii_resource::{Kind as _, KindName, Resource, ResourceKey};
 use torii_store::{Change, Error, Proposal, Store, View};
 
 use super::KdsClient;
+use super::digests::{GlobalResources, report_mismatch};
 use crate::engine::IdleCheckpoint;
 use crate::proxies::expected;
 use crate::{engine::last_known_good, metrics, storage::replica};
@@ -257,8 +260,12 @@ fn updated_conflicts(
 ///
 /// # Errors
 /// Returns a message that ends the stream if the write failed, was partial, or has an unknown
-/// outcome.
-pub(super) async fn persist(kds: KdsClient, transaction: Transaction) -> Result<(), String> {
+/// outcome, or if `check` finds that the store differs from the global's.
+pub(super) async fn persist(
+    kds: KdsClient,
+    transaction: Transaction,
+    check: Arc<Mutex<StoreCheck>>,
+) -> Result<(), String> {
     let started = Instant::now();
     let stored = kds.store.update("global control plane", |view| {
         let plan = plan_ingest(view, &transaction);
@@ -277,13 +284,18 @@ pub(super) async fn persist(kds: KdsClient, transaction: Transaction) -> Result<
         status.conflicts = updated_conflicts(&status.conflicts, &transaction, rejected);
         status.standby_since = None;
     });
-    if let Some(checkpoint) = transaction.checkpoint {
+    if let Some(checkpoint) = transaction.checkpoint.clone() {
         metrics::set_revision(checkpoint.revision.0);
         kds.engine.report_checkpoint(IdleCheckpoint {
             stored: stored_checkpoint.unwrap_or_else(|| checkpoint.clone()),
             checkpoint,
             local_revision: revision,
         });
+        let mut check = check.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Err(mismatch) = check.check(&transaction, &GlobalResources(kds.store.view())) {
+            report_mismatch(&mismatch.kind, &mismatch.to_string());
+            return Err(mismatch.to_string());
+        }
     }
     Ok(())
 }

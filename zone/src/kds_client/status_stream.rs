@@ -7,6 +7,7 @@ use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Code;
+use tonic::codec::CompressionEncoding;
 use tonic::transport::Channel;
 
 use torii_api_types::gateway_api::next_report;
@@ -36,7 +37,10 @@ pub(super) async fn run(kds: &KdsClient, channel: Channel, liveness: &Liveness) 
         Ok(request) => request,
         Err(error) => return error.to_string(),
     };
-    let mut client = ZoneStatusClient::new(channel).max_encoding_message_size(MAX_MESSAGE_BYTES);
+    // The first report has the status of every route, which is as large as a full sync and repetitive.
+    let mut client = ZoneStatusClient::new(channel)
+        .send_compressed(CompressionEncoding::Gzip)
+        .max_encoding_message_size(MAX_MESSAGE_BYTES);
     let response = match client.report(request).await {
         Ok(response) => response,
         Err(status) if status.code() == Code::Unimplemented => return std::future::pending().await,

@@ -9,6 +9,7 @@ use tokio::sync::mpsc;
 use tonic::transport::Channel;
 
 use torii_kds::Checkpoint;
+use torii_kds::digest::DIGEST_INTERVAL;
 use torii_kds::driver;
 use torii_kds::kuma::MAX_MESSAGE_BYTES;
 use torii_kds::scope::SyncScope;
@@ -17,6 +18,7 @@ use torii_proto::kuma::mesh::v1alpha1::sync::client::KDSSyncServiceClient;
 use torii_resource::KindName;
 use torii_runtime::RetrySchedule;
 use torii_runtime::rejection_log::untrusted_message;
+use torii_store::sim::failpoint;
 use torii_store::{Batch, StoreEvent, View};
 
 use super::insights::InsightFeed;
@@ -58,9 +60,13 @@ pub(super) async fn run(kds: &KdsClient, channel: Channel) -> String {
         } else {
             InitialSyncMode::SingleMessage
         },
+        digests: peer.digest_seed.map(|seed| sender::DigestConfig {
+            seed,
+            interval: failpoint::digest_interval(DIGEST_INTERVAL),
+        }),
         ..sender::SenderConfig::default()
     });
-    // A new stream resends everything, including what was rejected before.
+    // A new stream resends whatever the global lacks, including what was rejected before.
     kds.update_status(|status| {
         status.rejected.clear();
         status.upload_error.clear();

@@ -184,6 +184,7 @@ async fn download(
         config: r#"{"store":{"type":"memory"}}"#.to_owned(),
         checkpoint: None,
         needs_restore: false,
+        digest_seed: None,
     };
     let request = |type_name, nonce: String| {
         let request = ReceiverRequest {
@@ -192,6 +193,7 @@ async fn download(
             nonce,
             unsubscribe: Vec::new(),
             error: None,
+            offer: None,
         };
         grpc_message(&kuma::encode_request(request, &node))
     };

@@ -10,7 +10,7 @@ use torii_client::context::ConnectionFlags;
 
 const EXAMPLES: &str = "\
 The global control plane retains a window of past revisions (see the --history-* flags of `torii global run`). It uses
-them for `torii get … --revision N` and to send reconnecting zones only the changes they missed. This command discards
+them for `torii get … --revision N` and for watches that fall behind. Zones do not need them. This command discards
 older revisions immediately. It also discards the uploaded parts of an unfinished restore. Current resources are not
 affected.
 

@@ -46,6 +46,7 @@ fn node() -> NodeInfo {
         config: String::new(),
         checkpoint: None,
         needs_restore: false,
+        digest_seed: None,
     }
 }
 
@@ -56,6 +57,7 @@ fn subscribe(type_name: &str) -> DeltaDiscoveryRequest {
         subscribe: vec!["*".to_owned()],
         unsubscribe: Vec::new(),
         error: None,
+        offer: None,
     };
     kuma::encode_request(request, &node())
 }
@@ -251,6 +253,7 @@ async fn store_failure_closes_stream() {
             removed: Vec::new(),
             checkpoint: None,
             full: true,
+            comparison: None,
         },
         "global",
     );

@@ -6,6 +6,7 @@ use torii_proto::envoy::config::core::v3::Node;
 use torii_proto::envoy::google::protobuf::value::Kind as ValueKind;
 use torii_proto::envoy::google::protobuf::{ListValue, Struct, Value};
 
+use crate::digest::DigestSeed;
 use crate::kuma::{MAX_MESSAGE_BYTES, NODE_FEATURES, feature};
 use crate::scope::Variant;
 use crate::version::Checkpoint;
@@ -19,6 +20,8 @@ const CHECKPOINT: &str = "torii-mark";
 
 /// Torii extension: the zone's store is empty.
 const NEEDS_RESTORE: &str = "torii-blank";
+/// Torii extension: the node compares digests with this seed, a decimal number.
+const DIGEST_SEED: &str = "torii-digest-seed";
 /// Upper bound on the message size that a zone can configure. Messages are buffered in memory in
 /// full.
 const MAX_CONFIGURABLE_MESSAGE_BYTES: usize = 1 << 30;
@@ -41,6 +44,8 @@ pub struct NodeInfo {
     /// Whether the zone has never synced or has lost its disk, and needs its own resources
     /// restored.
     pub needs_restore: bool,
+    /// The seed of this stream's digests, or `None` to receive none.
+    pub digest_seed: Option<DigestSeed>,
 }
 
 impl fmt::Debug for NodeInfo {
@@ -75,6 +80,9 @@ impl NodeInfo {
         let needs_restore = self
             .needs_restore
             .then(|| (NEEDS_RESTORE, text_value("true")));
+        let digest_seed = self
+            .digest_seed
+            .map(|seed| (DIGEST_SEED, text_value(&seed.0.to_string())));
         let metadata = [
             (
                 VERSION,
@@ -90,7 +98,11 @@ impl NodeInfo {
         Node {
             id: self.id.clone(),
             metadata: Some(fields(
-                metadata.into_iter().chain(checkpoint).chain(needs_restore),
+                metadata
+                    .into_iter()
+                    .chain(checkpoint)
+                    .chain(needs_restore)
+                    .chain(digest_seed),
             )),
             ..Node::default()
         }
@@ -122,6 +134,8 @@ pub struct KdsPeer {
     pub checkpoint: Option<Checkpoint>,
     /// Whether the peer needs its own resources restored.
     pub needs_restore: bool,
+    /// The seed of this stream's digests, if the peer compares digests.
+    pub digest_seed: Option<DigestSeed>,
 }
 
 impl KdsPeer {
@@ -162,6 +176,7 @@ impl KdsPeer {
             public_keys: features.contains(&feature::TORII_PUBLIC_KEYS),
             checkpoint: field(CHECKPOINT).parse().ok(),
             needs_restore: field(NEEDS_RESTORE) == "true",
+            digest_seed: field(DIGEST_SEED).parse().ok().map(DigestSeed),
         }
     }
 

@@ -17,6 +17,7 @@ fn node() -> NodeInfo {
         config: r#"{"store":{"type":"memory"}}"#.to_owned(),
         checkpoint: "c/1/2".parse().ok(),
         needs_restore: true,
+        digest_seed: None,
     }
 }
 
@@ -34,6 +35,7 @@ fn wire_request(
             subscribe: names(subscribe),
             unsubscribe: names(unsubscribe),
             error: error.map(str::to_owned),
+            offer: None,
         },
         &node(),
     )
@@ -53,6 +55,7 @@ fn only_subscriptions_carry_full_node() {
             torii: true,
             accepts_chunks: true,
             needs_restore: true,
+            digest_seed: None,
             hash_suffix: true,
             producer_policies: true,
             public_keys: true,
@@ -243,4 +246,27 @@ fn prost_types_any(type_url: &str, value: &[u8]) -> Option<prost_types::Any> {
         type_url: type_url.to_owned(),
         value: value.to_vec(),
     })
+}
+
+/// Otherwise the receiver would take a partial response for a full snapshot.
+#[test]
+fn undecodable_comparison_is_not_ignored() {
+    let decode = |name: &str| {
+        decode_response(DeltaDiscoveryResponse {
+            removed_resources: vec![name.to_owned()],
+            ..DeltaDiscoveryResponse::default()
+        })
+    };
+    for name in ["torii-stale=AAA", "torii-digest=", "torii-later="] {
+        assert_eq!(
+            decode(name).comparison,
+            Some(Comparison::Malformed),
+            "{name}"
+        );
+    }
+    let named_alike = decode("torii-stale=.default");
+    assert_eq!(
+        (named_alike.comparison, named_alike.removed.len()),
+        (None, 1)
+    );
 }

@@ -8,6 +8,9 @@ use torii_resource::KindName;
 use crate::receiver::{InvalidResource, ReceiverRequest, TypeChange};
 use crate::version::Checkpoint;
 
+/// Maximum number of rejected resources listed in a NACK, to keep logs short.
+const MAX_NACK_RESOURCES: usize = 10;
+
 /// A pending ACK, or a NACK if `error` is set.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Ack {
@@ -30,6 +33,7 @@ impl From<Ack> for ReceiverRequest {
             subscribe,
             unsubscribe: Vec::new(),
             error: ack.error,
+            offer: None,
         }
     }
 }
@@ -40,6 +44,9 @@ pub(super) struct Batch {
     pub(super) acks: Vec<Ack>,
     pub(super) rejected: Vec<InvalidResource>,
     pub(super) checkpoint: Option<Checkpoint>,
+    /// Whether the caller must see the transaction even if it changes nothing, because it confirms
+    /// what is stored.
+    pub(super) confirms_store: bool,
 }
 
 impl Batch {
@@ -64,12 +71,15 @@ impl Batch {
                 earlier.full |= change.full;
                 for key in change.removals {
                     earlier.upserts.remove(&key);
+                    earlier.fingerprints.remove(&key);
                     earlier.removals.insert(key);
                 }
                 for (key, resource) in change.upserts {
                     earlier.removals.remove(&key);
                     earlier.upserts.insert(key, resource);
                 }
+                earlier.fingerprints.extend(change.fingerprints);
+                earlier.verified = change.verified;
             }
         }
     }
@@ -80,9 +90,34 @@ impl Batch {
             self.add(&type_name, change);
         }
         self.acks.extend(later.acks);
+        self.confirms_store |= later.confirms_store;
         self.rejected.extend(later.rejected);
         if later.checkpoint.is_some() {
             self.checkpoint = later.checkpoint;
         }
     }
+}
+
+/// Formats the NACK message for rejected resources, or returns `None` if there are none. The other
+/// resources in the response are still stored (kds §6.4, 2.10).
+pub(super) fn nack_message(rejected: &[InvalidResource]) -> Option<String> {
+    if rejected.is_empty() {
+        return None;
+    }
+    let listed: Vec<String> = rejected
+        .iter()
+        .take(MAX_NACK_RESOURCES)
+        .map(ToString::to_string)
+        .collect();
+    let more = rejected.len().saturating_sub(MAX_NACK_RESOURCES);
+    let more = if more > 0 {
+        format!("; and {more} more")
+    } else {
+        String::new()
+    };
+    Some(format!(
+        "user error: {} rejected, all other resources were stored: {}{more}",
+        rejected.len(),
+        listed.join("; ")
+    ))
 }

@@ -5,18 +5,18 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use torii_resource::KindName;
 
+use crate::digest::{Comparison, DigestSeed, Fingerprints};
 use crate::fencing::{GlobalFence, InitialSync, required_types};
 use crate::key::WireKey;
 use crate::kuma::restored_kind;
-use crate::receiver::batch::{Ack, Batch};
+use crate::receiver::batch::{Ack, Batch, nack_message};
 use crate::receiver::{
     InvalidResource, ReceivedItem, ReceivedResponse, ReceiverAction, ReceiverConfig, ReceiverError,
     ReceiverEvent, ReceiverRequest, Transaction, TypeChange,
 };
 use crate::version::{CHUNK_NONCE_SUFFIX, Checkpoint, PROGRESS};
 
-/// Maximum number of rejected resources listed in a NACK, to keep logs short.
-const MAX_NACK_RESOURCES: usize = 10;
+mod digests;
 
 /// Maximum number of responses in one snapshot. No real store needs this many, and it bounds a peer
 /// that never finishes.
@@ -35,8 +35,12 @@ enum PeerType {
 #[derive(Debug)]
 pub struct Receiver {
     types: Vec<KindName>,
-    /// Keys received from this peer by type, including those that are not stored yet.
-    known_keys: BTreeMap<KindName, BTreeSet<WireKey>>,
+    /// Resources received from this peer by type, including those that are not stored yet. The
+    /// fingerprint is 0 if it is unknown.
+    known: BTreeMap<KindName, Fingerprints>,
+    seed: Option<DigestSeed>,
+    /// Whether the subscriptions carry offers.
+    resumes: bool,
     fence: GlobalFence,
     peer_type: Option<PeerType>,
     received_types: BTreeSet<KindName>,
@@ -72,9 +76,15 @@ impl Receiver {
             Some(_) => required_types(&config.stored_keys, &config.types),
             None => BTreeSet::new(),
         };
+        let known = config
+            .stored_keys
+            .into_iter()
+            .map(|(type_name, keys)| (type_name, keys.into_iter().map(|key| (key, 0)).collect()));
         Self {
             types: config.types,
-            known_keys: config.stored_keys,
+            known: known.collect(),
+            seed: None,
+            resumes: false,
             fence: config.fence,
             peer_type: None,
             received_types: BTreeSet::new(),
@@ -104,7 +114,7 @@ impl Receiver {
                 actions.extend(
                     self.types
                         .iter()
-                        .map(|name| ReceiverAction::Send(subscription(name))),
+                        .map(|name| ReceiverAction::Send(self.subscription(name))),
                 );
                 Ok(())
             }
@@ -160,6 +170,13 @@ impl Receiver {
         }
         self.detect_peer_type(response.checkpoint.as_ref())?;
         self.fence.check(response.checkpoint.as_ref())?;
+        self.check_comparison(&response)?;
+        if let Some(Comparison::Differing(buckets)) = &response.comparison {
+            actions.push(ReceiverAction::Send(
+                self.answer(&response.type_name, buckets),
+            ));
+            return Ok(());
+        }
         self.last_nonces
             .insert(response.type_name.clone(), response.nonce.clone());
         if response.type_name.as_str() == PROGRESS {
@@ -169,7 +186,7 @@ impl Receiver {
         let Some(response) = self.assemble_chunks(response)? else {
             return Ok(());
         };
-        self.add_response(response);
+        self.add_response(response)?;
         if self.peer_type == Some(PeerType::Foreign) && self.required_types.is_empty() {
             self.check_initial_sync(actions);
         }
@@ -185,6 +202,8 @@ impl Receiver {
             None => (1, response),
             Some((count, mut earlier)) => {
                 earlier.items.extend(response.items);
+                earlier.versions.extend(response.versions);
+                earlier.comparison = response.comparison;
                 earlier.removed.extend(response.removed);
                 earlier.nonce = response.nonce;
                 (count + 1, earlier)
@@ -256,19 +275,26 @@ impl Receiver {
     }
 
     /// Adds a response to the open batch.
-    fn add_response(&mut self, response: ReceivedResponse) {
+    fn add_response(&mut self, response: ReceivedResponse) -> Result<(), ReceiverError> {
         let type_name = response.type_name;
         let is_first = self.received_types.insert(type_name.clone());
-        let known_keys = self.known_keys.entry(type_name.clone()).or_default();
+        let known = self.known.entry(type_name.clone()).or_default();
         let mut change = TypeChange {
             full: is_first,
             ..TypeChange::default()
         };
         let mut rejected = Vec::new();
         let mut present = BTreeSet::new();
+        let mut versions = response.versions.iter();
         for item in response.items {
+            let version = versions.next();
             match item {
                 ReceivedItem::Valid(key, resource) => {
+                    if let Some((seed, version)) = self.seed.zip(version) {
+                        change
+                            .fingerprints
+                            .insert(key.clone(), seed.fingerprint(version));
+                    }
                     present.insert(key.clone());
                     change.upserts.insert(key, *resource);
                 }
@@ -286,34 +312,41 @@ impl Receiver {
         // removals.
         let has_unnamed = rejected.iter().any(|rejected| rejected.key.is_none());
         if is_first && !has_unnamed {
+            let outdated = digests::outdated(known, response.comparison.as_ref());
             change
                 .removals
-                .extend(known_keys.difference(&present).cloned());
+                .extend(outdated.filter(|key| !present.contains(*key)).cloned());
         }
         // A key in both lists counts as an update (kds §1.6). Unknown keys need no removal.
         change.removals.extend(
             response
                 .removed
                 .into_iter()
-                .filter(|key| known_keys.contains(key) && !present.contains(key)),
+                .filter(|key| known.contains_key(key) && !present.contains(key)),
         );
 
         if let (true, Some(sync)) = (is_first, &mut self.initial_sync) {
             let removed = change.removals.len();
             let received = &change.upserts;
-            self.fence.record_initial_response(
-                sync,
-                &type_name,
-                known_keys.len(),
-                removed,
-                received,
-            );
+            self.fence
+                .record_initial_response(sync, &type_name, known.len(), removed, received);
             self.required_types.remove(&type_name);
         }
         for key in &change.removals {
-            known_keys.remove(key);
+            known.remove(key);
         }
-        known_keys.extend(change.upserts.keys().cloned());
+        known.extend(change.upserts.keys().map(|key| {
+            (
+                key.clone(),
+                change.fingerprints.get(key).copied().unwrap_or_default(),
+            )
+        }));
+        if let Some(Comparison::Digest(digest)) = response.comparison
+            && rejected.is_empty()
+        {
+            change.verified = Some(digests::verify(&type_name, known, digest)?);
+        }
+        self.open_batch.confirms_store |= response.comparison.is_some();
         self.track_rejected(&type_name, &change, &rejected);
 
         self.open_batch.acks.push(Ack {
@@ -323,6 +356,7 @@ impl Receiver {
         });
         self.open_batch.rejected.extend(rejected);
         self.open_batch.add(&type_name, change);
+        Ok(())
     }
 
     fn track_rejected(
@@ -368,7 +402,8 @@ impl Receiver {
         let batch = std::mem::take(&mut self.ready_batch);
         let checkpoint_unchanged =
             batch.checkpoint.is_none() || batch.checkpoint == self.fence.state().checkpoint;
-        if batch.has_no_changes() && batch.rejected.is_empty() && checkpoint_unchanged {
+        let is_news = batch.confirms_store || !batch.has_no_changes() || !batch.rejected.is_empty();
+        if !is_news && checkpoint_unchanged {
             actions.extend(
                 batch
                     .acks
@@ -430,42 +465,9 @@ impl Receiver {
                 subscribe: names.clone(),
                 unsubscribe: names,
                 error: None,
+                offer: None,
             }));
         }
         self.retry_postponed = retry_postponed;
     }
-}
-
-fn subscription(type_name: &KindName) -> ReceiverRequest {
-    ReceiverRequest {
-        type_name: type_name.clone(),
-        nonce: String::new(),
-        subscribe: vec!["*".to_owned()],
-        unsubscribe: Vec::new(),
-        error: None,
-    }
-}
-
-/// Formats the NACK message for rejected resources, or returns `None` if there are none. The other
-/// resources in the response are still stored (kds §6.4, 2.10).
-fn nack_message(rejected: &[InvalidResource]) -> Option<String> {
-    if rejected.is_empty() {
-        return None;
-    }
-    let listed: Vec<String> = rejected
-        .iter()
-        .take(MAX_NACK_RESOURCES)
-        .map(ToString::to_string)
-        .collect();
-    let more = rejected.len().saturating_sub(MAX_NACK_RESOURCES);
-    let more = if more > 0 {
-        format!("; and {more} more")
-    } else {
-        String::new()
-    };
-    Some(format!(
-        "user error: {} rejected, all other resources were stored: {}{more}",
-        rejected.len(),
-        listed.join("; ")
-    ))
 }

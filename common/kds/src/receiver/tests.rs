@@ -44,6 +44,8 @@ fn response(
         nonce: nonce.to_owned(),
         checkpoint: checkpoint.parse().ok(),
         items,
+        versions: Vec::new(),
+        comparison: None,
         removed: removed.iter().map(|name| key(name)).collect(),
     })
 }

@@ -5,15 +5,19 @@ use std::sync::Arc;
 
 use torii_resource::KindName;
 
+use crate::digest::Offer;
+use crate::kuma::restored_kind;
 use crate::scope::Changes;
 use crate::sender::type_state::{
     PendingResponse, Removals, ResponseDraft, TypeState, count_fitting,
 };
 use crate::sender::{
-    FullSnapshot, PeerChanges, RejectedResponse, ResponseTooLarge, SenderAction, SenderConfig,
-    SenderError, SenderEvent, SenderResponse,
+    DigestConfig, FullSnapshot, InitialSyncMode, PeerChanges, RejectedResponse, ResponseTooLarge,
+    SenderAction, SenderConfig, SenderError, SenderEvent, SenderResponse,
 };
 use crate::version::{CHUNK_NONCE_SUFFIX, Checkpoint, Nonces, PROGRESS};
+
+mod progress;
 
 /// Maximum number of types per stream, which bounds its memory use. Kuma 2.13.9 has 43 types.
 pub const MAX_TYPES: usize = 512;
@@ -86,6 +90,13 @@ impl Sender {
             SenderEvent::Loaded(snapshot) => self.load(snapshot)?,
             SenderEvent::Changed(changed) => self.apply_changes(changed)?,
             SenderEvent::Subscribe { type_name } => self.subscribe(&type_name)?,
+            SenderEvent::Resume { type_name, offer } => self.resume(&type_name, offer)?,
+            SenderEvent::Verify => {
+                for ((_, name), state) in &mut self.type_states {
+                    // A zone does not keep a copy of its own resources.
+                    state.digest_due = restored_kind(name).is_none();
+                }
+            }
             SenderEvent::Ack { type_name, nonce } => actions.extend(self.ack(type_name, &nonce)),
             SenderEvent::Nack {
                 type_name,
@@ -114,6 +125,11 @@ impl Sender {
         }
         self.flush(&mut actions);
         Ok(actions)
+    }
+
+    /// Returns the digest settings, if the peer compares digests.
+    pub fn digests(&self) -> Option<DigestConfig> {
+        self.config.digests
     }
 
     /// Returns whether other types are waiting for Mesh. The caller must bound the wait and then
@@ -232,6 +248,16 @@ impl Sender {
         Ok(())
     }
 
+    fn resume(&mut self, type_name: &KindName, offer: Offer) -> Result<(), SenderError> {
+        self.subscribe(type_name)?;
+        if self.config.initial_sync == InitialSyncMode::Chunked
+            && let Some(state) = self.type_states.get_mut(&sort_key(type_name))
+        {
+            state.record_offer(offer);
+        }
+        Ok(())
+    }
+
     fn ack(&mut self, type_name: KindName, nonce: &str) -> Option<SenderAction> {
         let (checkpoint, all_accepted) = if self.config.torii && type_name.as_str() == PROGRESS {
             let (_, checkpoint) = self
@@ -328,12 +354,20 @@ impl Sender {
             return;
         };
         state.incomplete = complete.is_some_and(|complete| !complete.contains(&key.1));
-        match state.next_response(limits, mode, removals) {
+        let next = match self.config.digests {
+            Some(DigestConfig { seed, .. }) => {
+                state.next_with_digests(seed, newest, limits, mode, removals)
+            }
+            None => state.next_response(limits, mode, removals),
+        };
+        match next {
             Ok(None) => {}
             Ok(Some(ResponseDraft {
                 mut entries,
                 removed,
                 full,
+                comparison,
+                older_checkpoint,
             })) => {
                 let checkpoint = self.config.torii.then(|| newest.clone());
                 let sent = Changes {
@@ -354,12 +388,13 @@ impl Sender {
                         removed: Vec::new(),
                         checkpoint: checkpoint.clone(),
                         full,
+                        comparison: None,
                     }));
                 }
                 let nonce = self.nonces.next_nonce();
                 state.pending = Some(PendingResponse {
                     nonce: nonce.clone(),
-                    checkpoint: newest.clone(),
+                    checkpoint: older_checkpoint.unwrap_or_else(|| newest.clone()),
                     sent,
                 });
                 state.last_nonce = Some(nonce.clone());
@@ -371,6 +406,7 @@ impl Sender {
                     removed,
                     checkpoint,
                     full,
+                    comparison,
                 }));
             }
             Err(oversize) => {
@@ -383,70 +419,6 @@ impl Sender {
                     }));
                 }
             }
-        }
-    }
-
-    /// Sends a checkpoint that reports how far all changes have been sent.
-    ///
-    /// A Torii peer acknowledges responses only after a checkpoint ends their transaction. Every
-    /// response must therefore be followed by a checkpoint, even an unchanged one. Otherwise a type
-    /// that waits for its ACK would wait forever.
-    fn send_checkpoint(&mut self, newest: &Checkpoint, actions: &mut Vec<SenderAction>) {
-        let response_due = self.type_states.values().any(TypeState::response_due);
-        if !self.progress.subscribed || self.progress.pending.is_some() || response_due {
-            return;
-        }
-        self.advance_covered(newest);
-        let Some(checkpoint) = self.covered_checkpoint.clone() else {
-            return;
-        };
-        if !self.progress.has_new_responses && self.progress.last_sent.as_ref() == Some(&checkpoint)
-        {
-            return;
-        }
-        let nonce = self.nonces.next_nonce();
-        self.progress.pending = Some((nonce.clone(), checkpoint.clone()));
-        self.progress.last_sent = Some(checkpoint.clone());
-        self.progress.has_new_responses = false;
-        actions.push(SenderAction::Send(SenderResponse {
-            type_name: KindName::new(PROGRESS),
-            nonce,
-            entries: Vec::new(),
-            removed: Vec::new(),
-            checkpoint: Some(checkpoint),
-            full: false,
-        }));
-    }
-
-    /// Advances the covered checkpoint to `newest`, or to just before the oldest unsent change.
-    fn advance_covered(&mut self, newest: &Checkpoint) {
-        let oldest = self
-            .type_states
-            .values()
-            .filter_map(TypeState::oldest_unsent)
-            .min_by_key(|checkpoint| (checkpoint.epoch, checkpoint.revision));
-        let candidate = match oldest {
-            None => newest.clone(),
-            Some(since) => {
-                let mut before = since.clone();
-                before.revision.0 = before.revision.0.saturating_sub(1);
-                // The revision before the first one of a new epoch does not exist in that epoch.
-                let epoch = self
-                    .covered_checkpoint
-                    .as_ref()
-                    .map_or(newest.epoch, |covered| covered.epoch);
-                if before.epoch != epoch {
-                    return;
-                }
-                before
-            }
-        };
-        if self
-            .covered_checkpoint
-            .as_ref()
-            .is_none_or(|covered| candidate > *covered)
-        {
-            self.covered_checkpoint = Some(candidate);
         }
     }
 }

@@ -7,10 +7,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use crate::digest::Comparison;
 use crate::key::WireKey;
 use crate::scope::SyncEntry;
 use crate::sender::{Changes, EntrySet, InitialSyncMode, MessageLimits};
 use crate::version::{Checkpoint, ResourceVersion};
+
+mod digests;
+
+use digests::Resuming;
 
 /// A response that is not acknowledged yet.
 #[derive(Debug)]
@@ -21,11 +26,14 @@ pub(super) struct PendingResponse {
 }
 
 /// Contents of the next response.
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct ResponseDraft {
     pub(super) entries: Vec<Arc<SyncEntry>>,
     pub(super) removed: Vec<WireKey>,
     pub(super) full: bool,
+    pub(super) comparison: Option<Comparison>,
+    /// The state that the response was built from, if that may not be the newest.
+    pub(super) older_checkpoint: Option<Checkpoint>,
 }
 
 /// A response that exceeds the size limit.
@@ -69,6 +77,9 @@ pub(super) struct TypeState {
     rejected: BTreeSet<WireKey>,
     /// The size that was last reported as too large, to avoid duplicate reports.
     pub(super) reported_size: Option<usize>,
+    /// Set from the peer's first offer until the response that completes the resumption.
+    resuming: Option<Box<Resuming>>,
+    pub(super) digest_due: bool,
 }
 
 impl TypeState {
@@ -297,6 +308,7 @@ impl TypeState {
             entries,
             removed,
             full: true,
+            ..ResponseDraft::default()
         })
     }
 
@@ -306,11 +318,7 @@ impl TypeState {
         limits: MessageLimits,
         removals: Removals,
     ) -> Result<Option<ResponseDraft>, Oversize> {
-        let mut draft = ResponseDraft {
-            entries: Vec::new(),
-            removed: Vec::new(),
-            full: false,
-        };
+        let mut draft = ResponseDraft::default();
         let mut unchanged = Vec::new();
         let mut oversize = None;
         let mut bytes = 0;

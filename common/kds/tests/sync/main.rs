@@ -2,4 +2,5 @@
 
 mod model;
 mod recordings;
+mod resume;
 mod untrusted_input;

@@ -2,7 +2,7 @@
 //! point.
 //!
 //! Checks that both ends converge, that only resources deleted at the source are removed, and that
-//! a checkpoint never covers changes that were not stored.
+//! a checkpoint never covers changes that were not stored. Torii peers resume and compare digests.
 //!
 //! All traffic is encoded as Kuma's messages. The source is sometimes a lagging replica or a
 //! different global control plane without data, which the receiver must detect.
@@ -35,6 +35,8 @@ pub(crate) enum Op {
     Store,
     ToSender,
     MeshWaitTimeout,
+    /// The periodic digests are due.
+    Verify,
     Disconnect,
     /// Stores the transaction and disconnects before the ACK.
     StoreAndDisconnect,
@@ -57,6 +59,7 @@ fn op() -> impl Strategy<Value = Op> {
         5 => Just(Op::Store),
         8 => Just(Op::ToSender),
         1 => Just(Op::MeshWaitTimeout),
+        1 => Just(Op::Verify),
         1 => Just(Op::Disconnect),
         1 => Just(Op::StoreAndDisconnect),
         2 => (0..4u64, any::<bool>()).prop_map(|(lag, announce)| Op::Open(lag, announce)),

@@ -7,10 +7,14 @@
 //! next.
 
 use std::sync::LazyLock;
+use std::time::Duration;
 
 /// Injected bug with two parts: a global node serves zones from its local state however stale it
 /// is, and zones accept that state.
 pub const LAGGING_REPLICA: &str = "kds-from-a-lagging-replica";
+
+/// Injected bug: a zone skips one deletion in the first transaction of a stream.
+pub const SKIPPED_DELETION: &str = "kds-skips-a-deletion";
 
 /// Returns whether a test has injected the known bug `bug` into this process.
 #[inline]
@@ -23,6 +27,13 @@ pub fn is_enabled(bug: &str) -> bool {
 #[inline]
 pub fn dial_address(address: &str) -> String {
     argument(address).unwrap_or_else(|| address.to_owned())
+}
+
+/// Returns the time between KDS digests: `interval`, unless a test has set `kds-digest-millis`.
+#[inline]
+pub fn digest_interval(interval: Duration) -> Duration {
+    let millis = argument("kds-digest-millis").and_then(|millis| millis.parse().ok());
+    millis.map_or(interval, Duration::from_millis)
 }
 
 /// Returns the size of a buffer that is limited by count: `limit`, unless the soak test has lowered

@@ -2,17 +2,18 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use torii_kds::WireKey;
+use torii_kds::digest::{stored_version, unknown_version};
 use torii_kds::receiver::{Transaction, TypeChange};
-use torii_kds::scope::SyncOrigin;
+use torii_kds::scope::{SyncOrigin, SyncScope, Variant};
 use torii_proto::kuma::mesh::v1alpha1 as kuma;
 use torii_proto::kuma::mesh::v1alpha1::zone_ingress::AvailableService;
-use torii_resource::kinds::{Mesh, MeshGateway, ZoneIngress};
+use torii_resource::kinds::{Dataplane, Mesh, MeshGateway, ZoneIngress};
 use torii_resource::meta::label;
 use torii_resource::name::hashed;
 use torii_resource::{Kind, KindName, Resource, ResourceKey};
 use torii_store::{KeyPrecondition, Op, Proposal, Store, StoreConfig, View};
 
-use super::{IngestPlan, enforce_mesh_scope};
+use super::{IngestPlan, ZoneResources, enforce_mesh_scope};
 
 fn plan(view: &View, zone: &str, origin: &SyncOrigin, transaction: &Transaction) -> IngestPlan {
     super::plan(view, zone, false, origin, transaction, None)
@@ -258,5 +259,49 @@ async fn ingress_services_of_out_of_scope_meshes_are_removed() {
     };
     assert_eq!(advertised("west"), ["closed", "open"]);
     assert_eq!(advertised("east"), ["open"]);
+    fixture.shutdown().await;
+}
+
+#[tokio::test]
+async fn zone_resumes_only_with_resources_that_would_cause_no_write() {
+    let mesh = |name| Resource::new::<Mesh>("", name, &kuma::Mesh::default());
+    let fixture = Fixture::with(&[mesh("default"), mesh("other")]).await;
+    let origin = east(false);
+    let scope = SyncScope::ToGlobal {
+        zone: Arc::from("east"),
+        variant: Variant::Torii,
+    };
+    let proxy = Resource::new::<Dataplane>("default", "proxy", &kuma::Dataplane::default());
+    let mut sent = BTreeMap::new();
+    // The gateway is stored under its hashed name.
+    for mut resource in [gateway("edge"), proxy] {
+        resource.created.revision.0 = 7;
+        let entry = scope.entry(&resource).unwrap();
+        let body = prost::Message::decode(entry.body()).unwrap();
+        let received =
+            torii_resource::format::any::from_kuma_resource(resource.key.kind.as_str(), body);
+        resource.labels = received.unwrap().labels;
+        assert_eq!(stored_version(&resource, &entry.key.name), entry.version);
+        let mut transaction = upserts(std::slice::from_ref(&resource));
+        let change = transaction.types.remove(&kind()).unwrap();
+        transaction.types.insert(resource.key.kind.clone(), change);
+        for proposal in plan(&fixture.view(), "east", &origin, &transaction).proposals {
+            fixture.store.propose(proposal).await.unwrap();
+        }
+        sent.insert(
+            resource.key.kind,
+            BTreeMap::from([(entry.key, entry.version)]),
+        );
+    }
+    let view = fixture.view();
+    assert!(view.get(&gateway("edge").key).is_none());
+    let stored = ZoneResources::new(&view, "east", &origin);
+    assert_eq!(stored.versions(false), sent);
+
+    // The Dataplane of a trusted zone also places its mesh there.
+    let key = WireKey::new("default", "proxy");
+    let version = unknown_version(&key);
+    sent.insert(KindName::new("Dataplane"), [(key, version)].into());
+    assert_eq!(stored.versions(true), sent);
     fixture.shutdown().await;
 }

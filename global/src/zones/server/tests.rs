@@ -7,6 +7,7 @@ mod fleet;
 mod hold;
 mod queries;
 mod reports;
+mod resume;
 
 use std::collections::BTreeSet;
 use std::time::Duration;

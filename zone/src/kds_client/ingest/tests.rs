@@ -39,6 +39,7 @@ fn transaction(upserts: &[&str], removals: &[&str]) -> Transaction {
             .map(|name| (key(name), gateway(name)))
             .collect(),
         removals: removals.iter().map(key).collect(),
+        ..TypeChange::default()
     };
     Transaction {
         types: BTreeMap::from([(kind(), change)]),

@@ -3,7 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
-use torii_kds::fencing::{FenceState, GlobalFence, LocalBaseline};
+use torii_kds::digest::{DIGEST_INTERVAL, DigestSeed};
+use torii_kds::fencing::FenceState;
 use torii_kds::kuma::{self, NodeInfo};
 use torii_kds::receiver::{self, ReceivedItem, Receiver, ReceiverError, Transaction};
 use torii_kds::scope::{SyncScope, Variant};
@@ -15,6 +16,7 @@ use torii_resource::{KindName, Resource, ResourceKey, Revision, Stamp};
 use super::Op;
 
 mod invariants;
+mod receiving;
 
 pub(crate) const KINDS: [(&str, &str); 3] = [
     ("Mesh", ""),
@@ -23,6 +25,7 @@ pub(crate) const KINDS: [(&str, &str); 3] = [
 ];
 const VALUE: &str = "value";
 const CONFIG: &str = "Config";
+const SEED: DigestSeed = DigestSeed(7);
 
 type Key = (usize, u8);
 
@@ -194,19 +197,6 @@ impl Model {
             updates.push_back(self.loaded(from));
             updates.extend((from + 1..=self.revision()).map(|revision| self.changed(revision)));
         }
-        let mut stored_keys: BTreeMap<KindName, BTreeSet<WireKey>> = BTreeMap::new();
-        for (kind, key) in self.replica.keys() {
-            stored_keys
-                .entry(kind.clone())
-                .or_default()
-                .insert(key.clone());
-        }
-        let mut baseline = LocalBaseline::default();
-        if let Some(stored) = &self.cluster_id {
-            baseline = LocalBaseline::from_resources([stored]);
-            let key = WireKey::new("", &stored.key.name);
-            stored_keys.insert(KindName::new(CONFIG), BTreeSet::from([key]));
-        }
         let mut link = Link {
             sender: Sender::new(sender::SenderConfig {
                 torii: self.torii,
@@ -227,12 +217,12 @@ impl Model {
                 } else {
                     sender::InitialSyncMode::SingleMessage
                 },
+                digests: self.torii.then_some(sender::DigestConfig {
+                    seed: SEED,
+                    interval: DIGEST_INTERVAL,
+                }),
             }),
-            receiver: Receiver::new(receiver::ReceiverConfig {
-                types: types(),
-                stored_keys,
-                fence: GlobalFence::new(self.fence_state.clone()).with_baseline(baseline),
-            }),
+            receiver: self.new_receiver(),
             updates,
             responses: VecDeque::new(),
             requests: VecDeque::new(),
@@ -277,6 +267,7 @@ impl Model {
             config: String::new(),
             checkpoint: None,
             needs_restore: false,
+            digest_seed: None,
         };
         for action in actions {
             let Some(link) = &mut self.link else {
@@ -420,6 +411,7 @@ impl Model {
                 }
             }
             Op::MeshWaitTimeout => self.send_to_sender(sender::SenderEvent::MeshWaitTimeout),
+            Op::Verify => self.send_to_sender(sender::SenderEvent::Verify),
             Op::Disconnect => self.link = None,
             Op::StoreAndDisconnect => {
                 self.store_pending();
@@ -447,6 +439,7 @@ impl Model {
             for type_name in types() {
                 model.send_to_sender(sender::SenderEvent::Retry { type_name });
             }
+            model.step(Op::Verify);
             model.run_until_idle();
             if model.link.is_some() {
                 model.assert_equal("on the existing stream, without a reconnect");

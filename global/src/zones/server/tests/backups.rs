@@ -16,7 +16,7 @@ use crate::restore::{prepare_part, preserved_keys};
 use crate::zones::{mesh_placement, reconcile_placements};
 
 /// Restores a backup, preserving the same resources as the restore endpoint.
-async fn restore(fixture: &Fixture, backup: Backup) {
+pub(super) async fn restore(fixture: &Fixture, backup: Backup) {
     let store = &fixture.zones.store;
     let resources = prepare_part(true, backup.resources, &store.view());
     store.stage(1, 0, resources).await.unwrap();
@@ -31,7 +31,7 @@ async fn restore(fixture: &Fixture, backup: Backup) {
     store.restore(restore).await.unwrap();
 }
 
-fn backup(fixture: &Fixture) -> Backup {
+pub(super) fn backup(fixture: &Fixture) -> Backup {
     let mut file = Vec::new();
     write_view(&mut file, &fixture.zones.store.view(), clock::now()).unwrap();
     Backup::read(&*file, None).unwrap()

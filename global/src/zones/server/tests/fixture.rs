@@ -206,6 +206,7 @@ impl Downstream {
             config: String::new(),
             checkpoint: None,
             needs_restore: false,
+            digest_seed: None,
         };
         let subscription = receiver::ReceiverRequest {
             type_name: torii_resource::KindName::new(type_name),
@@ -213,6 +214,7 @@ impl Downstream {
             subscribe: vec!["*".to_owned()],
             unsubscribe: Vec::new(),
             error: None,
+            offer: None,
         };
         let mut first = encode_request(subscription, &node);
         change(&mut first);
@@ -241,6 +243,7 @@ impl Downstream {
             subscribe: Vec::new(),
             unsubscribe: Vec::new(),
             error: error.map(str::to_owned),
+            offer: None,
         };
         let ack = encode_request(ack, &self.node);
         self.requests.send(ack).await.unwrap();
@@ -301,6 +304,7 @@ impl Upstream {
             removed: Vec::new(),
             checkpoint: None,
             full: true,
+            comparison: None,
         };
         let response = encode_response(&response, "east");
         self.responses.send(response).await.unwrap();
