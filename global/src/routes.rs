@@ -13,7 +13,7 @@ use torii_api::admin::expiry::{self, CredentialKind, ExpiringCredential};
 use torii_api::admin::{last_backup, mtls_expiry, problems};
 use torii_api::inspect::{self, InsightSnapshot};
 use torii_api::resources::kuma_zones;
-use torii_api::rest_certificate;
+use torii_api::rest_certificate::CertificateRole;
 use torii_api::status::{Observation, StatusEvaluator, StatusSource, changes_of};
 use torii_api::{AuthenticatedRequest, Problem, Routes, UrlPath, inspect::proxy_query};
 use torii_api_types::status as document;
@@ -200,7 +200,7 @@ impl GlobalRouteState {
         credentials.extend(
             self.api_certificate
                 .as_deref()
-                .map(rest_certificate::expiry_of),
+                .map(|files| CertificateRole::Rest.expiry_of(files)),
         );
         credentials.extend_from_slice(&self.certificates.borrow());
         credentials

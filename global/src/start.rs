@@ -10,7 +10,7 @@ use torii_api::admin::expiry;
 use torii_api::admin::last_backup;
 use torii_api::inspect::InsightSource;
 use torii_api::inspect::proxy_query::ProxyQueries;
-use torii_api::rest_certificate::{self, RestCertificateError};
+use torii_api::rest_certificate::{self, CertificateRole, RestCertificateError};
 use torii_api::status::StatusEvaluator;
 use torii_api::{
     Api, OidcConfigError, OidcProviders, ServerInfo, TokenKeys, admin::admin_socket, router_with,
@@ -142,7 +142,7 @@ pub async fn run(
     let tasks = Tasks::new(shutdown.clone());
     oidc_providers.spawn_discovery(&tasks);
     if let Some(files) = api_certificate.clone() {
-        rest_certificate::spawn_reload(&tasks, files);
+        CertificateRole::Rest.spawn_reload(&tasks, files);
     }
     let readiness = Readiness::new();
     let store_gate = readiness.register("store");

@@ -18,7 +18,7 @@ use torii_api::admin::expiry::{self, ExpiringCredential};
 use torii_api::authn::authn_layer::require_authentication;
 use torii_api::inspect::InsightSource;
 use torii_api::inspect::proxy_query::ProxyQueries;
-use torii_api::rest_certificate::{self, RestCertificateError};
+use torii_api::rest_certificate::{self, CertificateRole, RestCertificateError};
 use torii_api::status::StatusEvaluator;
 use torii_api::{
     Api, OidcConfigError, OidcProviders, ServerInfo, TokenKeys, admin::admin_socket, router_with,
@@ -209,7 +209,10 @@ pub async fn run(
     tasks.spawn_loop("local state file", save_local_state);
     oidc_providers.spawn_discovery(&tasks);
     if let Some(files) = api_certificate.clone() {
-        rest_certificate::spawn_reload(&tasks, files);
+        CertificateRole::Rest.spawn_reload(&tasks, files);
+    }
+    if let Some(files) = identity.kuma_certificate.clone() {
+        CertificateRole::Kuma.spawn_reload(&tasks, files);
     }
     let readiness = Readiness::new();
     let components = Components::new(
@@ -224,17 +227,15 @@ pub async fn run(
         "metrics maintenance",
         telemetry.clone().drain_histograms(shutdown.token()),
     );
-    let (tls, dataplane_tls) = (identity.tls.clone(), identity.dataplane.tls.clone());
+    let (tls, dataplane_tls) = (identity.tls.clone(), identity.dataplane_tls.clone());
     let expiry_tx = watch::Sender::default();
     let certificates = expiry_tx.subscribe();
     tasks.spawn_loop(
         "certificate expiry",
         expiry::watch_certificates(store.clone(), expiry_tx),
     );
-    let ca_expiry = expiry::control_plane_ca("the zone", &identity.ca_pem);
-    expiry::record_metrics(ca_expiry.as_slice());
     let route_state =
-        components.route_state(ca_expiry, certificates, api_certificate.clone(), &shutdown);
+        components.route_state(&identity, certificates, api_certificate.clone(), &shutdown);
     let evaluator = StatusEvaluator::new(Arc::<ZoneRouteState>::clone(&route_state));
     let zone_routes = || {
         let insight_source = InsightSource(Arc::<ZoneRouteState>::clone(&route_state));
@@ -463,12 +464,14 @@ impl Components {
 
     fn route_state(
         &self,
-        ca_expiry: Option<ExpiringCredential>,
+        identity: &ZoneIdentity,
         certificates: watch::Receiver<Arc<Vec<ExpiringCredential>>>,
         api_certificate: Option<Arc<CertificateFiles>>,
         shutdown: &Shutdown,
     ) -> Arc<ZoneRouteState> {
         let kds_client = self.kds_client.clone();
+        let ca_expiry = expiry::control_plane_ca("the zone", &identity.ca_pem);
+        expiry::record_metrics(ca_expiry.as_slice());
         Arc::new(ZoneRouteState {
             queries: kds_client.queries,
             store: kds_client.store,
@@ -482,6 +485,7 @@ impl Components {
             ca_expiry: ca_expiry.into_iter().collect(),
             certificates,
             api_certificate,
+            kuma_certificate: identity.kuma_certificate.clone(),
             replication: kds_client.replication,
             instance: kds_client.server_info.instance_id.clone(),
             shutdown: shutdown.clone(),
@@ -553,8 +557,9 @@ impl Components {
         );
         let bootstrap = Bootstrap {
             admission: admission.clone(),
-            ca_pem: identity.dataplane.trusted_pem,
-            sans: identity.dataplane.sans,
+            ca_pem: identity.ca_pem,
+            sans: identity.sans,
+            kuma_certificate: identity.kuma_certificate,
             port: config.dataplane_port,
             body_reader: Bootstrap::body_reader(),
         };

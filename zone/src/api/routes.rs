@@ -16,7 +16,7 @@ use torii_api::admin::expiry::{self, CredentialKind, ExpiringCredential};
 use torii_api::admin::mtls_expiry;
 use torii_api::admin::problems;
 use torii_api::inspect::{self, InsightSnapshot};
-use torii_api::rest_certificate;
+use torii_api::rest_certificate::CertificateRole;
 use torii_api::status::{Observation, StatusEvaluator, StatusSource, changes_of};
 use torii_api::{AuthenticatedRequest, Problem, Routes, inspect::proxy_query};
 use torii_api_types::gateway_api::GatewayDeployment;
@@ -61,6 +61,8 @@ pub(crate) struct ZoneRouteState {
     pub(crate) certificates: watch::Receiver<Arc<Vec<ExpiringCredential>>>,
     /// The operator's certificate for the REST port.
     pub(crate) api_certificate: Option<Arc<CertificateFiles>>,
+    /// The certificate of the Kuma zone that this zone has replaced.
+    pub(crate) kuma_certificate: Option<Arc<CertificateFiles>>,
     /// Replication progress of the zone's writes.
     pub(crate) replication: ReplicationTracker,
     /// Identifies this process.
@@ -166,8 +168,10 @@ impl ZoneRouteState {
         credentials.extend(
             self.api_certificate
                 .as_deref()
-                .map(rest_certificate::expiry_of),
+                .map(|files| CertificateRole::Rest.expiry_of(files)),
         );
+        let kuma = self.kuma_certificate.as_deref();
+        credentials.extend(kuma.map(|files| CertificateRole::Kuma.expiry_of(files)));
         credentials.extend_from_slice(&self.certificates.borrow());
         credentials
     }

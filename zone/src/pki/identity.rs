@@ -1,7 +1,7 @@
 //! The zone's CA, serving certificate, user token signing key and initial admin credentials.
 
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use jiff::Timestamp;
@@ -12,7 +12,7 @@ use torii_api::tokens::token_records::TokenRecord;
 use torii_auth::KeyRing;
 use torii_auth::keys::{KeyError, KeySecretRole, SigningKey, TokenFamily};
 use torii_auth::local_ca::{self, LocalCaError};
-use torii_auth::tls::{self, ClientAuth, TlsError, fingerprint, write_private};
+use torii_auth::tls::{self, CertificateFiles, ClientAuth, TlsError, fingerprint, write_private};
 use torii_auth::token::{IssueError, TEN_YEARS, UserClaims, issue, verify_user};
 use torii_auth::validity::CLOCK_ERROR_ALLOWANCE;
 use torii_resource::kinds::GlobalSecret;
@@ -26,8 +26,6 @@ use crate::cross_zone::tunnel::TunnelIdentity;
 const INITIAL_KEY_SERIAL: u64 = 1;
 const ADMIN_TOKEN: &str = "admin-user-token";
 const ADMIN_TOKEN_FILE: &str = "admin-token";
-const PEM_BEGIN: &str = "-----BEGIN CERTIFICATE-----";
-const PEM_END: &str = "-----END CERTIFICATE-----";
 
 /// Admin credentials from which the caller creates a CLI context.
 #[derive(Clone)]
@@ -94,48 +92,15 @@ pub(crate) struct ZoneIdentity {
     pub(crate) fingerprint: String,
     /// TLS configuration of the REST port.
     pub(crate) tls: Arc<ServerConfig>,
-    /// The certificate of the data plane port.
-    pub(crate) dataplane: DataplaneCertificate,
+    /// SANs of the zone's own certificate.
+    pub(crate) sans: Vec<String>,
+    /// TLS configuration of the data plane port.
+    pub(crate) dataplane_tls: Arc<ServerConfig>,
+    /// The certificate of a replaced Kuma zone. Its running Envoys trust no other, so the data plane
+    /// port presents it.
+    pub(crate) kuma_certificate: Option<Arc<CertificateFiles>>,
     /// Identity that this zone's ingresses use for reverse tunnels.
     pub(crate) tunnel: TunnelIdentity,
-}
-
-/// The certificate that the zone presents to proxies.
-#[derive(Debug)]
-pub(crate) struct DataplaneCertificate {
-    pub(crate) tls: Arc<ServerConfig>,
-    pub(crate) sans: Vec<String>,
-    /// What a proxy that names no CA is told to trust, as PEM.
-    pub(crate) trusted_pem: String,
-}
-
-impl DataplaneCertificate {
-    /// Loads the certificate of a Kuma zone, which its running Envoys trust. Proxies that start now
-    /// also trust `ca_pem`, so that the zone can later use its own certificate.
-    fn load(cert_file: &Path, key_file: &Path, ca_pem: &str) -> Result<Self, TlsError> {
-        let read = |path: &Path| {
-            fs::read(path).map_err(|source| TlsError::Read {
-                path: path.to_owned(),
-                source,
-            })
-        };
-        let chain = read(cert_file)?;
-        let identity = tls::TlsIdentity::from_pem(&chain, &read(key_file)?)?;
-        let leaf = identity.chain.first();
-        let info = tls::CertificateInfo::parse(leaf.ok_or(TlsError::NoPem("certificate"))?)?;
-        let addresses = info.ip_addresses.iter().map(ToString::to_string);
-        // The file may also contain the key.
-        let chain = String::from_utf8_lossy(&chain);
-        let certificates = chain.split_inclusive(PEM_END).filter_map(|part| {
-            let start = part.find(PEM_BEGIN)?;
-            Some(format!("{}\n", &part[start..]))
-        });
-        Ok(Self {
-            sans: addresses.chain(info.dns_names).collect(),
-            trusted_pem: certificates.chain([ca_pem.to_owned()]).collect(),
-            tls: tls::server_config(identity, ClientAuth::None)?,
-        })
-    }
 }
 
 /// Loads the CA from the data directory, creating it on first start, and issues a serving
@@ -163,20 +128,22 @@ pub(crate) fn load_identity(
         tls::TlsIdentity::from_pem(issued.certificate_pem.as_bytes(), issued.key_pem.as_bytes())?;
     let tls = tls::server_config(identity, ClientAuth::None)?;
     let ca_pem = ca.certificate_pem().to_owned();
-    let dataplane = match &config.kuma_certificate {
-        Some((cert_file, key_file)) => DataplaneCertificate::load(cert_file, key_file, &ca_pem)
-            .map_err(IdentityError::KumaCertificate)?,
-        None => DataplaneCertificate {
-            tls: Arc::clone(&tls),
-            sans,
-            trusted_pem: ca_pem.clone(),
-        },
+    let kuma_certificate = config.kuma_certificate.as_ref();
+    let kuma_certificate = kuma_certificate
+        .map(|(cert_file, key_file)| CertificateFiles::load_for_all_names(cert_file, key_file))
+        .transpose()
+        .map_err(IdentityError::KumaCertificate)?;
+    let dataplane_tls = match &kuma_certificate {
+        Some(files) => files.server_config()?,
+        None => Arc::clone(&tls),
     };
     Ok(ZoneIdentity {
         ca_pem,
         fingerprint: fingerprint(ca.certificate()),
         tls,
-        dataplane,
+        sans,
+        dataplane_tls,
+        kuma_certificate: kuma_certificate.map(Arc::new),
         tunnel,
     })
 }
@@ -313,6 +280,42 @@ mod tests {
         );
         drop(view);
         store.shutdown().await;
+    }
+
+    #[tokio::test]
+    async fn renewed_kuma_certificate_is_served_and_its_key_is_not_published() {
+        let dir = tempfile::tempdir().unwrap();
+        let file = dir.path().join("kuma.pem");
+        let issue = || {
+            let now = clock::now();
+            let ca = tls::Ca::generate("kuma", now).unwrap();
+            let issued = ca.issue("cp", ["10.0.0.1"], TEN_YEARS, now).unwrap();
+            fs::write(&file, issued.key_pem + &issued.certificate_pem).unwrap();
+            tls::certificates_from_pem(issued.certificate_pem.as_bytes()).unwrap()
+        };
+        issue();
+        let flags = ZoneFlags {
+            name: Some("east".to_owned()),
+            data_dir: Some(dir.path().to_owned()),
+            kuma_cert_file: Some(file.clone()),
+            kuma_key_file: Some(file.clone()),
+            ..ZoneFlags::default()
+        };
+        let identity = load_identity(&flags.resolve().unwrap(), clock::now()).unwrap();
+        let (files, renewed) = (identity.kuma_certificate.unwrap(), issue());
+        assert!(files.reload().unwrap());
+        let chain = files.chain_pem();
+        assert!(!chain.contains("KEY"), "{chain}");
+        assert_eq!(
+            tls::certificates_from_pem(chain.as_bytes()).unwrap(),
+            renewed
+        );
+        let client = Arc::new(tls::pinned_client_config(&renewed, &[]).unwrap());
+        let (near, far) = tokio::io::duplex(1 << 16);
+        let name = "10.0.0.1".try_into().unwrap();
+        let connect = tokio_rustls::TlsConnector::from(client).connect(name, near);
+        let accept = tokio_rustls::TlsAcceptor::from(identity.dataplane_tls).accept(far);
+        tokio::try_join!(connect, accept).unwrap();
     }
 
     #[tokio::test(flavor = "multi_thread")]

@@ -95,6 +95,8 @@ pub enum CredentialKind {
     ControlPlaneCa,
     /// The operator's certificate for the REST port.
     RestCertificate,
+    /// The certificate of a replaced Kuma zone, which the zone presents to its proxies.
+    KumaCertificate,
     /// A mesh CA.
     MeshCa,
     /// A listener certificate, or a client certificate for an external service.
@@ -110,6 +112,7 @@ impl CredentialKind {
             Self::ProxyToken => "proxy token",
             Self::ControlPlaneCa => "control plane CA",
             Self::RestCertificate => "REST certificate",
+            Self::KumaCertificate => "Kuma certificate",
             Self::MeshCa => "mesh CA",
             Self::Certificate => "certificate",
         }

@@ -1,4 +1,4 @@
-//! The operator's certificate for the REST port, from `--api-cert-file` and `--api-key-file`.
+//! The certificates that an operator provides in files, such as the one for the REST port.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -49,42 +49,73 @@ pub fn load(
     Ok(Some(Arc::new(files)))
 }
 
-/// Returns the expiry of the certificate that is served now.
-pub fn expiry_of(files: &CertificateFiles) -> ExpiringCredential {
-    let info = files.info();
-    ExpiringCredential {
-        kind: CredentialKind::RestCertificate,
-        owner: "--api-cert-file".to_owned(),
-        resource: None,
-        validity: Validity {
-            from: Timestamp::from_second(info.not_before).unwrap_or(Timestamp::UNIX_EPOCH),
-            until: Timestamp::from_second(info.not_after).unwrap_or(Timestamp::MAX),
-        },
-        remedy: "replace the files of --api-cert-file and --api-key-file".to_owned(),
+/// What the certificate in a pair of files is for.
+#[derive(Clone, Copy, Debug)]
+pub enum CertificateRole {
+    /// The REST port.
+    Rest,
+    /// The data plane port of a zone that has replaced a Kuma zone.
+    Kuma,
+}
+
+impl CertificateRole {
+    const fn flag(self) -> &'static str {
+        match self {
+            Self::Rest => "--api-cert-file",
+            Self::Kuma => "--kuma-cert-file",
+        }
     }
-}
 
-/// Spawns the task that serves a renewed certificate.
-pub fn spawn_reload(tasks: &Tasks, files: Arc<CertificateFiles>) {
-    tasks.spawn_loop("REST certificate", reload(files));
-}
+    const fn kind(self) -> CredentialKind {
+        match self {
+            Self::Rest => CredentialKind::RestCertificate,
+            Self::Kuma => CredentialKind::KumaCertificate,
+        }
+    }
 
-async fn reload(files: Arc<CertificateFiles>) {
-    let mut last_error = None;
-    loop {
-        expiry::record_metrics(&[expiry_of(&files)]);
-        tokio::time::sleep(RELOAD_INTERVAL).await;
-        let files = Arc::clone(&files);
-        let Ok(reloaded) = tokio::task::spawn_blocking(move || files.reload()).await else {
-            return;
+    /// Returns the expiry of the certificate that is served now.
+    pub fn expiry_of(self, files: &CertificateFiles) -> ExpiringCredential {
+        let info = files.info();
+        let remedy = match self {
+            Self::Rest => "replace the files of --api-cert-file and --api-key-file",
+            Self::Kuma => {
+                "renew the files of --kuma-cert-file and --kuma-key-file from the same CA, or restart each proxy with the zone's CA and remove both flags"
+            }
         };
-        if matches!(reloaded, Ok(true)) {
-            tracing::info!("reloaded --api-cert-file");
+        ExpiringCredential {
+            kind: self.kind(),
+            owner: self.flag().to_owned(),
+            resource: None,
+            validity: Validity {
+                from: Timestamp::from_second(info.not_before).unwrap_or(Timestamp::UNIX_EPOCH),
+                until: Timestamp::from_second(info.not_after).unwrap_or(Timestamp::MAX),
+            },
+            remedy: remedy.to_owned(),
         }
-        let error = reloaded.err().map(|error| error.to_string());
-        if let Some(error) = error.as_ref().filter(|_| error != last_error) {
-            tracing::warn!(%error, "failed to reload --api-cert-file; keeping the previous certificate");
+    }
+
+    /// Spawns the task that serves a renewed certificate.
+    pub fn spawn_reload(self, tasks: &Tasks, files: Arc<CertificateFiles>) {
+        tasks.spawn_loop(self.kind().as_str(), self.reload(files));
+    }
+
+    async fn reload(self, files: Arc<CertificateFiles>) {
+        let (flag, mut last_error) = (self.flag(), None);
+        loop {
+            expiry::record_metrics(&[self.expiry_of(&files)]);
+            tokio::time::sleep(RELOAD_INTERVAL).await;
+            let files = Arc::clone(&files);
+            let Ok(reloaded) = tokio::task::spawn_blocking(move || files.reload()).await else {
+                return;
+            };
+            if matches!(reloaded, Ok(true)) {
+                tracing::info!("reloaded {flag}");
+            }
+            let error = reloaded.err().map(|error| error.to_string());
+            if let Some(error) = error.as_ref().filter(|_| error != last_error) {
+                tracing::warn!(%error, "failed to reload {flag}; keeping the previous certificate");
+            }
+            last_error = error;
         }
-        last_error = error;
     }
 }

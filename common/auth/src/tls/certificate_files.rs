@@ -1,9 +1,11 @@
-//! A certificate that an operator provides in files, served next to the control plane's own.
+//! A certificate that an operator provides in files, served next to the control plane's own or in
+//! place of it.
 
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use pem::{EncodeConfig, LineEnding, Pem};
 use rustls::ServerConfig;
 use rustls::client::verify_server_name;
 use rustls::pki_types::ServerName;
@@ -12,6 +14,7 @@ use rustls::sign::CertifiedKey;
 
 use super::cert_resolver::ReloadableCert;
 use super::certificate::CertificateInfo;
+use super::config::{ClientAuth, reloadable_server_config};
 use super::error::TlsError;
 use super::identity::TlsIdentity;
 
@@ -20,17 +23,31 @@ use super::identity::TlsIdentity;
 pub struct CertificateFiles {
     cert_file: PathBuf,
     key_file: PathBuf,
+    needs_dns_name: bool,
     certificate: ReloadableCert,
 }
 
 impl CertificateFiles {
-    /// Reads the files.
+    /// Reads the files, for [`Self::add_to`].
     ///
     /// # Errors
     /// Fails if a file cannot be read, the key does not match, or the certificate has no DNS name.
     pub fn load(cert_file: &Path, key_file: &Path) -> Result<Self, TlsError> {
+        Self::open(cert_file, key_file, true)
+    }
+
+    /// Reads the files, for [`Self::server_config`]. The certificate needs no DNS name.
+    ///
+    /// # Errors
+    /// Fails if a file cannot be read, or the key does not match.
+    pub fn load_for_all_names(cert_file: &Path, key_file: &Path) -> Result<Self, TlsError> {
+        Self::open(cert_file, key_file, false)
+    }
+
+    fn open(cert_file: &Path, key_file: &Path, needs_dns_name: bool) -> Result<Self, TlsError> {
         Ok(Self {
-            certificate: ReloadableCert::new(read_identity(cert_file, key_file)?)?,
+            certificate: ReloadableCert::new(read_identity(cert_file, key_file, needs_dns_name)?)?,
+            needs_dns_name,
             cert_file: cert_file.to_owned(),
             key_file: key_file.to_owned(),
         })
@@ -39,9 +56,9 @@ impl CertificateFiles {
     /// Reads the files again, and returns whether the chain has changed.
     ///
     /// # Errors
-    /// Fails in the same cases as [`Self::load`], and keeps the current certificate.
+    /// Fails in the same cases as loading, and keeps the current certificate.
     pub fn reload(&self) -> Result<bool, TlsError> {
-        let identity = read_identity(&self.cert_file, &self.key_file)?;
+        let identity = read_identity(&self.cert_file, &self.key_file, self.needs_dns_name)?;
         if identity.chain == self.certificate.certified().cert {
             return Ok(false);
         }
@@ -51,6 +68,24 @@ impl CertificateFiles {
     /// Returns the fields of the current certificate.
     pub fn info(&self) -> Arc<CertificateInfo> {
         self.certificate.info()
+    }
+
+    /// Returns the current chain as PEM. Unlike its file, that never contains the key.
+    pub fn chain_pem(&self) -> String {
+        let certified = self.certificate.certified();
+        let chain = certified.cert.iter();
+        let chain: Vec<_> = chain
+            .map(|der| Pem::new("CERTIFICATE", der.to_vec()))
+            .collect();
+        pem::encode_many_config(&chain, EncodeConfig::new().set_line_ending(LineEnding::LF))
+    }
+
+    /// Returns a configuration that presents the current certificate to every client.
+    ///
+    /// # Errors
+    /// Fails if the crypto provider supports none of the TLS versions.
+    pub fn server_config(&self) -> Result<Arc<ServerConfig>, TlsError> {
+        reloadable_server_config(self.certificate.clone(), ClientAuth::None)
     }
 
     /// Returns whether the current certificate is valid for a hostname.
@@ -70,7 +105,11 @@ impl CertificateFiles {
     }
 }
 
-fn read_identity(cert_file: &Path, key_file: &Path) -> Result<TlsIdentity, TlsError> {
+fn read_identity(
+    cert_file: &Path,
+    key_file: &Path,
+    needs_dns_name: bool,
+) -> Result<TlsIdentity, TlsError> {
     let read = |path: &Path| {
         fs::read(path).map_err(|source| TlsError::Read {
             path: path.to_owned(),
@@ -80,7 +119,7 @@ fn read_identity(cert_file: &Path, key_file: &Path) -> Result<TlsIdentity, TlsEr
     let identity = TlsIdentity::from_pem(&read(cert_file)?, &read(key_file)?)?;
     let leaf = identity.chain.first();
     let info = CertificateInfo::parse(leaf.ok_or(TlsError::NoPem("certificate"))?)?;
-    if info.dns_names.is_empty() {
+    if needs_dns_name && info.dns_names.is_empty() {
         return Err(TlsError::NoDnsName(info.common_name));
     }
     Ok(identity)

@@ -72,6 +72,7 @@ impl Fixture {
             ca_expiry: Vec::new(),
             certificates: watch::Sender::default().subscribe(),
             api_certificate: None,
+            kuma_certificate: None,
             replication: ReplicationTracker::default(),
             instance: String::new(),
             shutdown: Shutdown::new(),

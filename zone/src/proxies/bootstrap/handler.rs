@@ -17,7 +17,7 @@ use prost::Message as _;
 use serde_json::json;
 
 use torii_audit::note;
-use torii_auth::tls::{CertificateInfo, certificates_from_pem};
+use torii_auth::tls::{CertificateFiles, CertificateInfo, certificates_from_pem};
 use torii_auth::{DataplaneToken, ProxyToken, TokenError};
 use torii_proto::kuma::mesh::v1alpha1::dataplane::networking::gateway::GatewayType;
 use torii_proto::kuma::mesh::v1alpha1::{Dataplane, EnvoyAdmin, ZoneEgress, ZoneIngress};
@@ -46,6 +46,8 @@ pub(crate) struct Bootstrap {
     pub(crate) ca_pem: String,
     /// SANs of the zone's serving certificate.
     pub(crate) sans: Vec<String>,
+    /// The certificate of a replaced Kuma zone, which is served in place of the zone's.
+    pub(crate) kuma_certificate: Option<Arc<CertificateFiles>>,
     /// ADS port, which is also the port of this endpoint.
     pub(crate) port: u16,
     /// Limits the request bodies that are read before authentication.
@@ -240,9 +242,11 @@ impl Bootstrap {
         accepts_json: bool,
     ) -> Response {
         let ca = if request.ca_cert.is_empty() {
-            &self.ca_pem
+            // With both, the proxy keeps working when the zone changes to its own certificate.
+            let kuma = self.kuma_certificate.as_ref();
+            kuma.map_or_else(String::new, |files| files.chain_pem()) + &self.ca_pem
         } else {
-            &request.ca_cert
+            request.ca_cert.clone()
         };
         let settings = Settings {
             xds_host: host,
@@ -285,14 +289,21 @@ impl Bootstrap {
             _ => host,
         };
         let bare = bare.trim_start_matches('[').trim_end_matches(']');
-        if self.sans.iter().any(|name| san_matches(name, bare)) {
+        let sans: Vec<_> = match self.kuma_certificate.as_ref().map(|files| files.info()) {
+            Some(info) => {
+                let addresses = info.ip_addresses.iter().map(ToString::to_string);
+                addresses.chain(info.dns_names.clone()).collect()
+            }
+            None => self.sans.clone(),
+        };
+        if sans.iter().any(|name| san_matches(name, bare)) {
             // Envoy compares IP addresses with SANs as strings, so normalize them.
             let address = bare.parse::<IpAddr>();
             return Ok(address.map_or_else(|_| bare.to_owned(), |address| address.to_string()));
         }
         Err(BootstrapRejection::BadRequest(format!(
             "the zone's certificate has no SAN for {bare:?}. Connect to one of {}, or restart the zone with --san {bare}",
-            self.sans.join(", ")
+            sans.join(", ")
         )))
     }
 

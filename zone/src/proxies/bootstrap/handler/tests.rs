@@ -23,6 +23,7 @@ async fn send(zone: &TestZone, host: &str, accept: &str, body: impl Into<Body>) 
             "::1".to_owned(),
             "localhost".to_owned(),
         ],
+        kuma_certificate: None,
         port: 5678,
         body_reader: Bootstrap::body_reader(),
     };
