@@ -40,6 +40,14 @@ pub(crate) fn is_same_instance(
     }
 }
 
+/// Names a control plane after "the zone" in a message. A Kuma zone has no instance ID.
+pub(crate) fn describe_instance(instance: Option<&ZoneInstanceId>) -> String {
+    instance.map_or_else(
+        || "that runs Kuma".to_owned(),
+        |instance| format!("at {}", instance.address),
+    )
+}
+
 /// A zone's connection to this node.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Connection {
@@ -127,11 +135,7 @@ impl StatusAggregate {
         local.state.authenticated = connection.authenticated;
         local.state.connected_at_unix_ms = connection.at_unix_ms;
         // A standby is rejected until its leader's connection times out.
-        if connection
-            .process
-            .as_ref()
-            .is_some_and(|process| process.address.to_string() == local.state.conflicting_zone)
-        {
+        if describe_instance(connection.process.as_ref()) == local.state.conflicting_zone {
             local.state.conflicting_zone.clear();
         }
         local.state.process = connection
@@ -179,12 +183,13 @@ impl StatusAggregate {
     }
 
     /// Returns a different instance with the zone's name that connected to another node before
-    /// `process` connected here. Ties are broken by instance ID, so that both nodes agree.
+    /// `process` connected here. Ties are broken by instance ID, so that both nodes agree. The
+    /// instance is `None` for a Kuma zone.
     pub(crate) fn conflicting_instance(
         &self,
         zone: &str,
         process: Option<&ZoneInstanceId>,
-    ) -> Option<ZoneInstanceId> {
+    ) -> Option<Option<ZoneInstanceId>> {
         let order = |state: &ZoneState| (state.connected_at_unix_ms, state.process.clone());
         let local_state = self.local.get(zone).map(|local| &local.state);
         let local_state = local_state.filter(|state| {
@@ -194,8 +199,8 @@ impl StatusAggregate {
         remote_states
             .filter(|state| state.connected)
             .filter(|state| local_state.is_none_or(|local_state| order(state) < order(local_state)))
-            .filter_map(|state| state.process.parse().ok())
-            .find(|instance| !is_same_instance(Some(instance), process))
+            .map(|state| state.process.parse().ok())
+            .find(|instance| !is_same_instance(instance.as_ref(), process))
     }
 
     /// Records that a zone rejected resources of a type.
@@ -433,18 +438,14 @@ impl LocalZone {
     }
 }
 
-/// Reports that a zone with the same name at `address` was rejected.
-fn add_name_conflict(state: &mut ZoneState, address: &str) {
-    let location: Result<ZoneInstanceId, _> = state.process.parse();
-    let location = location.map_or_else(
-        |_| "at an unknown address".to_owned(),
-        |instance| format!("at {}", instance.address),
-    );
+/// Reports that a zone with the same name was rejected. `rejected` is from [`describe_instance`].
+fn add_name_conflict(state: &mut ZoneState, rejected: &str) {
+    let location = describe_instance(state.process.parse().ok().as_ref());
     let problem = Problem {
         code: ProblemCode::DuplicateZoneName.into(),
         resource: Some(wire_name(&ResourceKey::new("Zone", "", &state.zone))),
         reason: format!(
-            "duplicate zone name: the zone {location} is connected, and the zone at {address} is rejected. Give each zone its own name and token. If one is the other's standby, check that it can reach its --peer"
+            "duplicate zone name: the zone {location} is connected, and the zone {rejected} is rejected. Give each zone its own name and token, or stop the one that is being replaced. If one is the other's standby, check that it can reach its --peer"
         ),
         // The rejected zone serves stale configuration, or none.
         severity: Severity::Error.into(),

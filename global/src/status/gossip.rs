@@ -123,7 +123,7 @@ impl SharedStatus {
         &self,
         zone: &str,
         process: Option<&ZoneInstanceId>,
-    ) -> Option<ZoneInstanceId> {
+    ) -> Option<Option<ZoneInstanceId>> {
         self.lock().conflicting_instance(zone, process)
     }
 

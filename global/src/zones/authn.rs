@@ -17,6 +17,7 @@ use torii_kds::kuma::{ZoneHeaders, header};
 use torii_runtime::{PeerInfo, clock, untrusted};
 
 use super::state::KdsServerState;
+use crate::status::aggregate::describe_instance;
 use crate::status::gossip::SharedStatus;
 use crate::zone_allowlist::ZoneAllowlist;
 
@@ -43,8 +44,9 @@ impl AuthenticatedZone {
         let process = self.headers.process.as_ref();
         let first = shared.conflicting_instance(&self.zone, process)?;
         Some(format!(
-            "another zone named {} is already connected from {}",
-            self.zone, first.address
+            "another zone named {} is already connected: the one {}",
+            self.zone,
+            describe_instance(first.as_ref())
         ))
     }
 }

@@ -16,7 +16,7 @@ use torii_api::authn::authn_layer::require_authentication;
 use torii_api::tokens::token_records;
 use torii_auth::token::renewal;
 use torii_kds::driver;
-use torii_kds::kuma::{MAX_MESSAGE_BYTES, ZoneInstanceId, header};
+use torii_kds::kuma::{MAX_MESSAGE_BYTES, header};
 use torii_proto::kuma::mesh::v1alpha1::global_kds_service_server::{
     GlobalKdsService, GlobalKdsServiceServer,
 };
@@ -38,6 +38,7 @@ use super::query_stream::{QueryProtocol, ToriiQueryProtocol};
 use super::registry::{Direction, StreamRegistration};
 use super::state::KdsServerState;
 use super::{attestation, query_stream, status_stream, sync_service};
+use crate::status::aggregate::describe_instance;
 use crate::status::traffic::MAX_TRAFFIC_BYTES;
 
 impl KdsServerState {
@@ -60,24 +61,18 @@ impl KdsServerState {
     ) -> Result<StreamRegistration, Status> {
         let (zone, process) = (&client.zone, client.headers.process.as_ref());
         let existing = match self.shared.conflicting_instance(zone, process) {
-            Some(existing) => Some(existing),
+            Some(existing) => existing,
             None => match self.registry.register(zone, direction, process.cloned()) {
                 Ok(registration) => return Ok(registration),
                 Err(existing) => existing,
             },
         };
-        let address = |process: Option<&ZoneInstanceId>| {
-            process.map_or_else(
-                || "an unknown address".to_owned(),
-                |instance| instance.address.to_string(),
-            )
-        };
-        let (rejected_address, connected_address) = (address(process), address(existing.as_ref()));
-        if self.shared.record_name_conflict(zone, &rejected_address) {
-            tracing::warn!(%zone, address = %rejected_address, connected_address = %connected_address, "rejected zone with duplicate name");
+        let [rejected, connected] = [process, existing.as_ref()].map(describe_instance);
+        if self.shared.record_name_conflict(zone, &rejected) {
+            tracing::warn!(%zone, %rejected, %connected, "rejected zone with duplicate name");
         }
         Err(name_conflict_status(format!(
-            "another zone named {zone} is already connected from {connected_address}. Give the zone at {rejected_address} its own name and token, or stop the other zone first if this one replaces it"
+            "another zone named {zone} is already connected: the one {connected}. Give the zone {rejected} its own name and token, or stop the other zone first if this one replaces it"
         )))
     }
 }

@@ -284,8 +284,8 @@ fn name_conflict_lists_both_addresses_until_retries_stop() {
         ..connection(1)
     };
     aggregate.record_connect("east", first);
-    let (_, is_new) = aggregate.record_name_conflict("east", "10.0.0.2");
-    let (latest, again) = aggregate.record_name_conflict("east", "10.0.0.2");
+    let (_, is_new) = aggregate.record_name_conflict("east", "at 10.0.0.2");
+    let (latest, again) = aggregate.record_name_conflict("east", "at 10.0.0.2");
     assert!(is_new && !again, "only the first rejection is new");
     let problems = |aggregate: &StatusAggregate| {
         aggregate.zones("n1", ["east"].into_iter())[0]
@@ -319,7 +319,7 @@ fn name_conflict_on_another_node_is_reported_by_every_node() {
         ..connection(1)
     };
     nodes[0].record_connect("east", first);
-    let (rejection, _) = nodes[1].record_name_conflict("east", "10.0.0.2");
+    let (rejection, _) = nodes[1].record_name_conflict("east", "at 10.0.0.2");
     let problems = |nodes: &mut [StatusAggregate; 3]| {
         for (from, to) in [(0, 1), (0, 2), (1, 0), (1, 2)] {
             let (_, zones) = nodes[from].local_changes_since(0);
@@ -379,10 +379,36 @@ fn nodes_agree_on_first_of_two_conflicting_zones() {
         });
         aggregate.record_connect("east", connection);
         assert_eq!(
-            aggregate.conflicting_instance("east", Some(local)).as_ref(),
-            conflict
+            aggregate.conflicting_instance("east", Some(local)),
+            conflict.cloned().map(Some)
         );
     }
+}
+
+#[test]
+fn kuma_zone_on_another_node_conflicts_only_with_torii() {
+    let mut aggregate = StatusAggregate::default();
+    let kuma = ZoneState {
+        zone: "east".to_owned(),
+        connected: true,
+        ..ZoneState::default()
+    };
+    aggregate.apply_peer_status(NodeStatus {
+        node: "n2".to_owned(),
+        full: true,
+        zones: vec![kuma],
+        ..NodeStatus::default()
+    });
+    let torii = process("a");
+    assert_eq!(
+        aggregate.conflicting_instance("east", Some(&torii)),
+        Some(None)
+    );
+    assert_eq!(aggregate.conflicting_instance("east", None), None);
+    aggregate.record_name_conflict("east", "at 10.0.0.1");
+    let zones = aggregate.zones("n1", ["east"].into_iter());
+    let expected = "the zone that runs Kuma is connected, and the zone at 10.0.0.1 is rejected";
+    assert!(zones[0].problems[0].reason.contains(expected), "{zones:?}");
 }
 
 #[test]
