@@ -157,13 +157,10 @@ spec: {selector: {meshService: {matchLabels: {team: a}}}, ports: [{port: 8080}]}
         .unwrap();
     let endpoints = resources_as_json(&rendered.resources, TypeUrl::Endpoint);
     for (name, cluster) in [
-        (
-            "sni.msvc.default.east.api.http",
-            "default:default_api___msvc_8080",
-        ),
+        ("sni.msvc.default.east.api.http", "default_api___msvc_8080"),
         (
             "sni.mzsvc.default.everywhere.8080",
-            "default:default_everywhere___mzsvc_8080",
+            "default_everywhere___mzsvc_8080",
         ),
     ] {
         let has_sni = |chain: &&Value| chain["filterChainMatch"]["serverNames"][1] == name;

@@ -11,6 +11,7 @@ use torii_proto::torii::status::v1::{Problem, Severity};
 use torii_resource::gateway_api::BackendService;
 use torii_resource::json_kind::JsonKind as _;
 use torii_resource::{Kind as _, ResourceKey, kinds};
+use torii_translate::upstream::name::split_zone_proxy_cluster;
 
 use super::endpoint::UnhealthyReason;
 use super::tracker::UnhealthyEndpoint;
@@ -98,7 +99,7 @@ fn find_instance(unhealthy: &UnhealthyEndpoint, index: &Index) -> Option<Instanc
 fn mesh_and_service(unhealthy: &UnhealthyEndpoint) -> Option<(&str, &str)> {
     let UnhealthyEndpoint { proxy, key, .. } = unhealthy;
     if proxy.is_zone_proxy() {
-        key.service.split_once(':')
+        split_zone_proxy_cluster(&key.service)
     } else {
         Some((&proxy.mesh, &key.service))
     }

@@ -34,6 +34,22 @@ fn may_collide(service: &str) -> bool {
     service.contains(':') || service_of_cluster(service) != service
 }
 
+/// Returns the name of a cluster in an ingress or egress, which serves all meshes: `MESH:CLUSTER`, or
+/// just a generated name that starts with its mesh. These are Kuma's names. A Kuma that takes a proxy
+/// back removes the clusters with other names while the old listener still uses them.
+pub fn in_zone_proxy(mesh: &str, cluster: &str, is_generated: bool) -> String {
+    if is_generated && split_zone_proxy_cluster(cluster) == Some((mesh, cluster)) {
+        return cluster.to_owned();
+    }
+    format!("{mesh}:{cluster}")
+}
+
+/// Reverses [`in_zone_proxy`], and returns the mesh and the cluster.
+pub fn split_zone_proxy_cluster(name: &str) -> Option<(&str, &str)> {
+    let generated = || Some((name.split_once('_')?.0, name));
+    name.split_once(':').or_else(generated)
+}
+
 /// Returns the service name of a destination.
 pub fn service(destination: &Tags) -> Option<&str> {
     destination
@@ -58,6 +74,18 @@ mod tests {
     fn cluster_name(host: &[(&str, &str)], destination: &[(&str, &str)]) -> String {
         let destination = tags(destination);
         cluster(service(&destination).unwrap(), &destination, &tags(host))
+    }
+
+    #[test]
+    fn cluster_of_a_zone_proxy_names_its_mesh() {
+        for (mesh, cluster, is_generated, name) in [
+            ("a", "a_web___msvc_80", true, "a_web___msvc_80"),
+            ("a", "a_web___msvc_80", false, "a:a_web___msvc_80"),
+            ("a_b", "a_b_web___msvc_80", true, "a_b:a_b_web___msvc_80"),
+        ] {
+            assert_eq!(super::in_zone_proxy(mesh, cluster, is_generated), name);
+            assert_eq!(super::split_zone_proxy_cluster(name), Some((mesh, cluster)));
+        }
     }
 
     #[test]

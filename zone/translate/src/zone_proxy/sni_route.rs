@@ -45,7 +45,7 @@ impl<'a> ServerNames<'a> {
         let mut destination = tags.clone();
         destination.insert(SERVICE.to_owned(), service.to_owned());
         let service_cluster = name::cluster(service, &destination, &Tags::new());
-        let cluster = format!("{mesh}:{service_cluster}");
+        let cluster = name::in_zone_proxy(mesh, &service_cluster, backend.is_some());
         let name = backend.map_or_else(
             || sni(service, tags, mesh),
             |backend| Ok(backend_sni(mesh, &backend.port)),
@@ -118,7 +118,7 @@ pub(crate) fn sni_routes(
             }
         }
         for backend in &mesh.backends {
-            let cluster = format!("{}:{}", mesh.name, backend.port.service);
+            let cluster = name::in_zone_proxy(&mesh.name, &backend.port.service, true);
             let server_names = backend_server_names(&mesh.name, &view.zone, &backend.port);
             let server_names = names.register_all(server_names, &cluster);
             if server_names.is_empty() {

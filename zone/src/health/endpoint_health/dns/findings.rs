@@ -9,6 +9,7 @@ use torii_ir::{self as ir, Endpoint};
 use torii_proto::torii::status::v1::{Problem, Severity};
 use torii_resource::Kind as _;
 use torii_resource::kinds::ZoneEgress;
+use torii_translate::upstream::name::in_zone_proxy;
 
 use super::{DnsTracker, Resolution};
 use crate::health::endpoint_health::service::traffic_problem;
@@ -41,7 +42,7 @@ impl Finding {
 /// The lookups that are not known to succeed.
 #[derive(Debug, Default)]
 pub(crate) struct DnsFindings {
-    /// By hostname for a gateway. By `MESH:SERVICE` for an egress, whose clients have no hostname.
+    /// By hostname for a gateway. By cluster for an egress, whose clients have no hostname.
     proxies: BTreeMap<ProxyId, BTreeMap<String, Finding>>,
     unknown: BTreeSet<ProxyId>,
 }
@@ -101,10 +102,11 @@ impl DnsFindings {
     fn find(&self, proxy: &ProxyId, service: &str, endpoint: &Endpoint) -> Option<&Finding> {
         if is_egress(endpoint) {
             let egress = ProxyId::egress(&endpoint.source.resource.name);
-            return self
-                .proxies
-                .get(&egress)?
-                .get(&format!("{}:{service}", proxy.mesh));
+            let found = self.proxies.get(&egress)?;
+            let cluster = |is_generated| in_zone_proxy(&proxy.mesh, service, is_generated);
+            return [false, true]
+                .into_iter()
+                .find_map(|is_generated| found.get(&cluster(is_generated)));
         }
         self.proxies.get(proxy)?.get(&endpoint.host)
     }
