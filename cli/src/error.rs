@@ -23,7 +23,7 @@ pub enum Exit {
     Usage,
     /// 3: with `--wait`, Envoy rejected the change or the wait timed out; with `status --check`,
     /// there is a problem; with `explain`, the request fails; with `migrate verify`, answers differ;
-    /// with `auth can-i`, the answer is no.
+    /// with `auth can-i`, the answer is no; with `migrate status --check`, a step remains.
     NotServed,
     /// 3: with `diff -f`, applying the files would change something; with `migrate compare`, a
     /// difference is blocking.

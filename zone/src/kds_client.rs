@@ -151,7 +151,7 @@ impl KdsClientStatus {
                 "the zone serves no proxies and sends nothing to other zones until it has the resources of the Kuma zone: run `torii migrate take-over {0} -f FILE --context {0}`",
                 zone.name
             );
-            problem(ProblemCode::ReconcilerBlocked, &zone, Severity::Error, "", reason)
+            problem(ProblemCode::TakeoverPending, &zone, Severity::Error, "", reason)
         });
         let upload_ok = self.upload_error.is_empty() || self.connected_to.is_empty();
         let upload_error = (!upload_ok).then(|| {

@@ -1,7 +1,9 @@
 //! `torii migrate`.
 
 mod compare;
+mod comparison;
 pub(super) mod kuma_api;
+mod status;
 mod take_over;
 mod verify;
 
@@ -10,21 +12,27 @@ use std::path::PathBuf;
 use clap::{ArgGroup, Args, Subcommand};
 use reqwest::Url;
 use serde::Serialize;
+use serde_json::Value;
 use torii_api_types::status::ControlPlaneRole;
 use torii_client::context::ConnectionFlags;
 use torii_client::{ApplyOptions, BatchResponse, ClientError, RestClient};
 use torii_resource::{Access, Descriptor, Mode, ResourceKey, registry};
 
+use self::comparison::Comparison;
 use super::{connect, manifests};
 use crate::error::{Exit, Failure};
-use crate::migrate::options::{ImportOptions, StoredResources};
+use crate::migrate::check_version;
+use crate::migrate::decisions::Effect;
+use crate::migrate::findings::Findings;
+use crate::migrate::options::{ImportOptions, StoredResources, ZoneRename};
 use crate::migrate::plan::ImportPlan;
 use crate::migrate::report::{MigrationReport, MigrationRow, MigrationStatus};
-use crate::migrate::source::{KumaDocument, parse_export};
+use crate::migrate::source::{KumaDocument, exported_version, parse_export};
 use crate::output::{OutputFormat, Terminal, error, print, print_document};
 
 const EXAMPLES: &str = "\
 Examples:
+  torii migrate status                                   show where the migration stands, and the next step
   torii migrate --from http://localhost:5681 --dry-run   report on a running Kuma without writing
   torii migrate --from https://kuma.example.com:5682 --from-ca-file kuma.crt --from-token-file admin.token
   kumactl export --profile federation-with-policies | torii migrate -f -
@@ -36,7 +44,7 @@ is written in one revision, or nothing is. The tokens and mesh certificates of b
 
 Exit codes:
   0  imported, or with --dry-run, would be imported
-  1  nothing was written: a resource is invalid or missing, a denial does not cover the new zone, or a request failed";
+  1  nothing was written: a resource is invalid or missing, a zone's permissions or filters would change, or a request failed";
 
 /// Import the resources, CAs and signing keys of a Kuma 2.x installation
 #[derive(Args, Debug)]
@@ -84,6 +92,10 @@ pub(crate) struct Migrate {
     #[arg(long, value_name = "NAME", requires = "zone")]
     global_context: Option<String>,
 
+    /// With --zone: go on without comparing the proxies. Requests that Kuma denies may then be allowed
+    #[arg(long, requires = "zone")]
+    skip_comparison: bool,
+
     /// When importing into a zone: also import Dataplanes, for proxies that do not register themselves
     #[arg(long)]
     include_dataplanes: bool,
@@ -99,6 +111,7 @@ pub(crate) struct Migrate {
 #[derive(Debug, Subcommand)]
 enum MigrateSubcommand {
     Compare(compare::CompareDecisions),
+    Status(status::ShowProgress),
     TakeOver(take_over::TakeOverZone),
     Verify(verify::VerifyMigration),
 }
@@ -114,6 +127,7 @@ impl Migrate {
     pub(crate) async fn run(self, terminal: Terminal) -> Result<Exit, Failure> {
         match self.command {
             Some(MigrateSubcommand::Compare(compare)) => return compare.run(terminal).await,
+            Some(MigrateSubcommand::Status(status)) => return status.run(terminal).await,
             Some(MigrateSubcommand::TakeOver(take_over)) => return take_over.run(terminal).await,
             Some(MigrateSubcommand::Verify(verify)) => return verify.run(terminal).await,
             None => {}
@@ -122,14 +136,30 @@ impl Migrate {
         let client = connect(&self.connection, terminal)?;
         let options = self.options(&client).await?;
         let stored = list_stored(&client, &options.mode).await?;
-        let current = match options.rename() {
-            Some(rename) => self.read_global(rename.new, terminal).await?,
+        let global = match options.rename() {
+            Some(rename) => self.connect_global(rename.new, terminal).await?,
+            None => None,
+        };
+        let current = match &global {
+            Some(global) => Some(list_documents(global, &self.kuma.system_namespace).await?),
             None => None,
         };
         let mut plan = ImportPlan::new(&documents, &stored, &options);
         let preview = dry_run(&client, &mut plan).await?;
         let batch = plan.batch();
-        let report = plan.into_report(&preview, current.as_deref());
+        let compared = options.rename().filter(|_| !self.skip_comparison);
+        let compared = compared.map(|rename| (rename, plan.resources()));
+        let mut report = plan.into_report(&preview, current.as_deref());
+        if let Some((rename, imported)) = compared {
+            let findings = Box::pin(self.compare(global.as_ref(), rename, imported, terminal));
+            let findings = findings.await.map_err(|failure| {
+                Failure::Other(format!(
+                    "nothing was written, because the proxies could not be compared: {failure}. To import without that, pass --skip-comparison"
+                ))
+            })?;
+            // Backends can only be changed once the new zone has proxies.
+            findings.add_to(&mut report, Effect::Denies);
+        }
         if self.output == OutputFormat::Table {
             print(&report.render(terminal.color_stdout))?;
         }
@@ -177,13 +207,33 @@ impl Migrate {
         Ok(documents)
     }
 
-    /// Returns the resources at the global control plane of `zone`, including those of all zones.
-    /// Returns `None` with a warning if none was selected and the current context is another one.
-    async fn read_global(
+    /// Compares the proxies of all zones, as if the new zone had `imported`.
+    async fn compare(
+        &self,
+        global: Option<&RestClient>,
+        rename: ZoneRename<'_>,
+        imported: Vec<Value>,
+        terminal: Terminal,
+    ) -> Result<Findings, Failure> {
+        let hint = "select the global control plane with --global-context";
+        let global = global.ok_or_else(|| Failure::Usage(hint.to_owned()))?;
+        // A single zone never connects to Torii, so only its own API has its proxies.
+        let zones = global.status().await?.zones;
+        let is_connected = zones.iter().any(|zone| zone.name == rename.old);
+        let api = self.kuma.client()?.filter(|_| !is_connected);
+        let namespace = &self.kuma.system_namespace;
+        let mut comparison = Comparison::read(global, api.as_ref(), namespace).await?;
+        comparison.replace_zone(rename.old, rename.new, imported);
+        comparison.run(None, Some(rename), terminal).await
+    }
+
+    /// Connects to the global control plane of `zone`, which has the resources of all zones. Returns
+    /// `None` with a warning if none was selected and the current context is another one.
+    async fn connect_global(
         &self,
         zone: &str,
         terminal: Terminal,
-    ) -> Result<Option<Vec<KumaDocument>>, Failure> {
+    ) -> Result<Option<RestClient>, Failure> {
         let flags = ConnectionFlags {
             config_file: self.connection.config_file.clone(),
             context: self.global_context.clone(),
@@ -198,7 +248,7 @@ impl Migrate {
             Err(failure) if self.global_context.is_some() => return Err(failure),
             Err(_) => None,
         };
-        let Some(global) = global else {
+        if global.is_none() {
             if let Some(context) = &self.global_context {
                 return Err(Failure::Usage(format!(
                     "invalid --global-context {context}: it is not the global control plane of zone {zone}"
@@ -208,11 +258,8 @@ impl Migrate {
                 "only the input is checked for references to the Kuma zone, because the current context is not the global control plane of zone {zone}; select it with --global-context"
             );
             error::warn(&message, terminal);
-            return Ok(None);
-        };
-        let resources = list(&global, |_| true).await?.into_values();
-        let document = |value| KumaDocument::new(String::new(), value, &self.kuma.system_namespace);
-        Ok(Some(resources.map(document).collect()))
+        }
+        Ok(global)
     }
 
     async fn options(&self, client: &RestClient) -> Result<ImportOptions, Failure> {
@@ -254,6 +301,7 @@ impl Migrate {
             ));
         }
         problems.extend(report.describe(MigrationStatus::Uncovered));
+        problems.extend(report.describe(MigrationStatus::Blocking));
         if problems.is_empty() {
             return Ok(());
         }
@@ -272,6 +320,10 @@ fn read_exports(
     let mut documents = Vec::new();
     let warn = &mut |skipped: manifests::SkippedPath| error::warn(&skipped.to_string(), terminal);
     for file in manifests::read_files(files, warn)? {
+        if let Some(version) = exported_version(&file.text) {
+            check_version(version)
+                .map_err(|reason| Failure::Other(format!("{}: {reason}", file.name)))?;
+        }
         let parsed = parse_export(&file.name, &file.text, system_namespace);
         let parsed = parsed.map_err(|error| Failure::Other(error.to_string()))?;
         if parsed.is_empty() {
@@ -288,6 +340,16 @@ pub(super) async fn list_stored(
     mode: &Mode,
 ) -> Result<StoredResources, Failure> {
     list(client, |kind| kind.sync.writable_in(mode)).await
+}
+
+/// Returns the resources of all kinds, including those that came from other control planes.
+async fn list_documents(
+    client: &RestClient,
+    system_namespace: &str,
+) -> Result<Vec<KumaDocument>, Failure> {
+    let resources = list(client, |_| true).await?.into_values();
+    let document = |value| KumaDocument::new(String::new(), value, system_namespace);
+    Ok(resources.map(document).collect())
 }
 
 async fn list(

@@ -19,6 +19,8 @@ pub(crate) use config::EnvoyConfig;
 use evaluate::{Backend, Decision};
 use matchers::Matchers;
 
+use super::options::ZoneRename;
+
 /// Number of clients that a difference names.
 const LISTED_CLIENTS: usize = 5;
 
@@ -32,10 +34,35 @@ pub(crate) struct DecisionDifference {
     /// The connections and requests.
     pub(crate) cases: BTreeSet<String>,
     #[serde(skip)]
-    pub(crate) is_blocking: bool,
+    pub(crate) effect: Effect,
+}
+
+/// What a difference does, from the least to the most serious. All but the first are blocking.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Effect {
+    Harmless,
+    /// Another backend serves.
+    Moves,
+    /// What was served has no backend.
+    Refuses,
+    /// A client that was allowed is denied.
+    Denies,
+    /// What was refused is served, or a filter disappears or changes.
+    Weakens,
+}
+
+impl Effect {
+    const fn weakens_if(condition: bool) -> Self {
+        if condition {
+            Self::Weakens
+        } else {
+            Self::Harmless
+        }
+    }
 }
 
 /// Lists how `torii` decides otherwise than `kuma`, for `known` clients and those that a rule names.
+/// The clients of `ignored_zone` are left out.
 ///
 /// # Errors
 /// Fails with the reason if a case cannot be evaluated.
@@ -43,11 +70,15 @@ pub(crate) fn compare(
     kuma: &EnvoyConfig,
     torii: &EnvoyConfig,
     known: &BTreeSet<MeshClient>,
+    ignored_zone: Option<&str>,
     is_zone_proxy: bool,
 ) -> Result<Vec<DecisionDifference>, String> {
     let matchers = Matchers::default();
     let configs = [kuma, torii];
-    let clients = cases::clients(configs, known);
+    let mut clients = cases::clients(configs, known);
+    if let Some(tag) = ignored_zone.map(|zone| format!("kuma://kuma.io/zone/{zone}")) {
+        clients.retain(|client| !client.0.contains(&tag));
+    }
     let listeners: BTreeSet<_> = (kuma.listeners.keys().chain(torii.listeners.keys())).collect();
     let mut found = BTreeMap::<_, BTreeSet<_>>::new();
     for listener in listeners {
@@ -68,8 +99,13 @@ pub(crate) fn compare(
                 (_, Backend::Refused(_)) => kuma.is_inbound_passthrough(listener),
                 _ => false,
             };
-            for (is_blocking, difference) in differences(&old, &new, &clients) {
-                let key = (listener, difference, is_blocking && !is_harmless);
+            for (effect, difference) in differences(&old, &new, &clients) {
+                let effect = if is_harmless {
+                    Effect::Harmless
+                } else {
+                    effect
+                };
+                let key = (listener, difference, effect);
                 found.entry(key).or_default().insert(case.to_string());
             }
         }
@@ -78,23 +114,53 @@ pub(crate) fn compare(
         listener: key.0.clone(),
         difference: key.1,
         cases,
-        is_blocking: key.2,
+        effect: key.2,
     });
     Ok(differences.collect())
 }
 
-/// Returns each difference, after whether it is blocking.
-fn differences(old: &Decision, new: &Decision, clients: &[MeshClient]) -> Vec<(bool, String)> {
+/// Lists what a zone's new name changes. `after` is rendered from
+/// [`renamed`](super::installation::renamed) resources, in which the two names have changed places.
+///
+/// # Errors
+/// Fails with the reason if a case cannot be evaluated.
+pub(crate) fn compare_renamed(
+    before: &EnvoyConfig,
+    after: &EnvoyConfig,
+    known: &BTreeSet<MeshClient>,
+    rename: ZoneRename<'_>,
+    is_zone_proxy: bool,
+) -> Result<Vec<DecisionDifference>, String> {
+    let mut found = compare(before, after, known, Some(rename.new), is_zone_proxy)?;
+    // Backends are meant to move from one of the two zones to the other.
+    found.retain(|found| found.effect > Effect::Moves);
+    for DecisionDifference { difference, .. } in &mut found {
+        *difference = format!("with {} as {}, {difference}", rename.old, rename.new);
+    }
+    Ok(found)
+}
+
+/// Returns each difference, after its effect.
+fn differences(old: &Decision, new: &Decision, clients: &[MeshClient]) -> Vec<(Effect, String)> {
     let mut found = Vec::new();
     let refusals = [old, new].map(|decision| matches!(decision.backend, Backend::Refused(_)));
     if old.backend != new.backend {
         let change = format!("backend changes from {} to {}", old.backend, new.backend);
-        found.push((refusals != [true; 2], change));
+        let effect = match refusals {
+            [true, true] => Effect::Harmless,
+            [false, false] => Effect::Moves,
+            [false, true] => Effect::Refuses,
+            [true, false] => Effect::Weakens,
+        };
+        found.push((effect, change));
     }
     if refusals != [false; 2] {
         return found;
     }
-    for (from, to, verb) in [(old, new, "allows"), (new, old, "denies")] {
+    for (from, to, verb, effect) in [
+        (old, new, "allows", Effect::Weakens),
+        (new, old, "denies", Effect::Denies),
+    ] {
         let changed = to.allowed.difference(&from.allowed);
         let names: BTreeSet<_> = changed.map(|index| clients[*index].to_string()).collect();
         let mut names = Vec::from_iter(names);
@@ -103,28 +169,30 @@ fn differences(old: &Decision, new: &Decision, clients: &[MeshClient]) -> Vec<(b
             names.push(format!("{omitted} more"));
         }
         if !names.is_empty() {
-            found.push((true, format!("now {verb} {}", names.join(", "))));
+            found.push((effect, format!("now {verb} {}", names.join(", "))));
         }
     }
     let mut unmatched: Vec<_> = new.filters.iter().collect();
     for filter in &old.filters {
         let name = &filter.name;
         let Some(index) = unmatched.iter().position(|other| other.name == *name) else {
-            found.push((filter.must_stay, format!("{name} disappears")));
+            let effect = Effect::weakens_if(filter.must_stay);
+            found.push((effect, format!("{name} disappears")));
             continue;
         };
         let overtakes = unmatched[..index].iter().any(|earlier| {
             earlier.must_match && old.filters.iter().any(|own| own.name == earlier.name)
         });
         if unmatched.remove(index).settings != filter.settings {
-            found.push((filter.must_match, format!("{name} has other settings")));
+            let effect = Effect::weakens_if(filter.must_match);
+            found.push((effect, format!("{name} has other settings")));
         } else if overtakes && filter.must_match {
-            found.push((true, format!("{name} runs in another order")));
+            found.push((Effect::Weakens, format!("{name} runs in another order")));
         }
     }
     let added = unmatched
         .iter()
         .map(|filter| format!("{} is added", filter.name));
-    found.extend(added.map(|difference| (false, difference)));
+    found.extend(added.map(|difference| (Effect::Harmless, difference)));
     found
 }

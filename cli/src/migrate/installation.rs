@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use serde_json::Value;
 use torii_index::ProxyId;
 use torii_resource::format::Strictness;
 use torii_resource::labels::{ORIGIN_GLOBAL, ORIGIN_ZONE};
@@ -11,6 +12,7 @@ use torii_resource::namespace::is_producer_policy;
 use torii_resource::{Access, Resource, Stamp, ZoneSelection, name, registry};
 
 use super::decisions::MeshClient;
+use super::options::ZoneRename;
 use super::ownership::{is_configuration, is_multi_zone, zone_of};
 use super::source::KumaDocument;
 use super::{imported, items, text};
@@ -152,6 +154,49 @@ impl Installation {
             is_synced.then_some(copy)
         });
         resources.map(Arc::new).collect()
+    }
+}
+
+/// Returns whether the Torii zone `successor` lacks a resource of the Kuma zone `zone`, unless it is
+/// imported. The objects of a cluster are not imported, and each zone creates its HostnameGenerators.
+pub(crate) fn is_lost_with(document: &KumaDocument, zone: &str, successor: &str) -> bool {
+    // A Torii zone with the same name lists its own resources under that name too.
+    let is_kumas = document.is_copy() || zone != successor;
+    is_kumas
+        && zone_of(document, true) == Some(zone)
+        && !is_reported(document)
+        && document.namespace.is_none()
+        && document.kind() != "HostnameGenerator"
+}
+
+/// Returns the resources with the two names exchanged wherever a spec selects a zone. Under its old
+/// name, the zone then gets what it will get under the new one, and all generated names stay equal.
+pub(crate) fn renamed(documents: &[KumaDocument], rename: ZoneRename<'_>) -> Vec<KumaDocument> {
+    let mut documents = documents.to_vec();
+    for document in &mut documents {
+        let fields = document.value.as_object_mut().into_iter().flatten();
+        for (_, value) in fields.filter(|(field, _)| *field != "labels") {
+            exchange_zones(value, false, rename);
+        }
+    }
+    documents
+}
+
+fn exchange_zones(value: &mut Value, is_zone: bool, rename: ZoneRename<'_>) {
+    match value {
+        Value::String(name) if is_zone && name == rename.old => rename.new.clone_into(name),
+        Value::String(name) if is_zone && name == rename.new => rename.old.clone_into(name),
+        Value::Array(list) => {
+            for item in list {
+                exchange_zones(item, is_zone, rename);
+            }
+        }
+        Value::Object(fields) => {
+            for (field, value) in fields {
+                exchange_zones(value, field == label::ZONE || field == "zones", rename);
+            }
+        }
+        _ => {}
     }
 }
 

@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use serde_json::json;
+use serde_json::{Value, json};
 use similar::TextDiff;
 use torii_client::BatchResponse;
 use torii_resource::Outcome;
@@ -160,6 +160,14 @@ impl<'a> ImportPlan<'a> {
         });
     }
 
+    /// Returns the resources that would be written, in Universal format.
+    pub(crate) fn resources(&self) -> Vec<Value> {
+        let resources = self.resources.iter();
+        resources
+            .map(|resource| resource.document.clone())
+            .collect()
+    }
+
     /// Returns the request body, or `None` if there is nothing to write.
     pub(crate) fn batch(&self) -> Option<String> {
         let items = self.resources.iter().map(|resource| &resource.document);
@@ -198,6 +206,7 @@ impl<'a> ImportPlan<'a> {
         }
         if self.options.is_takeover {
             takeover::report_namesakes(self.documents, &self.resources, report);
+            takeover::report_registered_ingresses(&self.resources, report);
         }
         if let Some(current) = current {
             missing::report_later_changes(

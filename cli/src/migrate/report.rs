@@ -33,6 +33,8 @@ pub(crate) enum MigrationStatus {
     Invalid,
     /// Restricts access for a Kuma zone, but not for the zone that replaces it. Prevents the import.
     Uncovered,
+    /// A proxy would decide otherwise than under Kuma, or could not be compared. Prevents the import.
+    Blocking,
 }
 
 impl MigrationStatus {
@@ -47,6 +49,7 @@ impl MigrationStatus {
             Self::Missing => ("missing", Some(TextStyle::Bad)),
             Self::Invalid => ("invalid", Some(TextStyle::Bad)),
             Self::Uncovered => ("uncovered", Some(TextStyle::Bad)),
+            Self::Blocking => ("blocking", Some(TextStyle::Bad)),
         }
     }
 }

@@ -112,6 +112,12 @@ impl KumaDocument {
     }
 }
 
+/// Returns the version in the comment with which `kumactl export` starts its output.
+pub(crate) fn exported_version(export: &str) -> Option<&str> {
+    let mut fields = export.strip_prefix("# Product: ")?.split([',', '\n']);
+    fields.nth(1)?.strip_prefix(" Version: ")
+}
+
 /// Parses the output of `kumactl export`, `kumactl get` or `kubectl get`.
 ///
 /// Each YAML document is parsed on its own, because an export with the insights of thousands of

@@ -1,6 +1,7 @@
 //! Decides whether a Torii zone can take over the running proxies of a Kuma zone.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 
 use serde_json::{Value, json};
 use torii_resource::labels::{ENV_KUBERNETES, ORIGIN_ZONE};
@@ -13,7 +14,7 @@ use super::report::{MigrationReport, MigrationStatus};
 use super::source::KumaDocument;
 use super::text;
 
-const EXPORT: &str = "kumactl export --profile all --include-admin --format universal";
+pub(super) const EXPORT: &str = "kumactl export --profile all --include-admin --format universal";
 const RENAME: &str = "start a Torii zone under a new name instead";
 
 /// Returns why the zone with this export cannot be taken over, with one line for each reason.
@@ -49,6 +50,33 @@ pub(crate) fn obstacles(documents: &[KumaDocument], zone: &str) -> Vec<String> {
     redirected
         .map(|proxy| format!("{} {reason}; {RENAME}", proxy.key))
         .collect()
+}
+
+/// Returns a reason for each proxy that the global control plane has in `zone` and the export lacks.
+pub(crate) fn absent_proxies(
+    export: &[KumaDocument],
+    global: &[KumaDocument],
+    zone: &str,
+) -> Vec<String> {
+    let exported: BTreeSet<_> = export.iter().map(|document| &document.key).collect();
+    let absent = global.iter().filter(|document| {
+        ["Dataplane", "ZoneIngress", "ZoneEgress"].contains(&document.kind())
+            && document.label(label::ZONE) == Some(zone)
+            && document.namespace.is_none()
+            && !exported.contains(&document.key)
+    });
+    absent
+        .map(|proxy| format!("{} is not in the export; export the zone again", proxy.key))
+        .collect()
+}
+
+/// Identifies an export, so that the import can tell whether it is the one that was checked.
+pub(crate) fn checksum(documents: &[KumaDocument]) -> String {
+    let mut hasher = DefaultHasher::new();
+    for document in documents {
+        document.value.to_string().hash(&mut hasher);
+    }
+    format!("{:016x}\n", hasher.finish())
 }
 
 /// Returns the node metadata that each proxy last connected with, by the key of its resource.
@@ -97,6 +125,22 @@ pub(super) fn report_namesakes(
     {
         let detail = "another zone has a service of this name, and a backend that selects both by labels can move there; add the label kuma.io/zone to such backends first";
         report.add(MigrationStatus::Differs, resource.key(), detail);
+    }
+}
+
+/// Reports the ingresses that registered themselves. On each new stream, Kuma replaces such a
+/// resource with the proxy's file, which lacks `availableServices`, and only later restores them.
+pub(super) fn report_registered_ingresses(
+    resources: &[ImportedResource],
+    report: &mut MigrationReport,
+) {
+    for resource in resources {
+        if resource.kind() == "ZoneIngress"
+            && resource.document["labels"][label::REGISTERED].is_string()
+        {
+            let detail = "registers itself, so requests from other zones can fail for some seconds if you go back, as on any restart of kuma-cp; to avoid that, first apply it with kumactl and run kuma-dp with --name";
+            report.add(MigrationStatus::Warning, resource.key(), detail);
+        }
     }
 }
 

@@ -3,12 +3,14 @@
 
 mod decisions;
 mod global;
+mod installation;
 mod mesh_services;
 mod metrics;
 pub(crate) mod migration;
 mod quickstart;
 mod site;
 pub(crate) mod takeover;
+mod traffic;
 
 use std::process::Command;
 

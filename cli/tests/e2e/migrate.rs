@@ -154,3 +154,29 @@ async fn verify_lists_differences_and_sets_exit_code() {
     assert!(different.contains("GET shop.invalid/a"), "{different}");
     assert!(different.contains("2 of 2 answers differ"), "{different}");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn unsupported_kuma_version_stops_the_import() {
+    use torii_local::demo_app::{Responder, serve};
+
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let from = format!("--from http://{}", listener.local_addr().unwrap());
+    let responder = Responder {
+        message: r#"{"product": "Kuma", "version": "3.0.0"}"#.into(),
+        echo: false,
+    };
+    tokio::spawn(serve(listener, responder));
+    let runner = ExampleRunner::without_deployment(Path::new("envoy"));
+    let export = format!("# Product: Kuma, Version: 3.0.0, Hostname: a\n---\n{GATEWAY}");
+    std::fs::write(runner.file("e.yaml"), export).unwrap();
+    for arguments in [
+        from.as_str(),
+        "-f e.yaml",
+        "take-over east -f e.yaml --check",
+    ] {
+        let command = format!("torii migrate {arguments} 2>&1; test $? = 1");
+        let output = runner.run(&command).await;
+        let reason = r#"unsupported Kuma version "3.0.0""#;
+        assert!(output.contains(reason), "{arguments}: {output}");
+    }
+}

@@ -23,15 +23,15 @@ The zone reports only its proxies. --from compares the resources of its previous
 
 Examples:
   torii global adopt-zone east --from http://localhost:5681
-  torii global adopt-zone east --from http://localhost:5681 --accept";
+  torii global adopt-zone east west --from http://localhost:5681 --accept";
 
 /// Show what a held Kuma zone would lose, or accept that and start to sync it
 #[derive(Args, Debug)]
 #[command(after_help = EXAMPLES)]
 pub(super) struct AdoptZone {
-    /// Name of the zone
-    #[arg(value_name = "ZONE")]
-    zone: String,
+    /// Names of the zones
+    #[arg(value_name = "ZONE", required = true)]
+    zones: Vec<String>,
 
     /// Replace the zone's configuration with that of this global control plane
     #[arg(long)]
@@ -60,11 +60,26 @@ pub(super) struct AdoptZone {
 
 impl AdoptZone {
     pub(super) async fn run(self, terminal: Terminal) -> Result<Exit, Failure> {
+        if self.zones.len() > 1 && self.output != OutputFormat::Table {
+            let message = "--output prints the review of one zone; name only one";
+            return Err(Failure::Usage(message.to_owned()));
+        }
         let client = connect(&self.connection, terminal)?;
-        let zone = &self.zone;
+        for zone in &self.zones {
+            self.review(&client, zone, terminal).await?;
+        }
+        Ok(Exit::Success)
+    }
+
+    async fn review(
+        &self,
+        client: &RestClient,
+        zone: &str,
+        terminal: Terminal,
+    ) -> Result<(), Failure> {
         let mut review = client.review_zone(zone).await?;
         let obstacle = if review.held {
-            self.compare(&client, &mut review).await?
+            self.compare(client, &mut review).await?
         } else {
             None
         };
@@ -91,7 +106,7 @@ impl AdoptZone {
             ),
         };
         error::note(&note, terminal);
-        Ok(Exit::Success)
+        Ok(())
     }
 
     /// Adds the differences from Kuma to the review. Returns why accepting needs `--force`, if so.

@@ -18,6 +18,7 @@ use torii_runtime::settings::is_loopback;
 
 use crate::commands::manifests;
 use crate::error::Failure;
+use crate::migrate::check_version;
 use crate::migrate::source::KumaDocument;
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
@@ -104,6 +105,10 @@ impl KumaApi {
         &self,
         system_namespace: &str,
     ) -> Result<Vec<KumaDocument>, Failure> {
+        let about = self.get::<Value>("/").await?.unwrap_or_default();
+        if let Some(version) = about["version"].as_str() {
+            check_version(version).map_err(|reason| Failure::Other(format!("--from: {reason}")))?;
+        }
         let meshes = self.list("/meshes").await?.ok_or_else(|| {
             Failure::Other(format!(
                 "{}/meshes not found; check that this is Kuma's REST API (port 5681 or 5682)",

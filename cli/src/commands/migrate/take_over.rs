@@ -1,5 +1,6 @@
 //! `torii migrate take-over`.
 
+use std::fs;
 use std::path::PathBuf;
 
 use clap::Args;
@@ -11,12 +12,15 @@ use torii_resource::kinds::Mesh;
 use torii_resource::{Kind as _, Mode, ResourceKey};
 use torii_zone::KUMA_IMPORT_SECRET;
 
+use super::comparison::Comparison;
 use super::{MigrateOutput, dry_run, list_stored, read_exports};
 use crate::commands::connect;
 use crate::error::{Exit, Failure};
+use crate::migrate::decisions::Effect;
 use crate::migrate::options::{ImportOptions, StoredResources};
 use crate::migrate::plan::ImportPlan;
 use crate::migrate::report::{MigrationReport, MigrationStatus};
+use crate::migrate::source::KumaDocument;
 use crate::migrate::takeover;
 use crate::output::{OutputFormat, Terminal, print, print_document};
 
@@ -26,12 +30,15 @@ Examples:
   torii migrate take-over east -f east.yaml --check          while Kuma's zone control plane runs
   torii migrate take-over east -f east.yaml --context east   after `torii zone run --name east --kuma-cert-file ...`
 
+--check compares what each running proxy decides with what Torii would send it, through the global control plane. If nothing
+blocks, it writes the file ZONE.checked next to the export, which the import requires.
+
 The zone's policies, secrets, proxies and MeshServices are written in one revision, or nothing is. The zone then starts to serve
 the running proxies. Zones on Kubernetes and zones with transparent proxies are refused.
 
 Exit codes:
   0  the zone has the resources, or with --check, nothing prevents the import
-  1  nothing was written: the zone cannot be taken over, a resource is invalid, or a request failed";
+  1  nothing was written: the zone cannot be taken over, a resource is invalid, a decision would change, or a request failed";
 
 /// Give a Torii zone the resources and running proxies of the Kuma zone of the same name
 #[derive(Args, Debug)]
@@ -45,9 +52,13 @@ pub(super) struct TakeOverZone {
     #[arg(short = 'f', long = "file", value_name = "FILE")]
     file: PathBuf,
 
-    /// Only check the export. This needs no control plane
+    /// Only check the export, and compare the proxies. Use the context of the global control plane
     #[arg(long)]
     check: bool,
+
+    /// Go on without comparing the proxies. Requests that Kuma denies may then be allowed
+    #[arg(long)]
+    skip_comparison: bool,
 
     /// Output format. JSON and YAML list every name
     #[arg(short, long, value_name = "FORMAT", value_enum, default_value_t)]
@@ -73,8 +84,7 @@ impl TakeOverZone {
         if self.check {
             let stored = StoredResources::new();
             let plan = ImportPlan::new(&documents, &stored, &options);
-            let report = plan.into_report(&BatchResponse::default(), None);
-            return self.finish(&report, None, "nothing prevents the takeover", terminal);
+            return Box::pin(self.check(&documents, plan, terminal)).await;
         }
 
         let client = self.connect(terminal).await?;
@@ -83,6 +93,13 @@ impl TakeOverZone {
         if stored.contains_key(&ResourceKey::new("GlobalSecret", "", KUMA_IMPORT_SECRET)) {
             let summary = "the zone has already taken over; nothing was written";
             return self.finish(&MigrationReport::default(), None, summary, terminal);
+        }
+        let checked = fs::read_to_string(self.record_file()).ok();
+        if !self.skip_comparison && checked != Some(takeover::checksum(&documents)) {
+            self.refuse(&[format!(
+                "{} does not show that this export has passed --check; copy that file along with the export, run --check while Kuma's zone control plane runs, or pass --skip-comparison",
+                self.record_file().display()
+            )])?;
         }
         let mut plan = ImportPlan::new(&documents, &stored, &options);
         plan.add_release().map_err(Failure::Other)?;
@@ -96,6 +113,51 @@ impl TakeOverZone {
         let imported = report.count(MigrationStatus::Imported);
         let summary = format!("imported {imported} resources; the zone now serves its proxies");
         self.finish(&report, revision, &summary, terminal)
+    }
+
+    /// Compares the running proxies with what `plan` would give them, and records a success.
+    async fn check(
+        &self,
+        documents: &[KumaDocument],
+        plan: ImportPlan<'_>,
+        terminal: Terminal,
+    ) -> Result<Exit, Failure> {
+        let imported = plan.resources();
+        let mut report = plan.into_report(&BatchResponse::default(), None);
+        if self.skip_comparison {
+            let summary = "the export can be imported; its proxies were not compared";
+            return self.finish(&report, None, summary, terminal);
+        }
+        let (zone, file) = (&self.zone, self.record_file());
+        let record = |checksum: &str| {
+            fs::write(&file, checksum).map_err(|error| {
+                Failure::Other(format!("failed to write {}: {error}", file.display()))
+            })
+        };
+        // The same export may have passed before.
+        record("")?;
+        let global = connect(&self.connection, terminal)?;
+        let mut comparison = Comparison::read(&global, None, SYSTEM_NAMESPACE).await?;
+        self.refuse(&takeover::absent_proxies(
+            documents,
+            comparison.documents(),
+            zone,
+        ))?;
+        comparison.replace_zone(zone, zone, imported);
+        let findings = comparison.run(Some(zone), None, terminal).await?;
+        findings.add_to(&mut report, Effect::Moves);
+        let summary = format!(
+            "compared {} proxies; nothing prevents the takeover",
+            findings.compared
+        );
+        let exit = self.finish(&report, None, &summary, terminal)?;
+        record(&takeover::checksum(documents)).map(|()| exit)
+    }
+
+    /// Returns the file with the checksum of the export that has passed `--check`. The proxies can only
+    /// be compared while Kuma runs, and the import comes after it has stopped.
+    fn record_file(&self) -> PathBuf {
+        self.file.with_file_name(format!("{}.checked", self.zone))
     }
 
     /// Connects to the zone, which must have the meshes that the resources belong to.
@@ -115,7 +177,7 @@ impl TakeOverZone {
         Ok(client)
     }
 
-    /// Prints the report, and then fails if a resource is invalid or else prints `summary`.
+    /// Prints the report, and then fails if a row prevents the import or else prints `summary`.
     fn finish(
         &self,
         report: &MigrationReport,
@@ -130,7 +192,8 @@ impl TakeOverZone {
         } else if report.rows().next().is_some() {
             print(&report.render(terminal.color_stdout))?;
         }
-        self.refuse(&report.describe(MigrationStatus::Invalid))?;
+        let refused = [MigrationStatus::Invalid, MigrationStatus::Blocking];
+        self.refuse(&refused.map(|status| report.describe(status)).concat())?;
         if is_table {
             print(summary)?;
         }

@@ -4,9 +4,11 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 use serde_json::Value;
-use torii_pipeline::ConfigDocument;
+use torii_index::{Index, ProxyId};
+use torii_pipeline::{ConfigDocument, RedactionMode};
 
 use crate::migrate::{items, text};
+use crate::offline;
 
 /// Listeners that serve no traffic of applications, such as admin, DNS and metrics, and those that
 /// repeat an IPv4 listener. Offline rendering assumes a host without IPv6.
@@ -82,7 +84,32 @@ impl EnvoyConfig {
         Ok(Self::new(document, zone))
     }
 
-    pub(crate) fn new(mut document: ConfigDocument, zone: &str) -> Self {
+    /// Renders what Torii would send to a proxy.
+    ///
+    /// # Errors
+    /// Fails if it would send nothing.
+    pub(crate) fn render(index: &Index, id: &ProxyId, zone: &str) -> Result<Self, String> {
+        let rendered = offline::render_proxy(index, id);
+        let rendered =
+            rendered.ok_or("Torii would not serve it; check that its mesh is imported")?;
+        let document = ConfigDocument::from_snapshot(&rendered.snapshot, RedactionMode::Shown);
+        let document = document.map_err(|error| error.to_string())?;
+        Ok(Self::new(document, zone))
+    }
+
+    /// Returns the names of the clusters that have endpoints, all of which are in `zone`.
+    pub(crate) fn clusters_only_in(&self, zone: &str) -> Vec<String> {
+        let found = self.endpoints.iter().filter(|(_, assignment)| {
+            let groups = items(&assignment["endpoints"]).iter();
+            let mut groups = groups
+                .filter(|group| !items(&group["lbEndpoints"]).is_empty())
+                .peekable();
+            groups.peek().is_some() && groups.all(|group| group["locality"]["zone"] == zone)
+        });
+        found.map(|(name, _)| name.clone()).collect()
+    }
+
+    fn new(mut document: ConfigDocument, zone: &str) -> Self {
         document.inline_slots();
         let convert = |resources: BTreeMap<String, Value>| -> BTreeMap<_, _> {
             let resources = resources.into_iter();

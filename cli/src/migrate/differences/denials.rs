@@ -46,6 +46,10 @@ pub(super) fn report(
         report.add(MigrationStatus::Uncovered, &source.document.key, detail);
     };
     let repeat_entry = format!("repeat the entry for {new} right after it,");
+    // Kuma does not combine the entries of a policy as Torii does.
+    let repeat_denial = format!(
+        "list the allowed clients instead if a Kuma zone enforces it, or else {repeat_entry}"
+    );
     let mut groups: BTreeMap<_, Vec<_>> = BTreeMap::new();
     for &source in documents {
         for field in uncovered_selectors(source, rename) {
@@ -73,7 +77,7 @@ pub(super) fn report(
             let reaches = |zone| policy.source.zone.is_none_or(|own| own == zone);
             if moved.is_none() || reaches(old) {
                 for field in policy.uncovered(own, policies, &rules, rename) {
-                    add(policy.source, &field, &repeat_entry);
+                    add(policy.source, &field, &repeat_denial);
                 }
             }
             if let Some(moved) = moved.filter(|_| reaches(new))

@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
-use torii_pipeline::{ConfigDocument, RedactionMode};
 
-use crate::migrate::decisions::{EnvoyConfig, compare};
-use crate::migrate::installation::Installation;
-use crate::migrate::source::parse_export;
+use crate::migrate::decisions::{Effect, EnvoyConfig, compare, compare_renamed};
+use crate::migrate::installation::{Installation, renamed};
+use crate::migrate::options::ZoneRename;
+use crate::migrate::source::{KumaDocument, parse_export};
 use crate::offline;
 
 const KUMA: &str = "\
@@ -67,21 +67,50 @@ fn dump_with(pointer: &str, value: Value) -> Value {
     dump
 }
 
-fn blocking(dump: &Value, torii: &str) -> Result<Vec<String>, String> {
-    let [kuma, torii] = [KUMA, torii].map(|text| parse_export("", text, "kuma-system").unwrap());
+fn parse(text: &str) -> Vec<KumaDocument> {
+    parse_export("", text, "kuma-system").unwrap()
+}
+
+/// Returns what Torii would send to `api`.
+fn render(torii: &[KumaDocument]) -> (Installation, EnvoyConfig) {
     let zones = BTreeMap::from([("east".to_owned(), "east".to_owned())]);
-    let installation = Installation::new(&kuma, &torii, &zones)?;
+    let installation = Installation::new(&parse(KUMA), torii, &zones).unwrap();
     let index = offline::index_resources(installation.resources_in("east"), "east");
-    let rendered = offline::render_proxy(&index, &installation.proxies["east"][0].id).unwrap();
-    let rendered = ConfigDocument::from_snapshot(&rendered.snapshot, RedactionMode::Shown).unwrap();
-    let (kuma, torii) = (
-        EnvoyConfig::from_dump(dump, "east")?,
-        EnvoyConfig::new(rendered, "east"),
-    );
-    let found = compare(&kuma, &torii, &installation.clients, false)?;
+    let config = EnvoyConfig::render(&index, &installation.proxies["east"][0].id, "east");
+    (installation, config.unwrap())
+}
+
+fn blocking(dump: &Value, torii: &str) -> Result<Vec<String>, String> {
+    let (installation, torii) = render(&parse(torii));
+    let kuma = EnvoyConfig::from_dump(dump, "east")?;
+    let found = compare(&kuma, &torii, &installation.clients, None, false)?;
     assert!(!format!("{found:?}").contains("hunter2"), "{found:?}");
-    let found = found.into_iter().filter(|found| found.is_blocking);
+    let found = found
+        .into_iter()
+        .filter(|found| found.effect != Effect::Harmless);
     Ok(found.map(|found| found.difference).collect())
+}
+
+#[test]
+fn new_name_weakens_a_deny_in_another_zone_until_that_is_extended() {
+    let rename = ZoneRename {
+        old: "west",
+        new: "west-2",
+    };
+    let effects = |torii: &str| -> Vec<_> {
+        let torii = parse(torii);
+        let ((installation, before), (_, after)) =
+            (render(&torii), render(&renamed(&torii, rename)));
+        let found = compare_renamed(&before, &after, &installation.clients, rename, false);
+        let found = found.unwrap().into_iter();
+        found
+            .map(|found| (found.effect, found.difference))
+            .collect()
+    };
+    let expected = "with west as west-2, now allows default/web (kuma.io/zone/west)";
+    assert_eq!(effects(TORII), [(Effect::Weakens, expected.to_owned())]);
+    let deny = "Deny}}, {targetRef: {kind: MeshSubset, tags: {kuma.io/service: web, kuma.io/zone: west-2}}, default: {action: Deny}}";
+    assert_eq!(effects(&TORII.replace("Deny}}", deny)), []);
 }
 
 #[test]

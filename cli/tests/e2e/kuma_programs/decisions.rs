@@ -2,46 +2,31 @@
 
 use serde_json::Value;
 
-use super::migration::{CERTIFICATE, DENY};
+use super::installation::{EGRESS, GATEWAY, INGRESS, KumaInstallation, Proxy};
 use super::site::KumaSite;
+use super::traffic::record_results;
 
 const RESOURCES: &str = include_str!("decisions.yaml");
 const COMPARE: &str = "torii migrate compare --from http://localhost:5681";
 
-/// Zone, proxy type, name and networking.
-const PROXIES: [(&str, &str, &str, &str); 5] = [
+const PROXIES: [Proxy<'_>; 5] = [
+    ("east", "gateway", "10.1.0.20", GATEWAY),
     (
         "east",
-        "dataplane",
-        "gateway",
-        "address: 10.1.0.20, gateway: {type: BUILTIN, tags: {kuma.io/service: edge}}",
-    ),
-    (
-        "east",
-        "dataplane",
         "web",
-        "address: 10.1.0.21, transparentProxying: {redirectPortInbound: 15006, redirectPortOutbound: 15001}, inbound: [\
+        "10.1.0.21",
+        "transparentProxying: {redirectPortInbound: 15006, redirectPortOutbound: 15001}, inbound: [\
          {port: 7001, servicePort: 7101, tags: {kuma.io/service: web, kuma.io/protocol: http}}, \
          {port: 7002, servicePort: 7102, tags: {kuma.io/service: admin}}]",
     ),
-    (
-        "east",
-        "egress",
-        "egress",
-        "address: 10.1.0.23, port: 10002",
-    ),
+    ("east", "egress", "10.1.0.23", EGRESS),
     (
         "west",
-        "dataplane",
         "orders",
-        "address: 10.2.0.20, inbound: [{port: 7003, servicePort: 7103, tags: {kuma.io/service: orders, kuma.io/protocol: http}}]",
+        "10.2.0.20",
+        "inbound: [{port: 7003, servicePort: 7103, tags: {kuma.io/service: orders, kuma.io/protocol: http}}]",
     ),
-    (
-        "west",
-        "ingress",
-        "ingress",
-        "address: 10.2.0.22, port: 10001, advertisedAddress: 10.2.0.22, advertisedPort: 10001",
-    ),
+    ("west", "ingress", "10.2.0.22", INGRESS),
 ];
 
 /// A text in one of the resources, its replacement, and a part of the blocking difference. Without a
@@ -110,53 +95,13 @@ const PLANTED: [(&str, Option<&str>, &str); 21] = [
     ),
 ];
 
-async fn start_kuma(site: &mut KumaSite) {
-    // An inbound that fails its health check is no endpoint.
-    for port in 7101..=7103 {
-        site.start_app("app", port).await;
-    }
-    site.start_kuma("global", 6500, 5681, "KUMA_MODE=global")
-        .await;
-    site.until("kumactl get mesh default").await;
-    site.write("resources.yaml", RESOURCES);
-    site.write("deny.json", DENY);
-    site.runner.run(CERTIFICATE).await;
-    site.runner.run("kumactl apply -f resources.yaml").await;
-    for (zone, base) in [("east", 6600), ("west", 6700)] {
-        let settings = format!(
-            "KUMA_MODE=zone KUMA_MULTIZONE_ZONE_NAME={zone} KUMA_MULTIZONE_ZONE_KDS_TLS_SKIP_VERIFY=true \
-             KUMA_MULTIZONE_ZONE_GLOBAL_ADDRESS=grpcs://localhost:6585 \
-             KUMA_DP_SERVER_AUTHN_DP_PROXY_TYPE=none KUMA_DP_SERVER_AUTHN_ZONE_PROXY_TYPE=none"
-        );
-        site.start_kuma(zone, base, base + 81, &settings).await;
-        site.until(&format!("curl -sf localhost:{}/meshes/default", base + 81))
-            .await;
-        for (_, kind, name, networking) in PROXIES.into_iter().filter(|proxy| proxy.0 == zone) {
-            let header = match kind {
-                "ingress" => "ZoneIngress",
-                "egress" => "ZoneEgress",
-                _ => "Dataplane, mesh: default",
-            };
-            let resource =
-                format!("{{type: {header}, name: {name}, networking: {{{networking}}}}}");
-            site.write(&format!("{name}.yaml"), &resource);
-            let flags = format!(
-                "--cp-address https://localhost:{} --ca-cert-file kuma-{zone}/kuma-cp.crt --proxy-type {kind}",
-                base + 78
-            );
-            site.start_kuma_dp(name, &flags).await;
-        }
-    }
-    let url = "localhost:6681/meshes/default/meshtrafficpermissions/deny-admin";
-    site.runner
-        .run(&format!(
-            "curl -sf -X PUT -H content-type:application/json -d @deny.json {url}"
-        ))
-        .await;
+async fn start_kuma(site: &mut KumaSite) -> KumaInstallation {
+    let kuma = KumaInstallation::start(site, RESOURCES, &PROXIES, false).await;
     site.until("kumactl get meshtrafficpermissions | grep deny-admin")
         .await;
     site.until("test $(kumactl get meshservices | grep -c ^default) = 3")
         .await;
+    kuma
 }
 
 /// Checks that the command exits with 3, and returns whether a blocking difference contains `expected`.
@@ -179,7 +124,7 @@ async fn compare_finds_every_planted_difference() {
     KumaSite::run(
         "decisions::compare_finds_every_planted_difference",
         async |site| {
-            Box::pin(start_kuma(site)).await;
+            let _kuma = Box::pin(start_kuma(site)).await;
             Box::pin(compare(site)).await;
         },
     )
@@ -211,6 +156,10 @@ async fn compare(site: &mut KumaSite) {
         missed.extend(finds(site, "", expected).await.err());
         site.runner.run("torii apply -f original.yaml").await;
     }
+    record_results(&[
+        ("planted_differences", PLANTED.len()),
+        ("planted_differences_missed", missed.len()),
+    ]);
     assert!(missed.is_empty(), "{missed:#?}");
     println!("{}", site.runner.run(COMPARE).await);
 
@@ -236,7 +185,7 @@ async fn compare(site: &mut KumaSite) {
         .run(&format!("{COMPARE} 2>&1; echo exit $?"))
         .await;
     assert!(
-        output.contains("west/default/orders: failed to read") && output.ends_with("exit 1\n"),
+        output.contains("west/default/west-orders: failed to read") && output.ends_with("exit 1\n"),
         "{output}"
     );
 }

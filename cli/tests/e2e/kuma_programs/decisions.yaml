@@ -1,4 +1,4 @@
-# What a Kuma global control plane has in `decisions.rs`.
+# What Kuma has in `decisions.rs`.
 type: Mesh
 name: default
 mtls: {enabledBackend: ca-1, backends: [{name: ca-1, type: builtin}]}
@@ -104,3 +104,12 @@ spec:
       rules:
         - matches: [{path: {type: PathPrefix, value: /pay}}]
           default: {backendRefs: [{kind: MeshService, name: bank}]}
+---
+# Written in east.
+type: MeshTrafficPermission
+mesh: default
+name: deny-admin
+labels: {kuma.io/origin: zone}
+spec:
+  targetRef: {kind: MeshSubset, tags: {kuma.io/service: admin}}
+  from: [{targetRef: {kind: Mesh}, default: {action: Deny}}]

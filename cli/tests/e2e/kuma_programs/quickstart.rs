@@ -2,7 +2,8 @@
 
 use serde_json::Value;
 
-use super::site::{KumaSite, wait_for_answer};
+use super::site::KumaSite;
+use super::traffic::wait_for_answer;
 
 const RESOURCES: &str = "\
 type: Mesh
@@ -77,7 +78,8 @@ async fn run(site: &mut KumaSite, product: &str, address: &str, flags: &str) -> 
         );
         site.runner.run(&token).await;
         let flags = format!("{flags} --dataplane-token-file {file}.token");
-        site.start_kuma_dp(&file, &flags).await;
+        site.start_kuma_dp(&format!("--dataplane-file {file}.yaml {flags}"))
+            .await;
     }
     let (gateway, client) = (
         format!("http://{address}:8080/"),

@@ -51,6 +51,15 @@ impl KumaSite {
         }
     }
 
+    /// Checks the exit code of a command, and that a line of its output matches a regular expression.
+    pub(super) async fn fails(&self, command: &str, code: u8, pattern: &str) {
+        let check = format!(
+            "({command}) > failure.txt 2>&1; code=$?; cat failure.txt; echo exit code $code; \
+             test $code = {code} && grep -q -E '{pattern}' failure.txt"
+        );
+        self.runner.run(&check).await;
+    }
+
     /// Starts a Kuma control plane. It listens on all addresses, so its ports are `base` plus the last
     /// two digits of the usual ones, and its REST API is at `api_port`.
     pub(super) async fn start_kuma(
@@ -78,11 +87,11 @@ impl KumaSite {
             .await;
     }
 
-    /// Starts `kuma-dp` with the resource in `NAME.yaml`.
-    pub(super) async fn start_kuma_dp(&mut self, name: &str, flags: &str) {
+    /// Starts `kuma-dp run`.
+    pub(super) async fn start_kuma_dp(&mut self, flags: &str) {
         self.proxies += 1;
         let command = format!(
-            "env KUMA_READINESS_PORT={} KUMA_APPLICATION_PROBE_PROXY_PORT=0 kuma-dp run --dataplane-file {name}.yaml {flags} \
+            "env KUMA_READINESS_PORT={} KUMA_APPLICATION_PROBE_PROXY_PORT=0 kuma-dp run {flags} \
              --work-dir \"$TMPDIR/{}\" --binary-path \"$TORII_ENVOY\" --concurrency 1 --dns-enabled=false --drain-time 5s",
             9800 + self.proxies,
             self.proxies,
@@ -119,32 +128,5 @@ impl KumaSite {
     pub(super) async fn start_app(&mut self, name: &str, port: u16) {
         let command = format!("torii demo-app --address 0.0.0.0:{port} --message {name}");
         self.runner.start(&command).await;
-    }
-}
-
-/// Returns the status and the body of a response, or the error.
-pub(super) async fn answer(url: &str) -> String {
-    let client = torii_client::direct_client("").unwrap().timeout(DEADLINE);
-    let response = async {
-        let response = client.build()?.get(url).send().await?;
-        let status = response.status().as_u16();
-        reqwest::Result::Ok(format!("{status} {}", response.text().await?.trim()))
-    };
-    response.await.unwrap_or_else(|error| format!("{error:?}"))
-}
-
-/// Waits until a URL gives the expected answer ten times in a row.
-pub(super) async fn wait_for_answer(site: &KumaSite, url: &str, expected: &str) {
-    let settled = wait_until(url, 3 * DEADLINE, || async {
-        for _ in 0..10 {
-            let answer = answer(url).await;
-            if answer != expected {
-                return Err(answer);
-            }
-        }
-        Ok(())
-    });
-    if let Err(error) = settled.await {
-        panic!("{error}{}", site.runner.log_tails());
     }
 }

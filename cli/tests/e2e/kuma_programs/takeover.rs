@@ -1,168 +1,115 @@
-//! Replaces the control plane of a Kuma zone by the commands of the guide, under traffic, and goes
-//! back.
+//! Moves a running Kuma by the commands of the guides, under traffic, with each zone keeping its name,
+//! and goes back. Writes four of the keys of `target/bench/migration.json`.
 
-use std::sync::Arc;
-use std::time::Duration;
+use std::collections::BTreeSet;
+use std::fs;
 
-use tokio::task::JoinHandle;
-
-use super::migration::{ANSWERS, CERTIFICATE, DENY, RESOURCES, write_proxies};
-use super::site::{KumaSite, answer, wait_for_answer};
+use super::installation::{
+    EGRESS, GATEWAY, INGRESS, KumaInstallation, ORDERS, WEB, gateway_answers, network_and_ports,
+    read_resources, run_commands, section, wait_for_status, write_proxy,
+};
+use super::migration;
+use super::site::KumaSite;
+use super::traffic::{Answers, Traffic, record_results, wait_for_answer};
 
 pub(crate) const PAGE: &str = "docs/guides/replace-a-kuma-zone.md";
-const GATEWAY: &str = "http://10.1.0.20:8080";
-const EAST_PROXIES: [&str; 3] = ["gateway", "web", "ingress"];
+const DENIED: &str = "403 RBAC: access denied";
 
-/// Outbounds of the sidecars of both zones, by tag and by MeshService.
-const OUTBOUNDS: [(&str, &str, &str); 6] = [
-    ("east-web", "tags: {kuma.io/service: web}", "200 web"),
+/// The zone of a sidecar, the target of one of its outbounds, and the answer.
+const OUTBOUNDS: [(&str, &str, &str); 7] = [
+    ("east", "tags: {kuma.io/service: web}", "200 web"),
     (
-        "east-web",
+        "east",
         "backendRef: {kind: MeshService, name: web, port: 7001}",
         "200 web",
     ),
     (
-        "east-web",
+        "east",
         "backendRef: {kind: MeshService, labels: {kuma.io/display-name: orders}, port: 7003}",
-        "403 RBAC: access denied",
+        DENIED,
     ),
-    ("west-orders", "tags: {kuma.io/service: web}", "200 web"),
+    ("west", "tags: {kuma.io/service: web}", "200 web"),
     (
-        "west-orders",
+        "west",
         "backendRef: {kind: MeshService, labels: {kuma.io/display-name: web}, port: 7001}",
         "200 web",
     ),
     (
-        "west-orders",
-        "tags: {kuma.io/service: admin}",
-        "403 RBAC: access denied",
+        "west",
+        "backendRef: {kind: MeshMultiZoneService, labels: {kuma.io/display-name: any-web}, port: 7001}",
+        "200 web",
     ),
+    ("west", "tags: {kuma.io/service: admin}", DENIED),
 ];
 
-/// Returns each URL with the answer that it must always give.
-fn expected_answers() -> Vec<(String, &'static str)> {
-    let gateway = ANSWERS.map(|(path, answer)| (format!("{GATEWAY}{path}"), answer));
-    let outbounds = (7200..).zip(OUTBOUNDS);
-    let outbounds =
-        outbounds.map(|(port, (.., answer))| (format!("http://127.0.0.1:{port}/"), answer));
-    gateway.into_iter().chain(outbounds).collect()
-}
-
-/// The store of Kuma's zone east, which must survive a stop.
-const POSTGRES: &str = "KUMA_STORE_TYPE=postgres KUMA_STORE_POSTGRES_HOST=127.0.0.1 KUMA_STORE_POSTGRES_PORT=5432 \
-                        KUMA_STORE_POSTGRES_USER=kuma KUMA_STORE_POSTGRES_DB_NAME=postgres";
-
-async fn start_postgres(site: &mut KumaSite) {
-    site.runner.install_fake_sudo();
-    // Debian keeps the programs outside PATH, and they refuse to run as root.
-    let run = "sudo -u daemon $(ls -d /usr/lib/postgresql/*/bin | tail -1)";
-    let init = format!(
-        "chmod 755 . && mkdir pg && chown daemon pg && {run}/initdb -D pg -U kuma -A trust --no-sync"
-    );
-    site.runner.run(&init).await;
-    site.runner
-        .start(&format!("{run}/postgres -D pg -F -k '' -p 5432"))
-        .await;
-    site.until(&format!("env {POSTGRES} kuma-cp migrate up"))
-        .await;
-}
-
-async fn start_kuma_zone(site: &mut KumaSite, zone: &str) {
-    let (base, api_port, own) = match zone {
-        "east" => (6600, 5681, format!("{POSTGRES} KUMA_DP_SERVER_PORT=5678")),
-        _ => (6700, 6781, String::new()),
-    };
-    let settings = format!(
-        "KUMA_MODE=zone KUMA_MULTIZONE_ZONE_NAME={zone} KUMA_MULTIZONE_ZONE_KDS_TLS_SKIP_VERIFY=true \
-         KUMA_MULTIZONE_ZONE_GLOBAL_ADDRESS=grpcs://10.0.0.11:5685 {own}"
-    );
-    site.start_kuma(zone, base, api_port, &settings).await;
-    site.until(&format!("curl -sf localhost:{api_port}/meshes/default"))
-        .await;
-}
-
-async fn start_kuma(site: &mut KumaSite) {
-    let mesh = "name: default\nmeshServices: {mode: Everywhere}\n";
-    site.write(
-        "resources.yaml",
-        &RESOURCES.replacen("name: default\n", mesh, 1),
-    );
-    site.write("deny.json", DENY);
-    for command in [
-        &CERTIFICATE.replace("kumactl", "torii"),
-        "torii apply -f resources.yaml",
-        "cp .local/share/torii/global/node/ca.crt torii-ca.crt",
-        "torii generate dataplane-token --tag kuma.io/service=edge > east-gateway.token",
-        "torii generate dataplane-token --tag kuma.io/service=web --tag kuma.io/service=admin > east-web.token",
-        "torii generate dataplane-token --tag kuma.io/service=orders > west-orders.token",
-    ] {
-        site.runner.run(command).await;
-    }
-    for (zone, network) in [("east", "10.1.0"), ("west", "10.2.0")] {
-        // Kuma's certificate has the addresses of the host.
-        site.runner
-            .run(&format!("ip address add {network}.10 dev lo"))
-            .await;
-        start_kuma_zone(site, zone).await;
-        let token = format!(
-            "torii generate zone-token --zone {zone} --scope ingress > {zone}-ingress.token"
-        );
-        site.runner.run(&token).await;
-        write_proxies(site, zone, network, 20);
-    }
-    let put = "curl -sf -X PUT -H content-type:application/json -d @deny.json \
-               localhost:5681/meshes/default/meshtrafficpermissions/deny-admin";
-    site.runner.run(put).await;
-    site.runner.run("cp kuma-east/kuma-cp.* .").await;
-    for proxy in ["east-web", "west-orders"] {
-        let outbounds = (7200..)
-            .zip(OUTBOUNDS)
-            .filter(|(_, (name, ..))| *name == proxy);
-        let outbounds =
-            outbounds.map(|(port, (_, target, _))| format!("{{port: {port}, {target}}}"));
-        let outbounds = format!(
-            "outbound: [{}], inbound:",
-            outbounds.collect::<Vec<_>>().join(", ")
-        );
-        let file = format!("{proxy}.yaml");
-        let dataplane = std::fs::read_to_string(site.runner.file(&file)).unwrap();
-        site.write(&file, &dataplane.replace("inbound:", &outbounds));
-    }
-    for (zone, address, proxies) in [
-        ("east", "10.1.0.10:5678", &EAST_PROXIES[..]),
-        ("west", "10.2.0.10:6778", &["orders", "ingress"]),
-    ] {
-        for &name in proxies {
-            let kind = if name == "ingress" { name } else { "dataplane" };
-            let flags = format!(
-                "--proxy-type {kind} --cp-address https://{address} --ca-cert-file kuma-{zone}/kuma-cp.crt \
-                 --dataplane-token-file {zone}-{name}.token"
-            );
-            site.start_kuma_dp(&format!("{zone}-{name}"), &flags).await;
+/// Returns the answers of the gateway, and of the sidecars in `zones`.
+fn answers(zones: &[&str]) -> Answers {
+    let mut answers = gateway_answers("10.1.0.20");
+    let gateway = [
+        ("http://shop.test:8080/service", "200 orders"),
+        ("http://shop.test:8080/multi-zone", "200 orders"),
+        ("http://shop.test:8080/external", "200 mail"),
+        ("https://shop.test:8443/web", "200 web"),
+        ("https://shop.test:8443/admin", DENIED),
+    ];
+    answers.extend(gateway.map(|(url, answer)| (url.to_owned(), answer)));
+    for (port, (zone, _, answer)) in (7200..).zip(OUTBOUNDS) {
+        if zones.contains(&zone) {
+            answers.push((format!("http://127.0.0.1:{port}/"), answer));
         }
     }
-    for (url, expected) in expected_answers() {
-        wait_for_answer(site, &url, expected).await;
-    }
+    answers
 }
 
-/// Sends requests while another clone of `running` exists. Returns the wrong answers.
-fn send_traffic(running: Arc<()>, answers: Vec<(String, &'static str)>) -> JoinHandle<Vec<String>> {
-    tokio::spawn(async move {
-        let mut wrong = Vec::new();
-        while Arc::strong_count(&running) > 1 {
-            for (url, expected) in &answers {
-                let answer = answer(url).await;
-                if answer != *expected {
-                    // Next to the step during which it happened.
-                    println!("wrong answer: {url}: {answer}");
-                    wrong.push(format!("{url}: {answer}"));
-                }
-            }
-            tokio::time::sleep(Duration::from_millis(50)).await;
-        }
-        wrong
+async fn start_kuma(site: &mut KumaSite) -> KumaInstallation {
+    let [web, orders] = [("east", WEB), ("west", ORDERS)].map(|(zone, inbounds)| {
+        let outbounds = (7200..).zip(OUTBOUNDS).filter(|(_, own)| own.0 == zone);
+        let outbounds: Vec<_> = outbounds
+            .map(|(port, (_, target, _))| format!("{{port: {port}, {target}}}"))
+            .collect();
+        format!("{inbounds}, outbound: [{}]", outbounds.join(", "))
+    });
+    let proxies = [
+        ("east", "gateway", "10.1.0.20", GATEWAY),
+        ("east", "web", "10.1.0.22", web.as_str()),
+        ("east", "ingress", "10.1.0.23", INGRESS),
+        ("east", "egress", "10.1.0.24", EGRESS),
+        ("west", "orders", "10.2.0.22", orders.as_str()),
+        ("west", "ingress", "10.2.0.23", INGRESS),
+        ("west", "egress", "10.2.0.24", EGRESS),
+    ];
+    let resources = ["migration.yaml", "takeover.yaml"].map(read_resources);
+    KumaInstallation::start(site, &resources.join("---\n"), &proxies, true).await
+}
+
+/// Runs a section of the guide for a zone. Here, all control planes and their files share one host.
+async fn run_step(site: &mut KumaSite, title: &str, zone: &str) -> usize {
+    let (network, base) = network_and_ports(zone);
+    let (xds, diagnostics) = (base + 78, base + 80);
+    let ports = format!("zone run --dataplane-port {xds} --diagnostics-port {diagnostics}");
+    let text = section(PAGE, title)
+        .replace("east", zone)
+        .replace("10.1.0", network)
+        .replace(":5678", &format!(":{xds}"))
+        .replace("zone run", &ports)
+        .replace(
+            "kumactl ",
+            &format!("kumactl --config-file {zone}.kumactl "),
+        )
+        .replace("kuma-cp.", &format!("kuma-{zone}/kuma-cp."));
+    run_commands(site, &text).await
+}
+
+/// Returns the IDs of the applications, `kuma-dp` processes and Envoys in the test's PID namespace.
+fn workload_processes() -> BTreeSet<u32> {
+    let entries = fs::read_dir("/proc").unwrap();
+    let ids = entries.filter_map(|entry| entry.ok()?.file_name().to_str()?.parse().ok());
+    ids.filter(|id| {
+        let command = fs::read_to_string(format!("/proc/{id}/cmdline")).unwrap_or_default();
+        let names = ["demo-app\0", "kuma-dp\0", "/envoy\0"];
+        names.iter().any(|name| command.contains(name))
     })
+    .collect()
 }
 
 /// Adds a route at the global control plane, and waits until the gateway serves it.
@@ -175,107 +122,173 @@ async fn check_updates(site: &KumaSite, name: &str) {
     site.runner
         .run(&format!("echo '{route}' | torii apply -f -"))
         .await;
-    wait_for_answer(site, &format!("{GATEWAY}/{name}"), "200 web").await;
-}
-
-/// Checks that each Envoy has accepted every update. A rejected listener would keep serving.
-async fn assert_nothing_rejected(site: &KumaSite) {
+    wait_for_answer(site, &format!("http://10.1.0.20:8080/{name}"), "200 web").await;
+    // A listener whose update is rejected would keep serving.
     site.runner.run("! grep -h 'config rejected' *.log").await;
 }
 
-async fn take_over(site: &mut KumaSite, route: &str) {
-    site.runner.run_section(PAGE, "1.").await;
-    site.runner.terminate("=kuma-east ").await;
-    site.runner.run_section(PAGE, "2.").await;
-    site.until("torii status | grep 'run `torii migrate take-over east'")
+/// Checks that a policy that Kuma understands otherwise fails `--wait` (K19).
+async fn check_write_that_differs_in_kuma(site: &KumaSite) {
+    site.write(
+        "spiffe.yaml",
+        "{type: MeshTrafficPermission, mesh: default, name: spiffe, spec: {targetRef: {kind: Dataplane, labels: {app: none}}, \
+         rules: [{default: {allow: [{spiffeID: {type: Exact, value: 'spiffe://default/edge'}}]}}]}}",
+    );
+    let reason = "means something else in the mesh.s Kuma zones";
+    site.fails("torii apply -f spiffe.yaml --wait", 3, reason)
         .await;
-    site.until("torii get mesh default --context east").await;
+    site.runner.run("torii delete -f spiffe.yaml").await;
+}
+
+/// Checks what `take-over --check` refuses, and that a second control plane for east is rejected.
+async fn check_bad_input(site: &mut KumaSite) {
+    let kumactl = "kumactl --config-file east.kumactl";
+    let export = format!("{kumactl} export --profile all --format universal");
+    let check = |source: &str| {
+        format!(
+            "mkdir -p bad && {source} > bad/east.yaml && torii migrate take-over east -f bad/east.yaml --check"
+        )
+    };
+    site.fails(&check(&export), 1, "not a complete export")
+        .await;
+    let without_deny = check("sed 's/action: Deny/action: Allow/' east.yaml");
+    site.fails(&without_deny, 1, "east-web: listener .*:7002.* now allows")
+        .await;
+
+    let stopped = "gateway: {tags: {kuma.io/service: stopped}}";
+    write_proxy(site, ("east", "stopped", "10.1.0.99", stopped));
+    let apply = format!("{kumactl} apply -f east-stopped.yaml");
+    site.runner.run(&apply).await;
+    site.until("torii get dataplanes | grep east-stopped").await;
+    site.fails(
+        &check("cat east.yaml"),
+        1,
+        "east-stopped is not in the export",
+    )
+    .await;
+    let complete = check(&format!("{export} --include-admin"));
+    site.fails(&complete, 1, "east-stopped: could not be compared")
+        .await;
+    let delete = format!("{kumactl} delete dataplane east-stopped");
+    site.runner.run(&delete).await;
+
+    let second = "torii zone run --name east --address 10.1.0.10 --token-file east.token --data-dir second \
+                  --context-file second.context --diagnostics-port 6880 \
+                  --global-address grpcs://10.0.0.11:5685 --global-ca-file torii-ca.crt";
+    site.runner.start(second).await;
+    let both = "contested .* that runs Kuma is connected, and the zone at 10.1.0.10 is rejected";
+    wait_for_status(site, both).await;
+    site.runner
+        .run("! torii get mesh default --config-file second.context")
+        .await;
+    site.runner.terminate("second.context").await;
+}
+
+/// Checks that the zone does no harm until the import, even if it is killed, and refuses an export
+/// that has not passed the check.
+async fn check_interruption(site: &mut KumaSite) {
     // Every proxy has tried the zone, which has neither served it nor withdrawn anything.
-    site.until("test $(grep -l 'zone%20is%20waiting' *.log | wc -l) -ge 3")
+    site.until("test $(grep -l 'zone%20is%20waiting' *.log | wc -l) -ge 4")
         .await;
     site.runner
         .run("torii get zoneingresses | grep east-ingress")
         .await;
-    site.runner.run_section(PAGE, "3.").await;
-    site.until("test $(torii status | grep -c '^east .*east-.* acknowledged ') = 3")
+    site.runner.kill("--name east ").await;
+    run_step(site, "2.", "east").await;
+    site.until("torii get mesh default --context east").await;
+    let unchecked = "torii migrate take-over east -f bad/east.yaml --context east";
+    site.fails(unchecked, 1, "does not show that this export has passed")
         .await;
-    check_updates(site, route).await;
-    assert_nothing_rejected(site).await;
+}
+
+/// Runs steps 1 to 3 of the guide, and returns the number of commands.
+async fn take_over(site: &mut KumaSite, zone: &str, tries_bad_input: bool) -> usize {
+    // Kuma takes a moment to send the latest change to its proxies.
+    site.until("torii migrate compare").await;
+    let mut commands = run_step(site, "1.", zone).await;
+    if tries_bad_input {
+        Box::pin(check_bad_input(site)).await;
+    }
+    site.runner.terminate(&format!("=kuma-{zone} ")).await;
+    wait_for_status(site, &format!("Next: .*zone run --name {zone} ")).await;
+    commands += run_step(site, "2.", zone).await;
+    wait_for_status(site, &format!("Next: .*take-over {zone} .* --context")).await;
+    site.until(&format!("torii get mesh default --context {zone}"))
+        .await;
+    if tries_bad_input {
+        check_interruption(site).await;
+    }
+    commands += run_step(site, "3.", zone).await;
+    run_step(site, "3.", zone).await;
+    let proxies = if zone == "east" { 4 } else { 3 };
+    wait_for_status(site, &format!("^{zone} +torii .* moved +{proxies} ")).await;
+    commands
 }
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs Kuma, Envoy, root, nftables, curl, openssl, PostgreSQL"]
 async fn guide_changes_no_answer() {
     KumaSite::run("takeover::guide_changes_no_answer", async |site| {
-        Box::pin(replace_zone(site)).await;
+        Box::pin(migrate(site)).await;
     })
     .await;
 }
 
-async fn replace_zone(site: &mut KumaSite) {
-    for (name, port) in [("web", 7101), ("admin", 7102), ("orders", 7103)] {
-        site.start_app(name, port).await;
-    }
-    site.start_global(
-        "--diagnostics-port 6580 --kds-unauthenticated-zone east@10.0.0.0/8 --kds-unauthenticated-zone west@10.0.0.0/8",
-    )
-    .await;
-    start_postgres(site).await;
-    Box::pin(start_kuma(site)).await;
-    let running = Arc::new(());
-    let traffic = send_traffic(running.clone(), expected_answers());
-    Box::pin(take_over(site, "on-torii")).await;
+async fn migrate(site: &mut KumaSite) {
+    let kuma = Box::pin(start_kuma(site)).await;
+    KumaInstallation::wait_until_settled(site, &answers(&["east", "west"])).await;
+    let traffic = Traffic::start(site, answers(&["east", "west"]));
+    let processes = workload_processes();
+    assert!(processes.len() >= 5 + 2 * 7, "{processes:?}");
 
-    drop(running);
-    assert_eq!(traffic.await.unwrap(), [""; 0]);
+    let mut commands = KumaInstallation::start_torii(site).await;
+    let copy_ca = "cp .local/share/torii/global/node/ca.crt torii-ca.crt";
+    site.runner.run(copy_ca).await;
+    commands += kuma.move_global(site).await;
+    check_write_that_differs_in_kuma(site).await;
+    commands += Box::pin(take_over(site, "east", true)).await;
+    check_updates(site, "on-torii").await;
+    site.fails("torii migrate status --check", 3, "Next: export zone west")
+        .await;
 
-    println!("going back");
-    let running = Arc::new(());
-    let mut local = expected_answers();
-    let remote = local.split_off(local.len() - 3);
-    let traffic = send_traffic(running.clone(), local);
-    let returning = Arc::new(());
-    let remote_traffic = send_traffic(returning.clone(), remote.clone());
-    site.runner.terminate("torii zone run").await;
-    site.runner.run_section(PAGE, "Go back").await;
-    start_kuma_zone(site, "east").await;
+    site.runner.terminate("--name east ").await;
+    run_step(site, "Go back", "east").await;
+    kuma.start_zone(site, "east").await;
+    site.until("curl -s localhost:6680/metrics | grep '^xds_streams_active.* 4$'")
+        .await;
     check_updates(site, "on-kuma").await;
-    site.until("curl -s localhost:6680/metrics | grep '^xds_streams_active.* 3$'")
-        .await;
-    site.until("torii status | grep '^east  *connected .* kuma '")
-        .await;
-    assert_nothing_rejected(site).await;
-
-    for (url, expected) in &remote {
-        wait_for_answer(site, url, expected).await;
-    }
-    drop(returning);
-    // Requests from west fail for some seconds, as the guide says. None that is denied may succeed.
-    let wrong = remote_traffic.await.unwrap();
-    assert!(
-        !wrong.iter().any(|answer| answer.contains("/: 200")),
-        "{wrong:#?}"
-    );
+    wait_for_status(site, "^east +kuma .* adopted ").await;
+    kuma.visit_kuma_global(site).await;
 
     site.runner.run("rm -r .local/share/torii/zone-east").await;
-    Box::pin(take_over(site, "on-torii-again")).await;
-    drop(running);
-    assert_eq!(traffic.await.unwrap(), [""; 0]);
+    for zone in ["east", "west"] {
+        Box::pin(take_over(site, zone, false)).await;
+    }
+    run_commands(site, &section(migration::PAGE, "5.")).await;
+    site.runner.terminate("=kuma-global ").await;
+    check_updates(site, "on-torii-again").await;
+    let restarted = processes.difference(&workload_processes()).count();
 
-    println!("replacing a sidecar");
     // The outbounds of the old sidecar end with it.
-    let mut answers = expected_answers();
-    answers.drain(ANSWERS.len()..ANSWERS.len() + 3);
-    let running = Arc::new(());
-    let traffic = send_traffic(running.clone(), answers);
-    write_proxies(site, "east-2", "10.1.0", 21);
+    traffic.replace(answers(&["west"]));
+    write_proxy(site, ("east-2", "web", "10.1.0.21", WEB));
     site.runner.run("mv east-2-web.yaml web-2.yaml; cp east-web.token web.token; cp .local/share/torii/zone-east/ca.crt .").await;
-    site.runner.run_section(PAGE, "4.").await;
+    run_step(site, "4.", "east").await;
     site.until("torii get dataplanes | grep 'east-2-web .* acknowledged'")
         .await;
     site.runner.terminate("east-web.yaml").await;
-    site.until("! torii get dataplanes | grep east-web").await;
+    wait_for_status(site, "^east +torii .* moved +3 ").await;
     check_updates(site, "on-new-sidecar").await;
-    drop(running);
-    assert_eq!(traffic.await.unwrap(), [""; 0]);
+
+    let counts = traffic.stop().await;
+    record_results(&[
+        ("denied_requests_allowed", counts.denied_allowed),
+        ("failed_requests", counts.failed),
+        ("restarted_applications", restarted),
+        ("commands", commands),
+        ("requests", counts.sent),
+    ]);
+    assert!(counts.sent > 0 && counts.wrong.is_empty(), "{counts:#?}");
+    assert_eq!(restarted, 0);
+    assert!(commands <= 8, "{commands} commands");
 }

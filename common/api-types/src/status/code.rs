@@ -86,6 +86,8 @@ problem_codes! {
         ReconcilerBlocked,
         /// A connected Kuma zone does not do what a resource says.
         DiffersInKumaZone,
+        /// A zone that replaces a Kuma zone serves no proxies until it has that zone's resources.
+        TakeoverPending,
     }
     NoEffect {
         /// No running proxy serves a gateway or route.

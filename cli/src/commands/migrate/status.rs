@@ -1,0 +1,64 @@
+//! `torii migrate status`.
+
+use clap::Args;
+use torii_api_types::status::ControlPlaneRole;
+use torii_client::context::ConnectionFlags;
+use torii_resource::Kind as _;
+use torii_resource::kinds::Mesh;
+
+use crate::commands::connect;
+use crate::error::{Exit, Failure};
+use crate::migrate::progress::MigrationProgress;
+use crate::output::{OutputFormat, Terminal, print, print_document};
+
+const EXAMPLES: &str = "\
+Examples:
+  torii migrate status
+  torii migrate status -o json --check
+
+Run it with the context of Torii's global control plane, which knows a Kuma zone once that has connected.
+
+Exit codes:
+  0  the status was printed; with --check, every zone runs Torii and serves its proxies
+  1  error
+  3  with --check, a step remains";
+
+/// Show where a migration from Kuma stands, and the next step
+#[derive(Args, Debug)]
+#[command(after_help = EXAMPLES)]
+pub(super) struct ShowProgress {
+    /// Exit with code 3 while a step remains
+    #[arg(long)]
+    check: bool,
+
+    /// Output format. JSON and YAML list the proxies by name
+    #[arg(short, long, value_name = "FORMAT", value_enum, default_value_t)]
+    output: OutputFormat,
+
+    #[command(flatten)]
+    connection: ConnectionFlags,
+}
+
+impl ShowProgress {
+    pub(super) async fn run(self, terminal: Terminal) -> Result<Exit, Failure> {
+        let client = connect(&self.connection, terminal)?;
+        let status = client.status().await?;
+        if status.role != ControlPlaneRole::Global {
+            return Err(Failure::Usage(format!(
+                "the context is that of zone {}; select the global control plane with --context",
+                status.name
+            )));
+        }
+        let meshes = client.list(&Mesh::DESCRIPTOR, None).await?;
+        let progress = MigrationProgress::new(&status, &meshes);
+        match self.output {
+            OutputFormat::Table => print(&progress.render(terminal.color_stdout))?,
+            format => print_document(&progress, format)?,
+        }
+        Ok(if self.check && !progress.complete {
+            Exit::NotServed
+        } else {
+            Exit::Success
+        })
+    }
+}
