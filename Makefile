@@ -102,6 +102,7 @@ make bench-NAME  run one benchmark:
   services       the CPU cost of a new Kubernetes Service, with 100 and with 1,000 Services
   targetref      a changed MeshHTTPRoute among 500, and a policy for one service among 1,000 sidecars
   fleet          the cost of each zone against commit $(BEFORE), and a change to 1,000 zones (TORII_BENCH_ZONES=n)
+  scale          reconnects, a zone restart and bulk writes, against commit 32798c79 (TORII_BENCH_ONLY=part)
   kubernetes     kubectl changes and 1,000 gateway instances (needs root)
   unattended     the start of a gateway from disk against from its zone, and propagation against commit 32798c79
   compare        propagation latency and zone memory against an older commit (OLD=commit)
@@ -290,6 +291,7 @@ bench-status = $(if $(BIN_DIR),TORII_BENCH_BINARY='$(abspath $(BIN_DIR))/torii',
 bench-services = $(BUILD_RELEASE) && $(BENCH) -p torii-bench --bench services
 bench-targetref = $(BUILD_RELEASE) && $(BENCH) -p torii-bench --bench targetref
 bench-fleet = $(call against,$(BEFORE)) && $(BUILD_RELEASE) && $(BENCH) -p torii-bench --bench fleet
+bench-scale = $(call against,32798c79) && $(BUILD_RELEASE) && $(BENCH) -p torii-bench --bench fleet -- scale
 bench-kubernetes = $(BUILD_RELEASE) -p torii-kube && chaos/kubernetes/bench $(OUT)/release target/bench/cluster.json
 bench-gateway-api = $(if $(BIN_DIR),,$(BUILD_RELEASE) -p torii-kube &&) \
 	chaos/kubernetes/bench-gateway-api $(or $(BIN_DIR),$(OUT)/release) target/bench/gateway-api.json

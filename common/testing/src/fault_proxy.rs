@@ -60,8 +60,15 @@ impl ConnectionFault {
 pub struct FaultProxy {
     address: SocketAddr,
     fault: watch::Sender<ConnectionFault>,
-    accepted: Arc<AtomicU64>,
+    counters: Arc<Counters>,
     stop: CancellationToken,
+}
+
+#[derive(Debug, Default)]
+struct Counters {
+    accepted: AtomicU64,
+    /// Indexed by `Direction`.
+    bytes: [AtomicU64; 2],
 }
 
 impl FaultProxy {
@@ -73,19 +80,19 @@ impl FaultProxy {
         let listener = TcpListener::bind(listen).await?;
         let address = listener.local_addr()?;
         let fault = watch::Sender::new(ConnectionFault::None);
-        let accepted = Arc::new(AtomicU64::new(0));
+        let counters = Arc::new(Counters::default());
         let stop = CancellationToken::new();
         tokio::spawn(accept_loop(
             listener,
             target,
             fault.clone(),
-            Arc::clone(&accepted),
+            Arc::clone(&counters),
             stop.clone(),
         ));
         Ok(Self {
             address,
             fault,
-            accepted,
+            counters,
             stop,
         })
     }
@@ -102,7 +109,15 @@ impl FaultProxy {
 
     /// Returns the number of connections accepted so far.
     pub fn accepted(&self) -> u64 {
-        self.accepted.load(Ordering::Relaxed)
+        self.counters.accepted.load(Ordering::Relaxed)
+    }
+
+    /// Returns the number of bytes forwarded so far: to the server, and to its clients.
+    pub fn bytes(&self) -> [u64; 2] {
+        self.counters
+            .bytes
+            .each_ref()
+            .map(|bytes| bytes.load(Ordering::Relaxed))
     }
 }
 
@@ -116,7 +131,7 @@ async fn accept_loop(
     listener: TcpListener,
     target: SocketAddr,
     fault: watch::Sender<ConnectionFault>,
-    accepted: Arc<AtomicU64>,
+    counters: Arc<Counters>,
     stop: CancellationToken,
 ) {
     loop {
@@ -127,14 +142,14 @@ async fn accept_loop(
                 Err(_) => continue,
             },
         };
-        accepted.fetch_add(1, Ordering::Relaxed);
+        counters.accepted.fetch_add(1, Ordering::Relaxed);
         let fault = fault.subscribe();
-        let stop = stop.clone();
+        let (stop, counters) = (stop.clone(), Arc::clone(&counters));
         tokio::spawn(async move {
             tokio::select! {
                 () = stop.cancelled() => {}
                 // Errors are expected here, because either peer may disconnect at any time.
-                _ = forward(client, target, fault) => {}
+                _ = forward(client, target, fault, &counters) => {}
             }
         });
     }
@@ -144,6 +159,7 @@ async fn forward(
     mut client: TcpStream,
     target: SocketAddr,
     fault: watch::Receiver<ConnectionFault>,
+    counters: &Counters,
 ) -> io::Result<()> {
     if fault.borrow().closes_connections() {
         return prepare_close(&client, &fault);
@@ -154,8 +170,8 @@ async fn forward(
     let (client_read, client_write) = client.split();
     let (server_read, server_write) = server.split();
     let result = tokio::select! {
-        result = copy(client_read, server_write, fault.clone(), Direction::ToServer) => result,
-        result = copy(server_read, client_write, fault.clone(), Direction::ToClient) => result,
+        result = copy(client_read, server_write, fault.clone(), Direction::ToServer, counters) => result,
+        result = copy(server_read, client_write, fault.clone(), Direction::ToClient, counters) => result,
     };
     prepare_close(&server, &fault)?;
     prepare_close(&client, &fault)?;
@@ -182,6 +198,7 @@ async fn copy(
     mut to: impl AsyncWriteExt + Unpin,
     mut fault: watch::Receiver<ConnectionFault>,
     direction: Direction,
+    counters: &Counters,
 ) -> io::Result<()> {
     let mut buffer = vec![0; 16 * 1024];
     let mut forwarded = 0_u64;
@@ -223,6 +240,7 @@ async fn copy(
                 tokio::time::sleep(current.delay_for(read)).await;
                 to.write_all(slice.get(..read).unwrap_or_default()).await?;
                 forwarded += read as u64;
+                counters.bytes[direction as usize].fetch_add(read as u64, Ordering::Relaxed);
             }
         }
     }

@@ -18,7 +18,7 @@ use torii_local::{LocalDeployment, LocalOptions};
 use torii_resource::Kind as _;
 use torii_resource::kinds::MeshGatewayRoute;
 
-use crate::simulated::{SimulatedConfig, SimulatedZone};
+use crate::simulated::{SimulatedConfig, SimulatedZone, Storage};
 use crate::{Fallible, TIMEOUT};
 
 /// Number of zones that connect for the first time together.
@@ -194,7 +194,7 @@ impl Fleet {
 pub(crate) fn connect(zones: &[Arc<SimulatedConfig>], runtime: &Handle) -> Vec<SimulatedZone> {
     zones
         .iter()
-        .map(|zone| SimulatedZone::start(zone, runtime))
+        .map(|zone| SimulatedZone::start(zone, Storage::None, runtime))
         .collect()
 }
 

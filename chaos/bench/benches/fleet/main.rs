@@ -7,9 +7,12 @@
 //! Each round restarts the global node of each candidate, so that its peak memory starts over, and
 //! then reconnects the small fleet all at once. The current binary goes on to the large fleet, for
 //! which the older one would need several GiB.
+//!
+//! With the argument `scale`, it runs the benchmark in [`scale`] instead.
 
 mod deployment;
 mod process;
+mod scale;
 mod simulated;
 
 use std::collections::BTreeMap;
@@ -101,6 +104,9 @@ fn main() -> Fallible<()> {
     }
     torii_auth::tls::install_provider();
     torii_runtime::fd_limit::raise_limit();
+    if std::env::args().any(|argument| argument == "scale") {
+        return scale::main();
+    }
     let size = FleetSize::from_env()?;
     let runtime = || {
         let mut builder = Builder::new_multi_thread();

@@ -1,10 +1,11 @@
 //! A simulated zone. It opens the same streams as a real one, receives every resource and confirms
 //! each checkpoint, but it counts the resources instead of storing them.
 
+use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::future::pending;
 use std::net::Ipv4Addr;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::{Buf as _, Bytes, BytesMut};
@@ -21,9 +22,10 @@ use tonic::transport::{Certificate, Channel, ClientTlsConfig, Endpoint};
 use tonic::{Code, Status};
 use tower::ServiceExt as _;
 
+use torii_kds::digest::{Comparison, DigestSeed, Fingerprints, Offer};
 use torii_kds::frames::grpc_message;
 use torii_kds::kuma::{self, NodeInfo, ZoneInstanceId};
-use torii_kds::receiver::ReceiverRequest;
+use torii_kds::receiver::{ReceivedItem, ReceiverRequest};
 use torii_kds::{CHUNK_NONCE_SUFFIX, Checkpoint, PROGRESS};
 use torii_proto::envoy::service::discovery::v3::{DeltaDiscoveryRequest, DeltaDiscoveryResponse};
 use torii_proto::torii::status::v1::{ReportAck, ZoneReport};
@@ -39,6 +41,22 @@ const QUERIES: &str = "/torii.status.v1.ZoneStatus/StreamQueries";
 const OLD_QUERIES: &str = "/torii.status.v1.ZoneStatus/Answers";
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 const RECONNECT_DELAY: Duration = Duration::from_millis(100);
+/// All zones use one seed, so that they can share their fingerprints.
+const SEED: DigestSeed = DigestSeed(1);
+
+/// The fingerprints of a zone's resources, by type.
+pub(crate) type StoredFingerprints = BTreeMap<KindName, Fingerprints>;
+
+/// What a simulated zone remembers between connections.
+#[derive(Clone, Debug)]
+pub(crate) enum Storage {
+    /// Nothing, so it syncs in full.
+    None,
+    /// It syncs in full, and records what it receives.
+    Record(Arc<Mutex<StoredFingerprints>>),
+    /// It resumes from a record.
+    Resume(Arc<StoredFingerprints>),
+}
 
 /// What a simulated zone needs to connect.
 #[derive(Debug)]
@@ -72,12 +90,16 @@ pub(crate) struct SimulatedZone {
 
 impl SimulatedZone {
     /// Connects on `runtime`, and again after each failure.
-    pub(crate) fn start(config: &Arc<SimulatedConfig>, runtime: &tokio::runtime::Handle) -> Self {
+    pub(crate) fn start(
+        config: &Arc<SimulatedConfig>,
+        storage: Storage,
+        runtime: &tokio::runtime::Handle,
+    ) -> Self {
         let (sender, confirmed) = watch::channel(Confirmed::default());
         let config = Arc::clone(config);
         let task = runtime.spawn(async move {
             loop {
-                let Err(error) = Box::pin(run(&config, &sender)).await;
+                let Err(error) = Box::pin(run(&config, &storage, &sender)).await;
                 sender.send_replace(Confirmed {
                     error: format!("{}: {error:?}", config.name),
                     ..Confirmed::default()
@@ -124,11 +146,40 @@ struct Response {
     type_url: String,
     #[prost(string, tag = "5")]
     nonce: String,
+    #[prost(string, repeated, tag = "6")]
+    removed_resources: Vec<String>,
+}
+
+impl Response {
+    /// Returns the buckets whose fingerprints the global node asks for, if it does.
+    fn differing_buckets(&self) -> Option<Vec<u64>> {
+        let response = kuma::decode_response(DeltaDiscoveryResponse {
+            removed_resources: vec![self.removed_resources.first()?.clone()],
+            ..DeltaDiscoveryResponse::default()
+        });
+        match response.comparison {
+            Some(Comparison::Differing(buckets)) => Some(buckets),
+            _ => None,
+        }
+    }
+
+    fn record(&self, stored: &Mutex<StoredFingerprints>) -> Fallible<()> {
+        let response = kuma::decode_response(Message::decode(self.encode_to_vec().as_slice())?);
+        let mut stored = stored.lock().map_err(|error| error.to_string())?;
+        let of_type = stored.entry(response.type_name).or_default();
+        for (item, version) in response.items.into_iter().zip(&response.versions) {
+            if let ReceivedItem::Valid(key, _) = item {
+                of_type.insert(key, SEED.fingerprint(version));
+            }
+        }
+        Ok(())
+    }
 }
 
 /// Runs one connection until it fails.
 async fn run(
     config: &SimulatedConfig,
+    storage: &Storage,
     confirmed: &watch::Sender<Confirmed>,
 ) -> Fallible<Infallible> {
     let channel = Endpoint::from_shared(format!("https://{}:{}", config.global, kuma::PORT))?
@@ -163,7 +214,7 @@ async fn run(
         pending().await
     };
     tokio::select! {
-        result = async { download(config, open(GLOBAL_TO_ZONE).await?, &reports, confirmed).await } => result,
+        result = async { download(config, storage, open(GLOBAL_TO_ZONE).await?, &reports, confirmed).await } => result,
         result = async { upload(open(ZONE_TO_GLOBAL).await?).await } => result,
         result = acknowledgments => result,
         result = queries => result,
@@ -173,6 +224,7 @@ async fn run(
 /// Subscribes to every type. At each checkpoint, acknowledges the responses and reports the revision.
 async fn download(
     config: &SimulatedConfig,
+    storage: &Storage,
     mut stream: GrpcStream,
     reports: &mpsc::UnboundedSender<Bytes>,
     confirmed: &watch::Sender<Confirmed>,
@@ -184,33 +236,51 @@ async fn download(
         config: r#"{"store":{"type":"memory"}}"#.to_owned(),
         checkpoint: None,
         needs_restore: false,
-        digest_seed: None,
+        digest_seed: Some(SEED),
     };
-    let request = |type_name, nonce: String| {
+    let request = |type_name, nonce: String, offer| {
         let request = ReceiverRequest {
             type_name,
             subscribe: Vec::from_iter(nonce.is_empty().then(|| "*".to_owned())),
             nonce,
             unsubscribe: Vec::new(),
             error: None,
-            offer: None,
+            offer,
         };
         grpc_message(&kuma::encode_request(request, &node))
     };
-    let subscriptions: Vec<_> = kuma::zone_types()
-        .into_iter()
-        .map(|name| request(name, String::new()))
-        .collect();
+    let stored = |name: &KindName| match storage {
+        Storage::Resume(stored) => stored.get(name),
+        _ => None,
+    };
+    let subscriptions = kuma::zone_types().into_iter().map(|name| {
+        let offer = stored(&name).map(Offer::digests);
+        request(name, String::new(), offer)
+    });
+    let subscriptions = Vec::from_iter(subscriptions);
     stream.outgoing.send(subscriptions.concat().into())?;
     let (mut received, mut acks, mut sequence) = (Confirmed::default(), Vec::new(), 0);
     loop {
         let response: Response = stream.receive().await?;
         received.bytes += response.encoded_len();
+        if let Some(buckets) = response.differing_buckets() {
+            let name = KindName::new(&response.type_url);
+            let offer = stored(&name).and_then(|stored| Offer::fingerprints(stored, &buckets));
+            stream.outgoing.send(request(name, String::new(), offer))?;
+            continue;
+        }
+        if let Storage::Record(stored) = storage {
+            response.record(stored)?;
+        }
         if response.type_url == "MeshGatewayRoute" {
             received.routes += response.resources.len();
         }
         if !response.nonce.ends_with(CHUNK_NONCE_SUFFIX) {
-            acks.push(request(KindName::new(&response.type_url), response.nonce));
+            acks.push(request(
+                KindName::new(&response.type_url),
+                response.nonce,
+                None,
+            ));
         }
         if response.type_url != PROGRESS {
             continue;
