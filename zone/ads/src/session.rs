@@ -81,6 +81,8 @@ pub struct Session {
     last_nonce: u64,
     progress: ProxyProgress,
     subscription_limit_exceeded: bool,
+    /// Whether Envoy has listeners from an earlier stream, which state of the world does not report.
+    has_unreported_listeners: bool,
     /// Whether any desired listener has used scoped routes. Saves scanning the listeners if not.
     may_have_scopes: bool,
     /// The listeners that changed since the configuration was last fully sent.
@@ -107,6 +109,7 @@ impl Session {
             last_nonce: 0,
             progress: ProxyProgress::default(),
             subscription_limit_exceeded: false,
+            has_unreported_listeners: false,
             may_have_scopes: false,
             changed_listeners: BTreeSet::new(),
             changed_scopes: BTreeSet::new(),
@@ -184,6 +187,10 @@ impl Session {
             && !request.has_accepted_before
         {
             self.startup = Startup::Deferring(BTreeSet::new());
+        }
+        if request.type_url == TypeUrl::Listener && !state.subscription.has_requested() {
+            self.has_unreported_listeners =
+                self.variant == XdsVariant::Sotw && request.has_accepted_before;
         }
         if request.type_url == TypeUrl::ExtensionConfig && !state.subscription.has_requested() {
             self.slots.report(&request);

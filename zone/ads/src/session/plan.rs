@@ -71,6 +71,7 @@ impl Session {
             match type_url {
                 TypeUrl::Listener => {
                     self.gate_first_listeners(snapshot, &mut blocked, &mut blockers);
+                    self.gate_unreported_listeners(&mut blocked);
                 }
                 TypeUrl::Route => {
                     self.gate_protected_routes(snapshot, &mut blocked);
@@ -98,6 +99,17 @@ impl Session {
         self.send_empty_responses(&desired, out);
         if let Some(id) = self.warming.wait_for(blockers) {
             out.push(SessionAction::SetTimer(Timer::Warming(id)));
+        }
+    }
+
+    /// Blocks all listeners of the first response after a reconnect if one is blocked, because Envoy
+    /// would remove the version of it that is serving.
+    fn gate_unreported_listeners(&self, blocked: &mut BTreeSet<Arc<str>>) {
+        let state = &self.types[TypeUrl::Listener as usize];
+        let is_first = state.acked.is_empty() && state.in_flight.is_empty();
+        if self.has_unreported_listeners && is_first && !blocked.is_empty() {
+            let pending = state.pending.iter();
+            blocked.extend(pending.flat_map(|pending| &pending.upserts).cloned());
         }
     }
 

@@ -445,3 +445,33 @@ fn repeated_ack_is_treated_as_resubscription() {
     assert_eq!(server.ack(TypeUrl::Endpoint, &["blue"]), ["Endpoint+blue"]);
     assert!(server.ack(TypeUrl::Endpoint, &["blue"]).is_empty());
 }
+
+/// Envoy removes each listener that a response lacks.
+#[test]
+fn first_listeners_after_reconnect_are_complete() {
+    let listener = |name: &str| {
+        let message = Listener {
+            name: name.to_owned(),
+            ..Listener::default()
+        };
+        XdsResource::new(name, &message)
+    };
+    let cluster = Cluster {
+        name: "web".to_owned(),
+        ..Cluster::default()
+    };
+    let mut snapshot = XdsSnapshot::new();
+    snapshot.insert(TypeUrl::Cluster, XdsResource::new("web", &cluster));
+    snapshot.insert(TypeUrl::Listener, listener("dns"));
+    let outbound = listener("outbound").with_clusters([Arc::from("web")]);
+    snapshot.insert(TypeUrl::Listener, outbound);
+    let reconnect = |type_url| DiscoveryRequest {
+        version_info: "earlier".to_owned(),
+        ..subscribe_request(type_url, &[])
+    };
+    let mut server = Server::new();
+    server.desired(1, &snapshot);
+    assert_eq!(server.request(reconnect(TypeUrl::Cluster)), ["Cluster+web"]);
+    assert_eq!(server.request(reconnect(TypeUrl::Listener)), [""; 0]);
+    assert_eq!(server.ack(TypeUrl::Cluster, &[]), ["Listener+dns+outbound"]);
+}
