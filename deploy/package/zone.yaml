@@ -20,6 +20,8 @@ address: 127.0.0.1
 # The certificate of the Kuma zone that this zone replaces under the same name.
 # kuma-cert-file: /etc/torii/kuma-cp.crt
 # kuma-key-file: /etc/torii/kuma-cp.key
+# Only on Kubernetes, where the Helm chart sets it.
+# kuma-token-socket: /tmp/kuma-tokens.sock
 
 # OpenID Connect providers for `torii login`, the console and CI jobs.
 # oidc-config: /etc/torii/oidc.yaml

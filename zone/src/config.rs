@@ -126,6 +126,10 @@ pub struct ZoneFlags {
     /// Private key (PEM) of --kuma-cert-file
     #[arg(long, env = "TORII_ZONE_KUMA_KEY_FILE", value_name = "FILE")]
     pub kuma_key_file: Option<PathBuf>,
+    /// Socket at which `torii-kube` reviews the service account tokens of Kuma's proxies, if the
+    /// replaced zone is on Kubernetes
+    #[arg(long, env = "TORII_ZONE_KUMA_TOKEN_SOCKET", value_name = "FILE")]
+    pub kuma_token_socket: Option<PathBuf>,
     /// Port for the REST API (HTTPS) [default: 5682]
     #[arg(long, env = "TORII_ZONE_API_PORT", value_name = "PORT")]
     pub api_port: Option<u16>,
@@ -239,6 +243,8 @@ pub struct ZoneConfig {
     pub dataplane_port: u16,
     /// The certificate and the key of the Kuma zone that this zone replaces.
     pub kuma_certificate: Option<(PathBuf, PathBuf)>,
+    /// Socket of `torii-kube`, if the replaced Kuma zone is on Kubernetes.
+    pub kuma_token_socket: Option<PathBuf>,
     /// REST port.
     pub api_port: u16,
     /// The operator's certificate chain for the REST port.
@@ -419,6 +425,7 @@ impl ZoneFlags {
                 .or(file.dataplane_port)
                 .unwrap_or(DATAPLANE_PORT),
             kuma_certificate: kuma_cert_file.zip(kuma_key_file),
+            kuma_token_socket: self.kuma_token_socket.or(file.kuma_token_socket),
             api_port: self.api_port.or(file.api_port).unwrap_or(API_PORT),
             api_cert_file: self.api_cert_file.or(file.api_cert_file),
             api_key_file: self.api_key_file.or(file.api_key_file),

@@ -31,5 +31,6 @@ pub use api::routes::openapi;
 pub use cross_zone::vip_cidr::ZoneVipCidrError;
 pub use metrics::describe as describe_metrics;
 pub use pki::identity::{IdentityError, ZoneAdminCredentials};
+pub use proxies::bootstrap::AgentRedirection;
 pub use start::{KUMA_IMPORT_SECRET, ZoneExit, ZoneStartError, run};
 pub use storage::local_state::LocalStateError;

@@ -13,5 +13,6 @@ pub(crate) mod inventory;
 pub(crate) mod name_conflicts;
 pub(crate) mod registration;
 pub(crate) mod report;
+pub(crate) mod token_exchange;
 pub(crate) mod token_renewal;
 pub(crate) mod unready;

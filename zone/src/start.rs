@@ -70,6 +70,7 @@ use crate::proxies::expected;
 use crate::proxies::grace_period::DisconnectTracker;
 use crate::proxies::inventory::ProxyInventory;
 use crate::proxies::name_conflicts::NameConflicts;
+use crate::proxies::token_exchange::TokenExchange;
 use crate::proxies::token_renewal::ProxyTokenService;
 use crate::reconcilers::deregistration::DeregistrationReconciler;
 use crate::reconcilers::mesh_services::MeshServiceReconciler;
@@ -555,7 +556,9 @@ impl Components {
             shutdown.token(),
             config.warming_timeout,
         );
+        let token_exchange = config.kuma_token_socket.clone().map(TokenExchange::new);
         let bootstrap = Bootstrap {
+            token_exchange: token_exchange.clone(),
             admission: admission.clone(),
             ca_pem: identity.ca_pem,
             sans: identity.sans,
@@ -585,8 +588,11 @@ impl Components {
         let admin = AdminStreamService::server(admission.clone(), admin_streams);
         let streams = streams.add_service(admin).prepare().into_axum_router();
         let mut streams = require_authentication(streams, admission, rejections.clone());
+        if let Some(exchange) = token_exchange {
+            streams = exchange.layer(streams, rejections.clone());
+        }
         if may_lack_state {
-            streams = refuse_until_ready(streams, readiness);
+            streams = refuse_until_ready(streams, readiness, kds_client.status.subscribe());
         }
         let router = bootstrap::router(Arc::new(bootstrap), rejections).fallback_service(streams);
         self.audit_log.layer(router, Via::Dataplane)

@@ -91,6 +91,10 @@ impl Installation {
                 resource.key.name =
                     format!("{}{}", document.key.name, namespace.unwrap_or_default());
             }
+            // As `torii-kube` does, so that the name does not stand for an application namespace.
+            if ["ZoneIngress", "ZoneEgress"].contains(&document.kind()) {
+                resource.labels.remove(label::NAMESPACE);
+            }
             resource.labels.insert(label::ZONE, zone);
             resource.labels.insert(label::ORIGIN, ORIGIN_ZONE);
             self.add_proxy(document, &resource, zone);

@@ -47,6 +47,11 @@ pub(super) fn skip_reason(
             && document.label(label::ORIGIN).is_none();
     let zone = document.label(label::ZONE).filter(|_| is_multi_zone);
     match (&document.namespace, &options.mode) {
+        (Some(_), _)
+            if in_zone && options.is_takeover && document.value["apiVersion"].is_string() =>
+        {
+            Some("stays in the cluster".to_owned())
+        }
         (Some(_), _) if in_zone => Some(
             "belongs to a Kubernetes zone; apply its manifest in the cluster of the Torii zone"
                 .to_owned(),

@@ -74,7 +74,7 @@ impl<'a> ImportPlan<'a> {
         }
         plan.remove_invalid(&invalid);
         if options.is_takeover {
-            takeover::mark_registered(documents, &mut plan.resources);
+            takeover::apply_node_metadata(documents, &mut plan.resources);
         }
         plan
     }
@@ -117,8 +117,8 @@ impl<'a> ImportPlan<'a> {
     }
 
     /// Adds the secret that lets a zone serve the proxies of the Kuma zone that it replaces.
-    pub(crate) fn add_release(&mut self) -> Result<(), String> {
-        let release = takeover::release(&self.options.mode)?;
+    pub(crate) fn add_release(&mut self, export: &[KumaDocument]) -> Result<(), String> {
+        let release = takeover::release(export, &self.options.mode)?;
         let reason = "lets the zone serve its proxies".to_owned();
         self.added.insert(release.key().clone(), reason);
         self.resources.push(release);

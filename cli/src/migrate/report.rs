@@ -74,7 +74,7 @@ pub(crate) struct MigrationReport {
 }
 
 impl MigrationReport {
-    pub(super) fn add(
+    pub(crate) fn add(
         &mut self,
         status: MigrationStatus,
         key: &ResourceKey,

@@ -1,21 +1,30 @@
 //! Decides whether a Torii zone can take over the running proxies of a Kuma zone.
 
+mod kubernetes;
+mod vips;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 
+use serde::Deserialize as _;
 use serde_json::{Value, json};
-use torii_resource::labels::{ENV_KUBERNETES, ORIGIN_ZONE};
+use torii_index::ProxyId;
+use torii_resource::kinds::KubernetesService;
+use torii_resource::labels::{ENV_KUBERNETES, ORIGIN_GLOBAL, ORIGIN_ZONE};
 use torii_resource::meta::label;
 use torii_resource::{Mode, ResourceKey};
-use torii_zone::KUMA_IMPORT_SECRET;
+use torii_zone::{AgentRedirection, KUMA_IMPORT_SECRET};
 
 use super::imported::{ImportedResource, secret};
 use super::report::{MigrationReport, MigrationStatus};
 use super::source::KumaDocument;
 use super::text;
 
+pub(crate) use kubernetes::{UnsyncedObjects, cluster_services, is_cluster_export, withheld_keys};
+
 pub(super) const EXPORT: &str = "kumactl export --profile all --include-admin --format universal";
-const RENAME: &str = "start a Torii zone under a new name instead";
+const CLUSTER_EXPORT: &str =
+    "export the objects of its cluster with `kubectl get`, as the guide shows";
 
 /// Returns why the zone with this export cannot be taken over, with one line for each reason.
 pub(crate) fn obstacles(documents: &[KumaDocument], zone: &str) -> Vec<String> {
@@ -25,19 +34,22 @@ pub(crate) fn obstacles(documents: &[KumaDocument], zone: &str) -> Vec<String> {
             .filter(move |document| document.kind() == kind)
     };
     let names_zone = |document: &KumaDocument| document.label(label::ZONE) == Some(zone);
+    let is_cluster = is_cluster_export(documents);
+    if !is_cluster
+        && of_kind("Dataplane").any(|proxy| proxy.label(label::ENV) == Some(ENV_KUBERNETES))
+    {
+        return vec![format!("the zone runs on Kubernetes; {CLUSTER_EXPORT}")];
+    }
     // A global control plane has only copies of Dataplanes, and none of the zone's secrets.
     let is_complete = of_kind("Zone").any(|document| document.key.name == zone)
         && of_kind("DataplaneInsight").next().is_some()
-        && of_kind("GlobalSecret").next().is_some()
+        && (is_cluster || of_kind("GlobalSecret").next().is_some())
         && of_kind("Dataplane").any(names_zone)
         && !of_kind("Dataplane").any(KumaDocument::is_copy);
     if !is_complete {
         return vec![format!(
-            "the input is not a complete export of zone {zone} with its proxies; run `{EXPORT}` against the control plane of that zone"
+            "the input is not a complete export of zone {zone} with its proxies; run `{EXPORT}` against the control plane of that zone, or on Kubernetes, {CLUSTER_EXPORT}"
         )];
-    }
-    if of_kind("Dataplane").any(|proxy| proxy.label(label::ENV) == Some(ENV_KUBERNETES)) {
-        return vec![format!("the zone runs on Kubernetes; {RENAME}")];
     }
     let metadata = node_metadata(documents);
     let redirected = of_kind("Dataplane").filter(|proxy| {
@@ -46,10 +58,35 @@ pub(crate) fn obstacles(documents: &[KumaDocument], zone: &str) -> Vec<String> {
         proxy.spec()["networking"]["transparentProxying"].is_object()
             || metadata.is_some_and(|metadata| metadata["transparentProxy"].is_object())
     });
-    let reason = "uses a transparent proxy, and Torii does not keep the VIPs that its application has cached";
-    redirected
-        .map(|proxy| format!("{} {reason}; {RENAME}", proxy.key))
-        .collect()
+    let mut meshes: BTreeSet<_> = redirected.map(|proxy| proxy.key.mesh.as_str()).collect();
+    let has_no_table = |mesh: &&KumaDocument| mesh.spec()["meshServices"]["mode"] == "Exclusive";
+    let covered = of_kind("Mesh").filter(has_no_table);
+    let covered = covered.map(|mesh| mesh.key.name.as_str());
+    for mesh in covered.chain(documents.iter().filter_map(vips::table_mesh)) {
+        meshes.remove(mesh);
+    }
+    let unknown_vips = meshes.into_iter().map(|mesh| {
+        format!(
+            "mesh {mesh} has transparent proxies, and the export lacks kuma-{mesh}-dns-vips with the VIPs that their applications have cached; add it from Kuma's store, as the guide shows"
+        )
+    });
+    let objects = documents
+        .iter()
+        .filter(|_| is_cluster)
+        .filter_map(|object| {
+            Some(format!(
+                "{}: {}",
+                object.key,
+                kubernetes::obstacle(object, zone)?
+            ))
+        });
+    let invalid_vips = vips::collect(documents).err();
+    unknown_vips.chain(invalid_vips).chain(objects).collect()
+}
+
+/// Returns whether a resource in the export of a zone was written or generated there.
+fn is_own(document: &KumaDocument) -> bool {
+    document.label(label::ORIGIN) != Some(ORIGIN_GLOBAL)
 }
 
 /// Returns a reason for each proxy that the global control plane has in `zone` and the export lacks.
@@ -89,21 +126,60 @@ fn node_metadata(documents: &[KumaDocument]) -> BTreeMap<ResourceKey, &Value> {
     insights.collect()
 }
 
-/// Labels the proxies that registered themselves, so that the zone removes them when they stop.
-pub(super) fn mark_registered(documents: &[KumaDocument], resources: &mut [ImportedResource]) {
+/// Adds what only the node metadata of a proxy tells: whether it registered itself, so that the zone
+/// removes it when it stops, and the ports of `kuma-dp run --transparent-proxy`.
+pub(super) fn apply_node_metadata(documents: &[KumaDocument], resources: &mut [ImportedResource]) {
     let metadata = node_metadata(documents);
     for resource in resources {
         let metadata = metadata.get(resource.key());
         if metadata.is_some_and(|metadata| !text(&metadata["dataplane.resource"]).is_empty()) {
             resource.document["labels"][label::REGISTERED] = json!("true");
         }
+        if let Some(networking) = metadata.and_then(|metadata| redirected(resource, metadata)) {
+            resource.document["networking"] = networking;
+        }
     }
 }
 
-/// Returns the secret that ends the zone's wait for the import.
-pub(super) fn release(mode: &Mode) -> Result<ImportedResource, String> {
+fn redirected(proxy: &ImportedResource, metadata: &Value) -> Option<Value> {
+    let redirection = AgentRedirection::deserialize(metadata.get("transparentProxy")?).ok()?;
+    let (document, id) = (proxy.document.to_string(), ProxyId::from_key(proxy.key())?);
+    let document = redirection.apply_to_submitted(&document, &id).ok()?;
+    Some(serde_json::from_str::<Value>(&document).ok()?["networking"].take())
+}
+
+/// Makes the copies of a zone's Dataplanes at the global control plane what the Torii zone will have.
+/// They get the redirect ports of the imported ones, and lose the outbounds that Kuma generates for
+/// pods, in place of which Torii routes the [`cluster_services`].
+pub(crate) fn adjust_copies(copies: &mut [KumaDocument], zone: &str, imported: &[Value]) {
+    let dataplanes = imported.iter().filter_map(|resource| {
+        let key = ResourceKey::new(
+            "Dataplane",
+            text(&resource["mesh"]),
+            text(&resource["name"]),
+        );
+        Some((key, resource["networking"].get("transparentProxying")?))
+    });
+    let dataplanes: BTreeMap<_, _> = dataplanes.collect();
+    let mut kinds = imported.iter().map(|resource| &resource["type"]);
+    let is_cluster = kinds.any(|kind| kind == KubernetesService::DESCRIPTOR.name);
+    for copy in copies {
+        if copy.kind() != "Dataplane" || copy.label(label::ZONE) != Some(zone) {
+            continue;
+        }
+        if let Some(&ports) = dataplanes.get(&copy.key) {
+            copy.value["networking"]["transparentProxying"] = ports.clone();
+        } else if is_cluster {
+            copy.value["networking"]["outbound"] = json!([]);
+        }
+    }
+}
+
+/// Returns the secret that ends the zone's wait for the import, and gives it the VIPs in `export`.
+pub(super) fn release(export: &[KumaDocument], mode: &Mode) -> Result<ImportedResource, String> {
     let key = ResourceKey::new("GlobalSecret", "", KUMA_IMPORT_SECRET);
-    let mut document = secret(&key, b"imported");
+    let vips = json!(vips::collect(export)?).to_string();
+    let mut document = secret(&key, vips.as_bytes());
     document["labels"] = json!({label::ORIGIN: ORIGIN_ZONE});
     ImportedResource::new(document, mode)
 }
@@ -181,12 +257,12 @@ mod tests {
             (
                 "address: a",
                 "transparentProxying: {}",
-                "default/web uses a transparent proxy",
+                "lacks kuma-default-dns-vips",
             ),
             (
                 "workdir: b",
                 "transparentProxy: {}",
-                "default/web uses a transparent proxy",
+                "lacks kuma-default-dns-vips",
             ),
         ] {
             let found = check(&COMPLETE.replace(from, to));

@@ -11,6 +11,7 @@ mod quickstart;
 mod site;
 pub(crate) mod takeover;
 mod traffic;
+mod transparent_takeover;
 
 use std::process::Command;
 

@@ -16,6 +16,7 @@ use torii_resource::{Kind as _, Resource, ResourceKey};
 
 use crate::candidates::VipAllocator;
 use crate::cidr::ActiveVipCidrs;
+use crate::inherited::InheritedVips;
 use crate::origin::HostnameOrigin;
 
 /// How long the VIP of an unused hostname stays reserved. DNS caches drop it after 30 seconds, but
@@ -84,6 +85,9 @@ pub struct VipLeases {
     by_address: BTreeMap<Ipv4Addr, VipLease>,
     /// VIPs by hostname, sorted. Almost every hostname has exactly one.
     by_name: BTreeMap<Arc<str>, Vec<Ipv4Addr>>,
+    inherited: InheritedVips,
+    /// The VIPs in `inherited`. A lease of one of them has no effect in this zone.
+    reserved: BTreeSet<Ipv4Addr>,
 }
 
 /// Lease changes that give every hostname in use a VIP.
@@ -110,21 +114,22 @@ impl VipLeases {
         ResourceKey::of::<Config>("", &format!("{VIP_CONFIG_PREFIX}{address}"))
     }
 
-    /// Returns whether `key` is the key of a lease or of the active CIDRs.
+    /// Returns whether `key` is the key of a lease, of the active CIDRs or of the inherited VIPs.
     pub fn is_vip_key(key: &ResourceKey) -> bool {
-        address_from_key(key).is_some() || ActiveVipCidrs::is_key(key)
+        address_from_key(key).is_some() || ActiveVipCidrs::is_key(key) || InheritedVips::is_key(key)
     }
 
-    /// Returns whether the zone owns the resource with this key: the active CIDRs, or a lease
-    /// outside the global CIDR.
+    /// Returns whether the zone owns the resource with this key: the active CIDRs, the inherited
+    /// VIPs, or a lease outside the global CIDR.
     pub fn is_zone_owned(key: &ResourceKey) -> bool {
         ActiveVipCidrs::is_key(key)
+            || InheritedVips::is_key(key)
             || address_from_key(key).is_some_and(|vip| VipAllocator::ZONE_FALLBACK.manages(vip))
     }
 
     /// Returns whether a zone that lost its store could not recreate `resource` identically. This
-    /// applies to the active CIDRs, unused leases, and leases of a VIP other than the hostname's
-    /// first candidate.
+    /// applies to the active CIDRs, the inherited VIPs, unused leases, and leases of a VIP other
+    /// than the hostname's first candidate.
     pub fn needs_backup(allocator: VipAllocator, resource: &Resource) -> bool {
         if !Self::is_zone_owned(&resource.key) {
             return false;
@@ -151,6 +156,12 @@ impl VipLeases {
             let before =
                 std::mem::replace(&mut self.cidrs, ActiveVipCidrs::from_resource(resource));
             return before != self.cidrs;
+        }
+        if InheritedVips::is_key(key) {
+            let before =
+                std::mem::replace(&mut self.inherited, InheritedVips::from_resource(resource));
+            self.reserved = self.inherited.0.values().copied().collect();
+            return before != self.inherited;
         }
         let Some(address) = address_from_key(key) else {
             return false;
@@ -186,11 +197,11 @@ impl VipLeases {
     }
 
     /// Returns all VIPs that route to `name`, starting with the one that DNS returns. That is the
-    /// VIP in the operator's configured CIDR if there is one, otherwise the global VIP, otherwise
-    /// the zone's fallback VIP. The others keep working for clients that have cached them.
+    /// first that exists of the inherited VIP, the VIP in the operator's configured CIDR, the global
+    /// VIP and the zone's fallback VIP. The others keep working for clients that have cached them.
     pub fn addresses(&self, name: &str) -> impl Iterator<Item = Ipv4Addr> {
         let networks = self.cidrs.networks_v4().enumerate();
-        networks.flat_map(move |(position, network)| {
+        let leased = networks.flat_map(move |(position, network)| {
             // CIDRs overlap after one was resized. Return each VIP only once.
             let is_duplicate = move |vip: &Ipv4Addr| {
                 let mut before = self.cidrs.networks_v4().take(position);
@@ -200,7 +211,9 @@ impl VipLeases {
                 .leased_addresses(name)
                 .filter(move |vip| network.contains(vip));
             inside.filter(move |vip| !is_duplicate(vip) && !self.is_reserved_only(*vip))
-        })
+        });
+        let inherited = self.inherited.0.get(name).copied();
+        inherited.into_iter().chain(leased)
     }
 
     /// Returns whether `address` is a global VIP whose hostname no longer resolves, so that the
@@ -229,9 +242,11 @@ impl VipLeases {
         })
     }
 
-    /// Returns every VIP leased to `name`, including those that are only reserved.
+    /// Returns every VIP leased to `name`, including those that are only reserved, but none that
+    /// the zone has inherited.
     fn leased_addresses(&self, name: &str) -> impl Iterator<Item = Ipv4Addr> {
-        self.by_name.get(name).into_iter().flatten().copied()
+        let leased = self.by_name.get(name).into_iter().flatten().copied();
+        leased.filter(|address| !self.reserved.contains(address))
     }
 
     /// Returns whether `name` has a VIP from `allocator`.
@@ -374,6 +389,7 @@ impl VipLeases {
     ) -> bool {
         let changes = &mut plan.changes;
         let is_free = |address: &Ipv4Addr| match changes.get(address) {
+            _ if self.reserved.contains(address) => false,
             Some(changed) => changed.is_none(),
             None => !self.by_address.contains_key(address),
         };

@@ -5,6 +5,7 @@
 //! - [`ServiceHostnames`] has the hostnames that HostnameGenerators give to services.
 //! - [`VipLeases`] records each hostname's current and former VIPs, within the CIDRs of
 //!   [`ActiveVipCidrs`].
+//! - [`InheritedVips`] are those of a replaced Kuma zone, which take precedence over leases.
 //! - [`VipTracker`] computes lease updates incrementally as resources change.
 //!
 //! Pure: no I/O, clock or randomness. The DNS server and the proxy configuration are in other
@@ -13,6 +14,7 @@
 mod candidates;
 mod cidr;
 mod hostname_table;
+mod inherited;
 mod lease;
 mod origin;
 mod service_hostnames;
@@ -26,6 +28,7 @@ pub use hostname_table::{
     ConflictReason, HostnameConflict, HostnameProvider, HostnameTable, HostnameTarget,
     ResolvedHostname,
 };
+pub use inherited::InheritedVips;
 pub use lease::{LINGER_PERIOD, RETENTION_PERIOD, VipAllocationPlan, VipLease, VipLeases};
 pub use origin::HostnameOrigin;
 pub use service_hostnames::{

@@ -11,6 +11,7 @@ use torii_resource::kinds::VirtualOutbound;
 use torii_resource::policy::Policy;
 
 use crate::candidates::VipAllocator;
+use crate::inherited::InheritedVips;
 use crate::lease::{self, VipAllocationPlan, VipLeases};
 use crate::origin::{HostnameCreator, HostnameOrigin};
 use crate::service_hostnames::service_lease_name;
@@ -64,6 +65,12 @@ impl VipTracker {
         let Some(key) = before.or(after).map(|resource| &resource.key) else {
             return;
         };
+        if InheritedVips::is_key(key) {
+            // A hostname whose lease collides with one of these needs another VIP.
+            self.leases.apply(key, after);
+            self.dirty.extend(self.leases.names().cloned());
+            return;
+        }
         if let Some(address) = lease::address_from_key(key) {
             let name = |leases: &VipLeases| Some(leases.get(address)?.name.clone());
             self.dirty.extend(name(&self.leases));

@@ -59,6 +59,13 @@ controlPlane:
   # assigns pod IPs from that range or your HTTP libraries reject it. To give hostnames IPv6 addresses as well, specify
   # an IPv6 CIDR such as `fd00:240::/64`, alone or after a comma. Not allowed in `global` mode.
   vipCidr: ""
+  # Replaces the Kuma zone of the same name in this cluster, and serves its running proxies. Requires `zone` mode, and a
+  # release in Kuma's namespace.
+  replaceKuma:
+    # Serves Kuma's proxies, and leaves Kuma's CRDs, objects and gateways as they are.
+    enabled: false
+    # Name of the TLS Secret with the certificate that Kuma's proxies trust.
+    tlsSecretName: kuma-tls-cert
   # KDS address of the global control plane, for example `grpcs://global.example.com:5685`. Separate multiple addresses
   # with commas. Required in `zone` mode.
   kdsGlobalAddress: ""

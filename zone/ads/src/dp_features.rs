@@ -119,6 +119,7 @@ fn parse_telemetry(metadata: &Struct) -> AgentTelemetry {
     let files = path(&["metricsCertPath"]).zip(path(&["metricsKeyPath"]));
     AgentTelemetry {
         admin: path(&["torii.adminSocket"])
+            .or_else(|| path(&["dataplane.admin.socketPath"]))
             .map(AdminAddress::Socket)
             .or(port),
         host_ip: text_field(metadata, &["dynamicMetadata", "HOST_IP"])

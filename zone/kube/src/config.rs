@@ -39,6 +39,8 @@ pub(crate) struct KubeFlags {
     /// `torii zone run`
     #[arg(long, env = "TORII_ZONE_VIP_CIDR", value_name = "CIDR")]
     pub(crate) vip_cidr: Option<String>,
+    #[command(flatten)]
+    pub(crate) kuma: KumaFlags,
 
     /// Namespace of the control plane
     #[arg(
@@ -104,6 +106,21 @@ pub(crate) struct KubeFlags {
         default_value = "torii-kube"
     )]
     pub(crate) webhook_configuration: String,
+}
+
+/// The settings of a zone that replaces a Kuma zone in the same cluster.
+#[derive(Args, Clone, Debug)]
+pub(crate) struct KumaFlags {
+    /// Replace the Kuma zone in this cluster: review the service account tokens of its proxies for the
+    /// zone at this socket, write no status to its objects, and leave its gateways as they are
+    #[arg(long, env = "TORII_KUBE_KUMA_TOKEN_SOCKET", value_name = "FILE")]
+    pub(crate) kuma_token_socket: Option<PathBuf>,
+    /// Secret in the control plane's namespace with the zone token for Kuma's ingress pods
+    #[arg(long, env = "TORII_KUBE_INGRESS_TOKEN_SECRET", value_name = "NAME")]
+    pub(crate) ingress_token_secret: Option<String>,
+    /// Secret in the control plane's namespace with the zone token for Kuma's egress pods
+    #[arg(long, env = "TORII_KUBE_EGRESS_TOKEN_SECRET", value_name = "NAME")]
+    pub(crate) egress_token_secret: Option<String>,
 }
 
 /// The namespaces that both commands read.

@@ -271,10 +271,13 @@ impl ControlPlaneClient {
         role: DataplaneRole,
         valid_for: Duration,
     ) -> Result<String, ControlPlaneError> {
+        // A builtin gateway need not have this tag, and cannot register without naming its service.
+        let tags = (role != DataplaneRole::BuiltinGateway)
+            .then(|| [(label::NAMESPACE.to_owned(), vec![namespace.to_owned()])].into());
         let request = DataplaneTokenRequest {
             mesh: mesh.to_owned(),
             name: name.to_owned(),
-            tags: Some([(label::NAMESPACE.to_owned(), vec![namespace.to_owned()])].into()),
+            tags,
             r#type: role.to_string(),
             valid_for: go_duration(valid_for),
             // This controller replaces it. A copy must not outlive the workload for long.

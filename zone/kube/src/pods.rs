@@ -20,6 +20,7 @@ mod service_upstream;
 #[cfg(test)]
 mod tests;
 mod token;
+mod token_exchange;
 mod token_issuer;
 mod workload;
 
@@ -28,3 +29,4 @@ pub(crate) use controller::start;
 pub(crate) use gc::delete_orphans;
 pub(crate) use observed::{SIDECAR, StringMap, parse_bool};
 pub(crate) use ownership::PodOrigin;
+pub(crate) use token_exchange::PodTokenExchange;

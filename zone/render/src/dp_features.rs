@@ -46,7 +46,7 @@ pub enum PortReuse {
     /// None, so that a port conflict is an error.
     #[default]
     Never,
-    /// The outbounds that bind a port.
+    /// All outbound listeners. Envoy compares the option even if a listener binds no port.
     Outbounds,
     /// Those, and the inbounds and metrics ports (`feature-reuse-port`).
     All,

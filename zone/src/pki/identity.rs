@@ -134,6 +134,8 @@ pub(crate) fn load_identity(
         .transpose()
         .map_err(IdentityError::KumaCertificate)?;
     let dataplane_tls = match &kuma_certificate {
+        // In a cluster, Kuma's proxies and Torii's connect to different Services.
+        Some(files) if config.kuma_token_socket.is_some() => files.add_to(&tls),
         Some(files) => files.server_config()?,
         None => Arc::clone(&tls),
     };

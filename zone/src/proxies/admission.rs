@@ -32,6 +32,7 @@ use crate::proxies::attestation::{AttestationGuard, AttestationTokens};
 use crate::proxies::authn::{
     AuthenticatedProxy, ProxyAuthError, check_token_subject, mark_if_revoked,
 };
+use crate::proxies::bootstrap::AgentRedirection;
 use crate::proxies::grace_period::{DisconnectTracker, RECONNECT_WINDOW};
 use crate::proxies::instance_id::ProxyInstanceId;
 use crate::proxies::name_conflicts::NameConflicts;
@@ -311,7 +312,12 @@ impl ProxyAdmission {
             return Ok(None);
         };
         let (text, id) = (text.to_owned(), id.clone());
-        let parsed = blocking_pool::run(text.len(), move || parse_resource(&text, &id)).await;
+        let redirection = metadata.and_then(AgentRedirection::from_metadata);
+        let parsed = blocking_pool::run(text.len(), move || match redirection {
+            Some(redirection) => parse_resource(&redirection.apply_to_submitted(&text, &id)?, &id),
+            None => parse_resource(&text, &id),
+        })
+        .await;
         let parsed = parsed.map_err(|error| Status::unavailable(error.to_string()))?;
         parsed.map(Some).map_err(Status::invalid_argument)
     }

@@ -10,6 +10,7 @@ mod request;
 mod stats_tags;
 
 pub(crate) use handler::{Bootstrap, router};
+pub use redirection::AgentRedirection;
 
 /// Parses a body as before and after authentication, then builds the bootstrap configuration.
 #[cfg(any(test, feature = "fuzzing"))]

@@ -5,18 +5,21 @@
 
 use bytes::Bytes;
 
+use torii_api::resources::system_change;
 use torii_index::ProxyId;
 use torii_resource::ResourceKey;
 use torii_resource::kinds::GlobalSecret;
 use torii_resource::meta::label;
 use torii_runtime::{Blocker, Readiness, TaskRule, Tasks};
 use torii_store::{Error as StoreError, Proposal, View};
+use torii_vip::InheritedVips;
 
 use crate::kds_client::KdsClient;
 use crate::storage::replica;
 
 /// Name of the GlobalSecret that is written with the Kuma zone's resources, and ends the hold. As
-/// a secret of the zone, it is part of the state that a standby or a restored zone gets.
+/// a secret of the zone, it is part of the state that a standby or a restored zone gets. Its data
+/// is the JSON form of [`InheritedVips`].
 pub const KUMA_IMPORT_SECRET: &str = "migrated.kuma-zone";
 /// Name of the hold among the reasons why the zone is not ready.
 pub(super) const BLOCKER: &str = "Kuma import";
@@ -29,7 +32,12 @@ pub(super) fn spawn(tasks: &Tasks, kds_client: &KdsClient, readiness: &Readiness
         return;
     }
     let blocker = readiness.register(BLOCKER);
-    blocker.block("the zone is waiting for `torii migrate take-over`");
+    if kds_client.config.kuma_token_socket.is_some() {
+        // `torii-kube` writes the resources of a cluster, and only to a zone that is ready.
+        blocker.clear();
+    } else {
+        blocker.block("the zone is waiting for `torii migrate take-over`");
+    }
     tasks.spawn(BLOCKER, TaskRule::LOOP, hold(kds_client.clone(), blocker));
 }
 
@@ -47,6 +55,14 @@ async fn hold(kds_client: KdsClient, blocker: Blocker) -> Result<(), StoreError>
         store
             .update(BLOCKER, |view| (registrations(view), ()))
             .await?;
+        store
+            .update(BLOCKER, |view| (inherit_vips(view), ()))
+            .await?;
+        let revision = store.view().revision();
+        // Fails only while the zone stops.
+        let _ = progress
+            .wait_for(|progress| progress.local_revision >= revision)
+            .await;
         blocker.clear();
         kds_client
             .status
@@ -74,4 +90,20 @@ fn registrations(view: &View) -> Vec<Proposal> {
             ..Proposal::default()
         });
     proposals.collect()
+}
+
+/// Returns the proposal that stores Kuma's VIPs, which the REST API cannot write.
+fn inherit_vips(view: &View) -> Vec<Proposal> {
+    let change = || {
+        let secret = view.get(&ResourceKey::of::<GlobalSecret>("", KUMA_IMPORT_SECRET))?;
+        let data = secret.decode::<GlobalSecret>().ok()?.data?;
+        let vips: InheritedVips = serde_json::from_slice(&data).ok()?;
+        let stored = view.get(&InheritedVips::key()).map(|stored| &**stored);
+        system_change::copy(vips.to_resource(), stored)
+    };
+    let proposal = change().map(|change| Proposal {
+        changes: vec![change],
+        ..Proposal::default()
+    });
+    proposal.into_iter().collect()
 }

@@ -21,6 +21,7 @@ use crate::failover::peer::Peer;
 use crate::failover::replication::ReplicationTracker;
 use crate::failover::standby;
 use crate::kds_client::KdsClient;
+use crate::kds_client::KdsClientStatus;
 
 /// Why a zone control plane has ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -156,11 +157,15 @@ async fn stand_by(
 
 /// Refuses the streams of proxies until the zone has rendered its first state. A zone that has only
 /// its own keys and resources would accept some of them, and remove their listeners.
-pub(super) fn refuse_until_ready(streams: Router, readiness: Readiness) -> Router {
+pub(super) fn refuse_until_ready(
+    streams: Router,
+    readiness: Readiness,
+    status: tokio::sync::watch::Receiver<KdsClientStatus>,
+) -> Router {
     streams.layer(middleware::from_fn(move |request: Request, next: Next| {
-        let blockers = readiness.status();
+        let (blockers, awaits_import) = (readiness.status(), status.borrow().awaits_import);
         async move {
-            let reason = if blockers.is_empty() {
+            let reason = if blockers.is_empty() && !awaits_import {
                 return next.run(request).await;
             } else if blockers
                 .iter()

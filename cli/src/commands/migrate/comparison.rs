@@ -82,6 +82,7 @@ impl<'a> Comparison<'a> {
     pub(super) fn replace_zone(&mut self, zone: &str, successor: &str, imported: Vec<Value>) {
         self.torii
             .retain(|document| !installation::is_lost_with(document, zone, successor));
+        crate::migrate::takeover::adjust_copies(&mut self.torii, zone, &imported);
         let document = |value| KumaDocument::new(String::new(), value, self.namespace);
         self.torii.extend(imported.into_iter().map(document));
         // A zone's own resources need no zone label.

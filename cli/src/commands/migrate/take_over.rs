@@ -2,6 +2,7 @@
 
 use std::fs;
 use std::path::PathBuf;
+use std::time::{Duration, Instant};
 
 use clap::Args;
 use torii_api_types::status::ControlPlaneRole;
@@ -24,6 +25,9 @@ use crate::migrate::source::KumaDocument;
 use crate::migrate::takeover;
 use crate::output::{OutputFormat, Terminal, print, print_document};
 
+/// How long to wait for `torii-kube`, which cannot tell when it has written everything.
+const SYNC_TIMEOUT: Duration = Duration::from_secs(60);
+
 const EXAMPLES: &str = "\
 Examples:
   kumactl export --profile all --include-admin --format universal > east.yaml
@@ -34,7 +38,8 @@ Examples:
 blocks, it writes the file ZONE.checked next to the export, which the import requires.
 
 The zone's policies, secrets, proxies and MeshServices are written in one revision, or nothing is. The zone then starts to serve
-the running proxies. Zones on Kubernetes and zones with transparent proxies are refused.
+the running proxies, and keeps Kuma's VIPs. On Kubernetes, the export is the output of `kubectl get`. Its objects stay in the
+cluster, and the zone starts to serve once it has them all.
 
 Exit codes:
   0  the zone has the resources, or with --check, nothing prevents the import
@@ -101,11 +106,23 @@ impl TakeOverZone {
                 self.record_file().display()
             )])?;
         }
-        let mut plan = ImportPlan::new(&documents, &stored, &options);
-        plan.add_release().map_err(Failure::Other)?;
+        let (mut imported, mut ended) = (documents.as_slice(), Vec::new());
+        if takeover::is_cluster_export(&documents) {
+            self.refuse(&takeover::withheld_keys(&documents, &stored))?;
+            ended = self
+                .wait_for_objects(&client, &documents, &options.mode)
+                .await?;
+            imported = &[];
+        }
+        let mut plan = ImportPlan::new(imported, &stored, &options);
+        plan.add_release(&documents).map_err(Failure::Other)?;
         let preview = dry_run(&client, &mut plan).await?;
         let batch = plan.batch();
-        let report = plan.into_report(&preview, None);
+        let mut report = plan.into_report(&preview, None);
+        for proxy in &ended {
+            let detail = "is not in the zone; if its pod still runs, see the Events of that pod";
+            report.add(MigrationStatus::Warning, proxy, detail);
+        }
         let revision = match batch.filter(|_| report.count(MigrationStatus::Invalid) == 0) {
             Some(batch) => Some(client.apply(batch, |_, _| String::new()).await?.revision),
             None => None,
@@ -115,6 +132,32 @@ impl TakeOverZone {
         self.finish(&report, revision, &summary, terminal)
     }
 
+    /// Waits until `torii-kube` has written the objects of the export to the zone. Returns the proxies
+    /// that it has not written.
+    async fn wait_for_objects(
+        &self,
+        client: &RestClient,
+        objects: &[KumaDocument],
+        mode: &Mode,
+    ) -> Result<Vec<ResourceKey>, Failure> {
+        let deadline = Instant::now() + SYNC_TIMEOUT;
+        loop {
+            let stored = list_stored(client, mode).await?;
+            let takeover::UnsyncedObjects { resources, proxies } =
+                takeover::UnsyncedObjects::find(objects, &stored);
+            if resources.is_empty() && proxies.is_empty() || Instant::now() > deadline {
+                let reason = |key| {
+                    format!(
+                        "torii-kube has not written {key} to the zone; see the Events of its object, and try again"
+                    )
+                };
+                self.refuse(&resources.iter().map(reason).collect::<Vec<_>>())?;
+                return Ok(proxies);
+            }
+            tokio::time::sleep(Duration::from_secs(2)).await;
+        }
+    }
+
     /// Compares the running proxies with what `plan` would give them, and records a success.
     async fn check(
         &self,
@@ -122,7 +165,7 @@ impl TakeOverZone {
         plan: ImportPlan<'_>,
         terminal: Terminal,
     ) -> Result<Exit, Failure> {
-        let imported = plan.resources();
+        let imported = [plan.resources(), takeover::cluster_services(documents)].concat();
         let mut report = plan.into_report(&BatchResponse::default(), None);
         if self.skip_comparison {
             let summary = "the export can be imported; its proxies were not compared";

@@ -170,3 +170,32 @@ fn zone_vip_stays_routable_after_global_allocation() {
         .collect();
     assert_eq!(networks, [240, 244]);
 }
+
+#[test]
+fn inherited_vip_comes_first_and_is_never_used_for_another_hostname() {
+    let mut leases = VipLeases::default();
+    reconcile(
+        &mut leases,
+        VipAllocator::Global,
+        &["a.mesh", "b.mesh"],
+        at(0),
+    );
+    let addresses = |leases: &VipLeases, name| leases.addresses(name).collect::<Vec<_>>();
+    let (of_a, of_b) = (
+        addresses(&leases, "a.mesh")[0],
+        addresses(&leases, "b.mesh")[0],
+    );
+    let fallback: Vec<_> = VipAllocator::ZONE_FALLBACK.candidates("b.mesh").collect();
+    let inherited = [("a.mesh".into(), of_b), ("c.mesh".into(), fallback[0])];
+    let resource = InheritedVips(inherited.into()).to_resource();
+    assert!(leases.apply(&resource.key, Some(&resource)));
+    assert!(VipLeases::needs_backup(
+        VipAllocator::ZONE_FALLBACK,
+        &resource
+    ));
+
+    assert_eq!(addresses(&leases, "a.mesh"), [of_b, of_a]);
+    assert!(!leases.is_served_by_global("b.mesh"));
+    reconcile(&mut leases, VipAllocator::ZONE_FALLBACK, &["b.mesh"], at(0));
+    assert_eq!(addresses(&leases, "b.mesh"), [fallback[1]]);
+}

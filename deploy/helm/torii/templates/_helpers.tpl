@@ -157,3 +157,13 @@ readinessProbe:
 {{- end -}}
 {{ join "," (concat $names .Values.controlPlane.san | uniq) }}
 {{- end }}
+
+{{/* Not empty if the zone replaces a Kuma zone. The key is missing after `helm upgrade --reuse-values` from an older chart. */}}
+{{- define "torii.replacesKuma" -}}
+{{- if dig "replaceKuma" "enabled" false .Values.controlPlane -}}
+{{- if ne (include "torii.mode" .) "zone" -}}
+{{- fail "controlPlane.replaceKuma.enabled requires zone mode" -}}
+{{- end -}}
+true
+{{- end -}}
+{{- end }}

@@ -33,6 +33,7 @@
 {{- if and $backup.enabled (eq $mode "zone") }}
 {{- fail "controlPlane.backup.enabled is not allowed in zone mode. Set it on the release of the global control plane" }}
 {{- end }}
+{{- $replacesKuma := include "torii.replacesKuma" . }}
 {{- $dataDir := printf "/data/.local/share/torii/zone-%v" $controlPlane.zone }}
 {{- $container := printf "image: %s\nimagePullPolicy: %s\nsecurityContext:\n%s\nenv:\n%s" (include "torii.image" .) .Values.image.pullPolicy (include "torii.containerSecurityContext" . | indent 2) (include "torii.env" . | indent 2) }}
 apiVersion: v1
@@ -214,6 +215,11 @@ spec:
             {{- with $controlPlane.tls.kdsZoneClient.san }}
             - --global-san={{ . }}
             {{- end }}
+            {{- if $replacesKuma }}
+            - --kuma-cert-file=/var/run/secrets/torii.io/kuma/tls.crt
+            - --kuma-key-file=/var/run/secrets/torii.io/kuma/tls.key
+            - --kuma-token-socket=/tmp/kuma-tokens.sock
+            {{- end }}
           {{- else }}
           command: [sh, /scripts/zone.sh]
           args:
@@ -233,6 +239,9 @@ spec:
             {{- if eq $mode "zone" }}
             - { name: zone-token, mountPath: /var/run/secrets/torii.io/zone, readOnly: true }
             - { name: global-ca, mountPath: /var/run/secrets/torii.io/global, readOnly: true }
+            {{- if $replacesKuma }}
+            - { name: kuma-tls, mountPath: /var/run/secrets/torii.io/kuma, readOnly: true }
+            {{- end }}
             {{- include "torii.apiVolumeMounts" (list $providers $apiCertificate) | nindent 12 }}
             {{- else }}
             - { name: scripts, mountPath: /scripts, readOnly: true }
@@ -256,6 +265,14 @@ spec:
           args:
             - --control-plane-context={{ $dataDir }}/lead.yaml
             - --standby
+            {{- if $replacesKuma }}
+            - --kuma-token-socket=/tmp/kuma-tokens.sock
+            {{- range $kind := list "ingress" "egress" }}
+            {{- with (get $.Values $kind).tokenSecretName }}
+            - --{{ $kind }}-token-secret={{ . }}
+            {{- end }}
+            {{- end }}
+            {{- end }}
           {{- else }}
             - name: GLOBAL_HOST
               value: 127.0.0.1
@@ -322,6 +339,10 @@ spec:
         {{- with $apiCertificate }}
         - name: api-certificate
           secret: { secretName: {{ . | quote }} }
+        {{- end }}
+        {{- if $replacesKuma }}
+        - name: kuma-tls
+          secret: { secretName: {{ $controlPlane.replaceKuma.tlsSecretName | default "kuma-tls-cert" | quote }} }
         {{- end }}
         {{- if ne $mode "zone" }}
         - name: scripts

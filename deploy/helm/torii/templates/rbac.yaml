@@ -86,6 +86,12 @@ rules:
   - apiGroups: [gateway.networking.k8s.io]
     resources: [gateways]
     verbs: [create, update, delete]
+  {{- if include "torii.replacesKuma" . }}
+  # Kuma's proxies authenticate with the tokens of their service accounts.
+  - apiGroups: [authentication.k8s.io]
+    resources: [tokenreviews]
+    verbs: [create]
+  {{- end }}
   {{- if and .Values.ingress.enabled (eq .Values.ingress.service.type "NodePort") }}
   # A zone ingress advertises the address of its node.
   - apiGroups: [""]

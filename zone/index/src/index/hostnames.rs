@@ -19,7 +19,9 @@ use std::sync::Arc;
 
 use torii_resource::kinds::VirtualOutbound;
 use torii_resource::{Resource, ResourceKey};
-use torii_vip::{ActiveVipCidrs, HostnameTable, VipLeases, service_lease_name, validation};
+use torii_vip::{
+    ActiveVipCidrs, HostnameTable, InheritedVips, VipLeases, service_lease_name, validation,
+};
 
 use crate::index::context::CrossMeshContext;
 use crate::index::mesh::MeshIndex;
@@ -70,7 +72,7 @@ impl MeshHostnames {
         }
         let after = self.leases.hostname_for_key(key).cloned();
         if before.is_none() && after.is_none() {
-            // The resource is not a lease, so the CIDRs changed. That affects every hostname.
+            // The resource is not a lease, so the CIDRs or the inherited VIPs changed.
             self.stale.add(HostnameChanges::all());
             self.generated.invalidate_all();
         }
@@ -81,12 +83,12 @@ impl MeshHostnames {
         true
     }
 
-    /// Returns the keys of all leases, of the VIP CIDRs and of the HostnameGenerators.
+    /// Returns the keys of the leases, VIP CIDRs, inherited VIPs and HostnameGenerators.
     pub(super) fn keys(&self) -> impl Iterator<Item = ResourceKey> {
         self.leases
             .iter()
             .map(|(address, _)| VipLeases::key(address))
-            .chain([ActiveVipCidrs::key()])
+            .chain([ActiveVipCidrs::key(), InheritedVips::key()])
             .chain(self.generated.table.generator_keys())
     }
 

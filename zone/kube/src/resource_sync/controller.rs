@@ -39,6 +39,8 @@ pub(crate) struct ResourceSyncContext {
     pub(crate) control_plane: ControlPlaneClient,
     /// Kinds to sync.
     pub(crate) kinds: Vec<&'static Descriptor>,
+    /// Whether the objects may be changed. If not, only a rejection is reported, as an Event.
+    pub(crate) writes_status: bool,
     /// Cluster that the objects come from.
     pub(crate) origin: ClusterOrigin,
     /// Recorder of Kubernetes Events.
@@ -95,6 +97,7 @@ pub(crate) fn start(context: ResourceSyncContext) -> impl Future<Output = ()> + 
 
 async fn run(context: ResourceSyncContext, mut queue: BatchQueue<SyncEvent, ObjectId>) {
     let mut state = SyncState::new(context.origin.clone(), &context.kinds);
+    state.writes_status = context.writes_status;
     loop {
         let Some(batch) = queue.next(state.next_deadline()).await else {
             return;

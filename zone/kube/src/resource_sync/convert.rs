@@ -2,11 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ManagedFieldsEntry;
 use serde_json::{Map, Value, json};
 use torii_resource::format::kubernetes::{CONTROL_PLANE_NAMESPACE, SYSTEM_NAMESPACE};
 use torii_resource::format::{self, ReadOptions, Strictness};
 use torii_resource::kinds::{Dataplane, GlobalSecret, Secret};
-use torii_resource::labels::{ENV_KUBERNETES, MANAGED_BY_KUBERNETES};
+use torii_resource::labels::{ENV_KUBERNETES, MANAGED_BY_KUBERNETES, ORIGIN_GLOBAL};
 use torii_resource::meta::label;
 use torii_resource::namespace::NAMESPACES_LABEL;
 use torii_resource::{Descriptor, Kind as _, ParsedResource, ResourceKey, Scope};
@@ -39,23 +40,43 @@ pub(crate) struct ConvertedObject {
     pub(crate) uid: String,
 }
 
-/// Returns `true` for a Dataplane or MeshService that a Kuma control plane generated from a pod or
-/// Service. Torii generates its own, so syncing these too would make two writers overwrite each
-/// other.
-pub(super) fn is_generated_by_kuma(kind: &Descriptor, object: &Value) -> bool {
-    let owners = object["metadata"]["ownerReferences"].as_array();
-    let mut owners = owners.into_iter().flatten();
+/// Returns `true` for an object that a Kuma control plane has generated, or copied from the global
+/// control plane. Torii has its own, so syncing these too would make two writers overwrite each other.
+pub(super) fn is_generated_by_kuma(
+    kind: &Descriptor,
+    object: &Value,
+    managers: &[ManagedFieldsEntry],
+) -> bool {
+    let labels = &object["metadata"]["labels"];
+    // A manifest that was exported from Kuma has the same labels, and must not be ignored silently.
+    let mut managers = managers.iter().filter_map(|entry| entry.manager.as_deref());
+    let is_written_by_kuma = managers.any(|manager| manager == "kuma-cp");
     match kind.name {
-        "MeshService" => object["metadata"]["labels"][label::MANAGED_BY] == MANAGED_BY_KUBERNETES,
-        name => name == Dataplane::DESCRIPTOR.name && owners.any(|owner| owner["kind"] == "Pod"),
+        _ if is_written_by_kuma && labels[label::ORIGIN] == ORIGIN_GLOBAL => true,
+        "GlobalSecret" | "Workload" | "Zone" => is_written_by_kuma,
+        "MeshService" => labels[label::MANAGED_BY] == MANAGED_BY_KUBERNETES,
+        name => name == Dataplane::DESCRIPTOR.name && is_owned_by_pod(&object["metadata"]),
     }
+}
+
+fn is_owned_by_pod(metadata: &Value) -> bool {
+    let mut owners = metadata["ownerReferences"].as_array().into_iter().flatten();
+    owners.any(|owner| owner["kind"] == "Pod")
 }
 
 impl ConvertedObject {
     /// Converts an object. Only user-controlled fields are copied, so server-side metadata and
     /// status changes do not change the document.
     pub(crate) fn new(mut object: Value, kind: &Descriptor, origin: &ClusterOrigin) -> Self {
-        let meta = object["metadata"].take();
+        let mut meta = object["metadata"].take();
+        // Kuma has generated it for a pod, whose proxy connects under the name `POD.NAMESPACE`. With
+        // its labels, that name would mark it as the object of an application namespace.
+        if ["ZoneIngress", "ZoneEgress"].contains(&kind.name) && is_owned_by_pod(&meta) {
+            let pod = meta["name"].as_str().unwrap_or_default();
+            meta["name"] = format!("{pod}.{}", origin.namespace).into();
+            meta["labels"].take();
+            meta["annotations"].take();
+        }
         let mut metadata = Map::new();
         metadata.insert("name".to_owned(), meta["name"].clone());
         match meta["namespace"].as_str() {
@@ -233,6 +254,30 @@ mod tests {
         };
         assert!(!converted.differs_from_ingress(&stored(10001)));
         assert!(converted.differs_from_ingress(&stored(10002)));
+    }
+
+    #[test]
+    fn copies_are_ignored_only_if_kuma_wrote_them() {
+        let is_ignored = |kind, origin: &str, manager: &str| {
+            let object = json!({ "metadata": { "labels": { label::ORIGIN: origin } } });
+            let managers = [serde_json::from_value(json!({ "manager": manager })).unwrap()];
+            is_generated_by_kuma(kind, &object, &managers)
+        };
+        assert!(is_ignored(&MeshGateway::DESCRIPTOR, "global", "kuma-cp"));
+        assert!(is_ignored(&GlobalSecret::DESCRIPTOR, "zone", "kuma-cp"));
+        assert!(!is_ignored(&MeshGateway::DESCRIPTOR, "global", "kubectl"));
+        assert!(!is_ignored(&Secret::DESCRIPTOR, "zone", "kuma-cp"));
+    }
+
+    #[test]
+    fn ingress_of_kuma_pod_is_served_under_the_name_of_its_proxy() {
+        let object = json!({ "spec": {}, "metadata": {
+            "name": "in", "namespace": "torii-system", "ownerReferences": [{ "kind": "Pod" }],
+            "labels": { label::NAMESPACE: "torii-system" }, "annotations": { label::DISPLAY_NAME: "in" },
+        } });
+        let parsed = parse(&convert(&ZoneIngress::DESCRIPTOR, object).document).unwrap();
+        assert_eq!(parsed.key.name, "in.torii-system");
+        assert_eq!(parsed.labels.get(label::NAMESPACE), None);
     }
 
     #[test]

@@ -66,6 +66,8 @@ pub(crate) struct SyncState {
     states: BTreeMap<ResourceKey, ResourceStatus>,
     /// Objects whose status may need an update, and when to write it.
     stale_statuses: BTreeMap<ObjectId, Instant>,
+    /// If `false`, all objects are treated like Secrets, which have no status.
+    pub(super) writes_status: bool,
 }
 
 impl SyncState {
@@ -87,6 +89,7 @@ impl SyncState {
             new_results: BTreeSet::new(),
             states: BTreeMap::new(),
             stale_statuses: BTreeMap::new(),
+            writes_status: true,
         }
     }
 
@@ -140,7 +143,7 @@ impl SyncState {
             // Usually this is the echo of a status update. Secrets have no status subresource, so
             // keep the status from memory.
             let status = std::mem::replace(&mut entry.converted, converted).status;
-            if entry.is_secret() {
+            if entry.is_secret() || !self.writes_status {
                 entry.converted.status = status;
             }
             return;

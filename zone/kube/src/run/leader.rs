@@ -23,7 +23,7 @@ use crate::gateway_api::{self, GatewayApiContext, ProvisionerLink};
 use crate::gateway_instance::{self, InstanceContext};
 use crate::global_gateways::{self, GatewayCopier};
 use crate::leader_election::{LeaderElector, Term};
-use crate::pods::{self, PodContext, PodOrigin};
+use crate::pods::{self, PodContext, PodOrigin, PodTokenExchange};
 use crate::resource_sync::{self, ClusterOrigin, ResourceSyncContext};
 use crate::{ca_publisher, gateway_provisioner, ingress_address, join_tokens, telemetry, webhook};
 
@@ -120,6 +120,17 @@ impl Replica {
         };
         let start = move || copier.clone().run();
         tasks.spawn(supervise(global_gateways::CONTROLLER, start));
+        if let Some(socket) = flags.kuma.kuma_token_socket.clone() {
+            let exchange = PodTokenExchange {
+                client: client.clone(),
+                zone: zone.client.fenced_by(leadership),
+                namespaces: namespaces.clone(),
+                system_namespace: flags.namespace.clone(),
+                flags: flags.kuma.clone(),
+            };
+            let start = move || exchange.clone().serve(socket.clone());
+            tasks.spawn(supervise("token exchange", start));
+        }
         if let Some(service) = flags.ingress_service.clone() {
             let origin = pod_origin(&started.origin, zone);
             let zone = zone.client.fenced_by(leadership);
@@ -144,6 +155,7 @@ impl Replica {
         };
         let (events, event_writer) = EventRecorder::new(client.clone(), leadership.clone());
         tasks.spawn(event_writer);
+        let replaces_kuma = self.flags.kuma.kuma_token_socket.is_some();
         for (target, kinds) in clients.sync_targets() {
             let context = ResourceSyncContext {
                 client: client.clone(),
@@ -152,6 +164,7 @@ impl Replica {
                 readiness: readiness.clone(),
                 control_plane: target.client.fenced_by(leadership),
                 kinds,
+                writes_status: !replaces_kuma,
                 origin: origin.clone(),
                 events: events.clone(),
             };
@@ -204,8 +217,11 @@ impl Replica {
         let shared = context.clone();
         let start = move || gateway_provisioner::start(shared.clone(), link.clone());
         tasks.spawn(supervise(gateway_provisioner::CONTROLLER, start));
-        let start = move || gateway_instance::start(context.clone());
-        tasks.spawn(supervise(gateway_instance::CONTROLLER, start));
+        // It would replace the pods of Kuma's gateways.
+        if !replaces_kuma {
+            let start = move || gateway_instance::start(context.clone());
+            tasks.spawn(supervise(gateway_instance::CONTROLLER, start));
+        }
         tasks
     }
 }

@@ -98,12 +98,7 @@ impl SharedSidecarState {
             log_pipe: features.log_pipe.clone().filter(|_| !is_shared),
             ipv6: features.ipv6,
             system_ca: features.system_ca.clone(),
-            // Only declared outbounds bind a port.
-            port_reuse: if is_shared {
-                PortReuse::Never
-            } else {
-                features.port_reuse
-            },
+            port_reuse: features.port_reuse.min(PortReuse::Outbounds),
             ..DataplaneFeatures::default()
         };
         let paths = [features.log_pipe.clone(), features.system_ca.clone()];

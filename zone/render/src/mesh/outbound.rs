@@ -63,7 +63,7 @@ fn listener(outbound: &ir::Outbound, port_reuse: PortReuse) -> XdsResource {
         address: Some(wire::address(&outbound.address, outbound.port)),
         traffic_direction: TrafficDirection::Outbound as i32,
         enable_reuse_port: Some(BoolValue {
-            value: port_reuse != PortReuse::Never && !outbound.transparent,
+            value: port_reuse != PortReuse::Never,
         }),
         bind_to_port: outbound.transparent.then_some(BoolValue { value: false }),
         filter_chains: vec![FilterChain {

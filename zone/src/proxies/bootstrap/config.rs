@@ -12,6 +12,7 @@ use torii_ir::Retry;
 
 use super::request::BootstrapRequest;
 use super::stats_tags;
+use crate::proxies::token_exchange::is_service_account_token;
 
 /// Bootstrap inputs that do not come from the request.
 #[derive(Clone, Debug)]
@@ -111,6 +112,12 @@ pub(crate) fn build_bootstrap(request: &BootstrapRequest, settings: &Settings<'_
         {
             document["admin"]["allowPaths"] = allowed_paths();
         }
+    }
+    // `kuma-dp` answers the kubelet's probes only on the admin address, unless that is a socket.
+    if is_service_account_token(&request.dataplane_token) && !request.workdir.is_empty() {
+        let path = format!("{}/kuma-envoy-admin.sock", request.workdir);
+        document["admin"]["address"] = json!({ "pipe": { "path": path, "mode": 0o600 } });
+        document["node"]["metadata"]["dataplane.admin.socketPath"] = path.into();
     }
     let is_zone_proxy = matches!(
         settings.proxy_type,

@@ -33,6 +33,7 @@ use crate::proxies::admission::{ProxyAdmission, parse_resource};
 use crate::proxies::authn::{
     AuthenticatedProxy, ProxyAuthError, check_token_subject, mark_if_revoked,
 };
+use crate::proxies::token_exchange::{TokenExchange, TokenExchangeError};
 use crate::storage::replica;
 
 /// Maximum size of a request body.
@@ -48,6 +49,8 @@ pub(crate) struct Bootstrap {
     pub(crate) sans: Vec<String>,
     /// The certificate of a replaced Kuma zone, which is served in place of the zone's.
     pub(crate) kuma_certificate: Option<Arc<CertificateFiles>>,
+    /// Set if that zone is on Kubernetes. Both certificates are then served, each for its own names.
+    pub(crate) token_exchange: Option<Arc<TokenExchange>>,
     /// ADS port, which is also the port of this endpoint.
     pub(crate) port: u16,
     /// Limits the request bodies that are read before authentication.
@@ -97,6 +100,15 @@ impl From<BodyReadError> for BootstrapRejection {
     }
 }
 
+impl From<TokenExchangeError> for BootstrapRejection {
+    fn from(error: TokenExchangeError) -> Self {
+        match error {
+            TokenExchangeError::Rejected(_) => Self::Forbidden(error.to_string()),
+            TokenExchangeError::Unavailable(_) => Self::Busy,
+        }
+    }
+}
+
 impl IntoResponse for BootstrapRejection {
     fn into_response(self) -> Response {
         match &self {
@@ -140,7 +152,12 @@ async fn handle(
     let (head, body) = request.into_parts();
     let peer = head.extensions.get::<PeerInfo>();
     let (body, permit) = bootstrap.body_reader.read(&head, body).await?;
-    let caller = BootstrapCaller::parse(&body).map_err(|_| BootstrapRejection::Malformed)?;
+    let mut caller = BootstrapCaller::parse(&body).map_err(|_| BootstrapRejection::Malformed)?;
+    if let Some(exchange) = &bootstrap.token_exchange {
+        // Envoy's bootstrap gets the token in the body, with which it can also connect to Kuma.
+        let exchanged = exchange.exchange(&caller.token).await?;
+        caller.token = exchanged.unwrap_or(caller.token);
+    }
     let token = bootstrap.authenticate(&caller).inspect_err(|rejection| {
         if let BootstrapRejection::Unauthenticated(error) = rejection {
             note::rejected_token(Some(&caller.token), error);
@@ -292,7 +309,9 @@ impl Bootstrap {
         let sans: Vec<_> = match self.kuma_certificate.as_ref().map(|files| files.info()) {
             Some(info) => {
                 let addresses = info.ip_addresses.iter().map(ToString::to_string);
-                addresses.chain(info.dns_names.clone()).collect()
+                let own = self.sans.iter().filter(|_| self.token_exchange.is_some());
+                let names = info.dns_names.iter().chain(own).cloned();
+                addresses.chain(names).collect()
             }
             None => self.sans.clone(),
         };

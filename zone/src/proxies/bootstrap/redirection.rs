@@ -8,6 +8,8 @@ use prost::Message as _;
 use serde::Deserialize;
 
 use torii_index::ProxyId;
+use torii_proto::envoy::google::protobuf::Struct;
+use torii_proto::envoy::google::protobuf::value::Kind as ValueKind;
 use torii_proto::kuma::mesh::v1alpha1::Dataplane;
 use torii_proto::kuma::mesh::v1alpha1::dataplane::networking::gateway::GatewayType;
 use torii_proto::kuma::mesh::v1alpha1::dataplane::networking::transparent_proxying::IpFamilyMode;
@@ -19,10 +21,11 @@ use crate::proxies::admission::parse_resource;
 const UNSUPPORTED: &str =
     "--transparent-proxy applies only to sidecars and delegated gateways. Remove the flag";
 
-/// The redirection that the agent was configured with (`dataplaneConfig`).
+/// The redirection that the agent was configured with: `dataplaneConfig` in its bootstrap request,
+/// and `transparentProxy` in the node metadata that Kuma gives it.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
-pub(crate) struct AgentRedirection {
+pub struct AgentRedirection {
     /// `ipv4` or `dualstack`.
     ip_family_mode: String,
     redirect: Directions,
@@ -50,12 +53,37 @@ impl Direction {
 }
 
 impl AgentRedirection {
+    /// Reads the node metadata of an Envoy that Kuma has bootstrapped.
+    pub(crate) fn from_metadata(metadata: &Struct) -> Option<Self> {
+        let settings = nested(metadata, "transparentProxy")?;
+        let direction = |name| {
+            let direction = nested(nested(settings, "redirect")?, name)?;
+            let Some(ValueKind::NumberValue(port)) = field(direction, "port") else {
+                return None;
+            };
+            Some(Direction {
+                enabled: field(direction, "enabled") == Some(&ValueKind::BoolValue(true)),
+                port: port.to_string().parse().ok()?,
+            })
+        };
+        Some(Self {
+            ip_family_mode: match field(settings, "ipFamilyMode") {
+                Some(ValueKind::StringValue(mode)) => mode.clone(),
+                _ => String::new(),
+            },
+            redirect: Directions {
+                inbound: direction("inbound").unwrap_or_default(),
+                outbound: direction("outbound").unwrap_or_default(),
+            },
+        })
+    }
+
     /// Returns the submitted resource, as JSON, with these settings in place of its own.
     ///
     /// # Errors
     /// Returns a message for the proxy's log if the resource is invalid, or is not a sidecar or a
     /// delegated gateway.
-    pub(crate) fn apply_to_submitted(&self, text: &str, id: &ProxyId) -> Result<String, String> {
+    pub fn apply_to_submitted(&self, text: &str, id: &ProxyId) -> Result<String, String> {
         let parsed = parse_resource(text, id)?;
         let resource = Resource {
             spec: self
@@ -114,6 +142,17 @@ impl AgentRedirection {
 
     fn is_ipv4_only(&self) -> bool {
         self.ip_family_mode.eq_ignore_ascii_case("ipv4")
+    }
+}
+
+fn field<'a>(parent: &'a Struct, name: &str) -> Option<&'a ValueKind> {
+    parent.fields.get(name)?.kind.as_ref()
+}
+
+fn nested<'a>(parent: &'a Struct, name: &str) -> Option<&'a Struct> {
+    match field(parent, name)? {
+        ValueKind::StructValue(child) => Some(child),
+        _ => None,
     }
 }
 

@@ -48,8 +48,11 @@ impl SyncState {
                 if self.objects.undecodable.remove(&id) {
                     self.recheck_orphans();
                 }
-                object.metadata.managed_fields = None;
+                let managers = object.metadata.managed_fields.take().unwrap_or_default();
                 let object = json!(object);
+                if is_generated_by_kuma(kind, &object, &managers) {
+                    return self.on_deleted(kind, &id);
+                }
                 if kind.name == MeshGateway::DESCRIPTOR.name {
                     for secret in self.objects.tls_secrets.add_references(&object) {
                         self.upsert(SECRET, secret);
@@ -57,8 +60,6 @@ impl SyncState {
                 }
                 if kind.name == SECRET.name {
                     self.on_secret(&id, object);
-                } else if is_generated_by_kuma(kind, &object) {
-                    self.remove(&id);
                 } else {
                     self.upsert(kind, object);
                 }

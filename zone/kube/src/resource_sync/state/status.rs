@@ -90,7 +90,7 @@ impl SyncState {
                 None => String::new(),
             };
             let status = entry.build_status(state, &hint, now);
-            if entry.is_secret() {
+            if entry.is_secret() || !self.writes_status {
                 // Core Secrets have no status subresource, so a rejection is reported as an Event.
                 if entry.rejection.is_some() {
                     events.record_transitions(

@@ -25,11 +25,11 @@ use torii_vip::ActiveVipCidrs;
 use crate::sidecar::outbound::allowed_destinations::{self, PassthroughClusters, uses_http2};
 use crate::sidecar::outbound::passthrough_chain::{cidr_range, tcp_proxy_chain};
 use crate::sidecar::redirection::ClosedPorts;
-use torii_render::DataplaneFeatures;
 use torii_render::cluster::tcp_keepalive;
 use torii_render::mesh::application::passthrough_bind_config;
 use torii_render::stats;
 use torii_render::wire;
+use torii_render::{DataplaneFeatures, PortReuse};
 use torii_render::{TypeUrl, XdsResource, XdsSnapshot};
 
 /// A cluster without endpoints. Connections to it close immediately instead of timing out on an
@@ -53,14 +53,23 @@ pub(crate) fn add_listeners(
     for bind_ip in [Some(v4), v6].into_iter().flatten() {
         let port = redirection.redirect_port_outbound;
         if port != 0 {
-            add_outbound(bind_ip, port, allowed.as_deref(), &view.vip_cidrs, snapshot);
+            let reuse_port = features.port_reuse != PortReuse::Never;
+            add_outbound(
+                bind_ip,
+                port,
+                reuse_port,
+                allowed.as_deref(),
+                &view.vip_cidrs,
+                snapshot,
+            );
         }
         let port = match redirection.redirect_port_inbound_v6 {
             port if port != 0 && bind_ip.is_ipv6() => port,
             _ => redirection.redirect_port_inbound,
         };
         if port != 0 {
-            add_inbound(bind_ip, port, &closed, snapshot);
+            let reuse_port = features.port_reuse == PortReuse::All;
+            add_inbound(bind_ip, port, reuse_port, &closed, snapshot);
         }
     }
 }
@@ -73,6 +82,7 @@ fn family(bind_ip: IpAddr) -> &'static str {
 fn add_outbound(
     bind_ip: IpAddr,
     port: u32,
+    reuse_port: bool,
     allowed: Option<&[PassthroughRule]>,
     ranges: &ActiveVipCidrs,
     snapshot: &mut XdsSnapshot,
@@ -131,13 +141,26 @@ fn add_outbound(
     let listener = Listener {
         continue_on_listener_filters_timeout: !listener_filters.is_empty(),
         listener_filters,
-        ..build_listener(&name, bind_ip, port, TrafficDirection::Outbound, chains)
+        ..build_listener(
+            &name,
+            bind_ip,
+            port,
+            reuse_port,
+            TrafficDirection::Outbound,
+            chains,
+        )
     };
     let resource = XdsResource::new(name.as_str(), &listener).with_clusters(clusters);
     snapshot.insert(TypeUrl::Listener, resource);
 }
 
-fn add_inbound(bind_ip: IpAddr, port: u32, closed: &ClosedPorts, snapshot: &mut XdsSnapshot) {
+fn add_inbound(
+    bind_ip: IpAddr,
+    port: u32,
+    reuse_port: bool,
+    closed: &ClosedPorts,
+    snapshot: &mut XdsSnapshot,
+) {
     let name = format!("inbound:passthrough:{}", family(bind_ip));
     snapshot.insert(TypeUrl::Cluster, blackhole_cluster());
     let mut clusters = vec![Arc::from(BLACKHOLE_CLUSTER)];
@@ -152,7 +175,14 @@ fn add_inbound(bind_ip: IpAddr, port: u32, closed: &ClosedPorts, snapshot: &mut 
             [tcp_proxy_chain(&name)].into_iter().chain(closed).collect()
         }
     };
-    let listener = build_listener(&name, bind_ip, port, TrafficDirection::Inbound, chains);
+    let listener = build_listener(
+        &name,
+        bind_ip,
+        port,
+        reuse_port,
+        TrafficDirection::Inbound,
+        chains,
+    );
     let resource = XdsResource::new(name.as_str(), &listener).with_clusters(clusters);
     snapshot.insert(TypeUrl::Listener, resource);
 }
@@ -173,6 +203,7 @@ fn build_listener(
     name: &str,
     bind_ip: IpAddr,
     port: u32,
+    reuse_port: bool,
     direction: TrafficDirection,
     chains: Vec<FilterChain>,
 ) -> Listener {
@@ -182,7 +213,7 @@ fn build_listener(
         traffic_direction: direction as i32,
         // Hands the connection to the listener for its original destination, if there is one.
         use_original_dst: Some(BoolValue { value: true }),
-        enable_reuse_port: Some(BoolValue { value: false }),
+        enable_reuse_port: Some(BoolValue { value: reuse_port }),
         filter_chains: chains,
         ..Listener::default()
     }

@@ -24,6 +24,7 @@ async fn send(zone: &TestZone, host: &str, accept: &str, body: impl Into<Body>) 
             "localhost".to_owned(),
         ],
         kuma_certificate: None,
+        token_exchange: None,
         port: 5678,
         body_reader: Bootstrap::body_reader(),
     };
