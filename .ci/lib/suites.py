@@ -124,6 +124,7 @@ SUITES = [
     Suite("simulation", "make chaos MINUTES=30", None),
     # `make test` runs these tests too, on a host that has Kuma's programs.
     Suite("kuma", "make test-kuma", None, ("Kuma", "root", "nftables", "iptables", "IPv6")),
+    Suite("kubernetes-kuma", "make test-kubernetes SCENARIOS=kuma", None, (*CLUSTER, "Kuma", "iptables")),
     # Its result can change without a commit, so it must not stop an unrelated one.
     Suite("advisories", "make test-advisories", None, ("the RustSec database",)),
     # It checks the scripts of a release, which few commits change.

@@ -60,10 +60,10 @@ class Clusters:
         start_router()
         registry.start(self.images, self.dir)
 
-    def start(self, api_server_flags=(), network_type=Ipv4Network):
+    def start(self, api_server_flags=(), network_type=Ipv4Network, kubelet_settings=()):
         cluster = Cluster(self, network_type(len(self.running)))
         self.running.append(cluster)
-        cluster.start(api_server_flags)
+        cluster.start(api_server_flags, kubelet_settings)
         return cluster
 
     def save_logs(self, name):
@@ -90,10 +90,10 @@ class Cluster:
         self.env |= {"KUBECONFIG": str(self.dir / "kubeconfig"), "HOME": str(self.dir), "GOGC": "400"}
         self.processes = {}
 
-    def start(self, api_server_flags):
+    def start(self, api_server_flags, kubelet_settings):
         self.node = Node(self)
         self.start_control_plane(api_server_flags)
-        self.node.start()
+        self.node.start(kubelet_settings)
         Cloud(self.api, self.network, self.dir)
         self.wait_until(
             "the node is ready",

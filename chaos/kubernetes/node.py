@@ -61,9 +61,9 @@ class Node:
         """Returns a command line that runs `args` on the node, in the cluster's directory."""
         return ["nsenter", f"--target={self.namespaces.pid}", "--net", "--mount", "--uts", "--wd", *args]
 
-    def start(self):
+    def start(self, kubelet_settings):
         self.start_containerd()
-        self.start_kubelet()
+        self.start_kubelet(kubelet_settings)
         self.start_kube_proxy()
         self.write("Corefile", COREFILE.format(address=self.network.node_ip, dir=self.dir))
         self.cluster.spawn("coredns", "-conf=Corefile")
@@ -87,7 +87,7 @@ class Node:
         self.cluster.spawn("containerd", "--config=containerd.toml")
         self.cluster.wait_until("containerd is ready", lambda: self.ctr("version", check=False).returncode == 0)
 
-    def start_kubelet(self):
+    def start_kubelet(self, settings):
         root = pathlib.Path("/sys/fs/cgroup")
         for hierarchy in [root] if (root / "cgroup.controllers").exists() else root.iterdir():
             (hierarchy / self.network.name).mkdir()
@@ -116,7 +116,7 @@ class Node:
             "featureGates": {"KubeletCrashLoopBackOffMax": True},
             "crashLoopBackOff": {"maxContainerRestartPeriod": "3s"},
         }
-        self.write("kubelet.json", json.dumps(config))
+        self.write("kubelet.json", json.dumps(config | dict(settings)))
         addresses = ",".join(family.node_ip for family in self.network.families())
         self.cluster.spawn("kubelet", "--config=kubelet.json", "--kubeconfig=kubeconfig", f"--node-ip={addresses}")
 
