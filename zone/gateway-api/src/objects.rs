@@ -162,8 +162,10 @@ pub(crate) struct ApiObjects {
     pub(crate) listener_sets: ObjectTable<api::ListenerSet>,
     pub(crate) sets_by_gateway: MultiMap<NamespacedName, ResourceKey>,
     /// Not decoded, because a spec shares its bytes with the store, and is needed only to resolve
-    /// the route. See [`Self::route`].
+    /// the route. See [`Self::take_route`].
     pub(crate) routes: BTreeMap<ResourceKey, Arc<Resource>>,
+    /// The routes that were decoded to check them, until they are resolved.
+    new_routes: BTreeMap<ResourceKey, ApiObject<RouteSpec>>,
     pub(crate) grants: ObjectTable<api::ReferenceGrant>,
     pub(crate) policies: ObjectTable<api::BackendTLSPolicy>,
     pub(crate) namespaces: ObjectTable<api::KubernetesNamespace>,
@@ -335,20 +337,24 @@ impl ApiObjects {
                     None => self.edge_policies.remove(key),
                 };
             }
-            _ => {
-                let valid = resource.filter(|route| change.decode_route(route).is_some());
-                match valid {
-                    Some(route) => self.routes.insert(key.clone(), Arc::new(route.clone())),
-                    None => self.routes.remove(key),
-                };
-            }
+            _ => match resource.and_then(|route| Some((route, change.decode_route(route)?))) {
+                Some((route, decoded)) => {
+                    self.routes.insert(key.clone(), Arc::new(route.clone()));
+                    self.new_routes.insert(key.clone(), decoded);
+                }
+                None => {
+                    self.routes.remove(key);
+                    self.new_routes.remove(key);
+                }
+            },
         }
         change
     }
 
-    /// Decodes a route.
-    pub(crate) fn route(&self, key: &ResourceKey) -> Option<ApiObject<RouteSpec>> {
-        ObjectChange::default().decode_route(self.routes.get(key)?)
+    /// Returns a decoded route, and keeps only its bytes.
+    pub(crate) fn take_route(&mut self, key: &ResourceKey) -> Option<ApiObject<RouteSpec>> {
+        let new = self.new_routes.remove(key);
+        new.or_else(|| ObjectChange::default().decode_route(self.routes.get(key)?))
     }
 
     fn put_listener_set(

@@ -53,7 +53,7 @@ impl GatewayResolver {
         key: &ResourceKey,
         mesh: MeshServiceLookup<'_>,
     ) -> Option<(AttachedRoute, ObjectStatus)> {
-        let Some(route) = &self.objects.route(key) else {
+        let Some(route) = &self.objects.take_route(key) else {
             self.route_inputs.set(key, BTreeSet::new());
             return None;
         };
