@@ -12,6 +12,7 @@ mod control_plane;
 mod links;
 mod overlap;
 mod rest;
+mod resume;
 mod run;
 mod site;
 mod soak;

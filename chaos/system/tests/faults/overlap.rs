@@ -18,6 +18,7 @@ use torii_testing::ConnectionFault;
 
 use crate::DEADLINE;
 use crate::links::Link;
+use crate::resume::digest_mismatches;
 use crate::run::Run;
 use crate::site::{self, ProxyRole, SiteProcess};
 use crate::workload::BrokenPromise;
@@ -32,13 +33,19 @@ async fn promises_hold_under_overlapping_faults() {
         "seed {0} failed; the timeline is above. Replay it with `make chaos-overlap SEED={0}`",
         run.seed
     );
-    // Frequent snapshots make a node that was down catch up from one.
-    let nemesis = Nemesis::start("snapshot-every=return(50)").await;
+    // Frequent snapshots make a node that was down catch up from one. Frequent digests check every
+    // stream that has resumed.
+    let nemesis = Nemesis::start("snapshot-every=return(50);kds-digest-millis=return(1000)").await;
     let check = async |episode: &[Scheduled]| {
         let converged = nemesis.run(episode).await;
         let violations = nemesis.workload.violations();
         assert!(violations.is_empty(), "{replay}\n{violations:#?}");
         converged.expect(&replay);
+        // The global copy can be wrong for a while: a node that was paused may still commit what a
+        // zone sent before it moved.
+        let zones = nemesis.site.deployment.zones().iter();
+        let mismatches = digest_mismatches(zones.map(|zone| &zone.control_plane));
+        assert!(mismatches.is_empty(), "{replay}\n{mismatches:#?}");
     };
     check(&schedule::zone_restart_with_fast_clock()).await;
     while run.next_round().is_some() {

@@ -133,7 +133,7 @@ async fn resumed_zone_equals_one_that_synced_from_nothing() {
             let view = store.view();
             let stored = view.get(&resource.key).map(|stored| &**stored);
             let change = match stored {
-                Some(stored) if random() % 5 == 0 => Some(remove(stored)),
+                Some(stored) if random().is_multiple_of(5) => Some(remove(stored)),
                 _ => copy(resource, stored),
             };
             fixture.commit(Vec::from_iter(change)).await;
