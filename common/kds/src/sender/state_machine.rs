@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use torii_resource::KindName;
 
-use crate::digest::Offer;
+use crate::digest::{MAX_BUCKETS, Offer};
 use crate::kuma::restored_kind;
 use crate::scope::Changes;
 use crate::sender::type_state::{
@@ -19,6 +19,9 @@ use crate::version::{CHUNK_NONCE_SUFFIX, Checkpoint, Nonces, PROGRESS};
 
 mod progress;
 
+/// Maximum number of values in all offers of a stream, which bounds their memory to 2 MiB. A type
+/// whose offer exceeds it gets a full snapshot.
+const MAX_OFFERED: usize = 4 * MAX_BUCKETS;
 /// Maximum number of types per stream, which bounds its memory use. Kuma 2.13.9 has 43 types.
 pub const MAX_TYPES: usize = 512;
 
@@ -63,6 +66,8 @@ pub struct Sender {
     covered_checkpoint: Option<Checkpoint>,
     progress: Progress,
     mesh_wait_expired: bool,
+    /// Number of values in the offers so far.
+    offered: usize,
 }
 
 impl Sender {
@@ -77,6 +82,7 @@ impl Sender {
             covered_checkpoint: None,
             progress: Progress::default(),
             mesh_wait_expired: false,
+            offered: 0,
         }
     }
 
@@ -248,8 +254,13 @@ impl Sender {
         Ok(())
     }
 
-    fn resume(&mut self, type_name: &KindName, offer: Offer) -> Result<(), SenderError> {
+    fn resume(&mut self, type_name: &KindName, mut offer: Offer) -> Result<(), SenderError> {
         self.subscribe(type_name)?;
+        let (Offer::Digests(values) | Offer::Fingerprints(values)) = &offer;
+        self.offered = self.offered.saturating_add(values.len());
+        if self.offered > MAX_OFFERED {
+            offer = Offer::Digests(Vec::new());
+        }
         if self.config.initial_sync == InitialSyncMode::Chunked
             && let Some(state) = self.type_states.get_mut(&sort_key(type_name))
         {

@@ -1,6 +1,7 @@
 //! Tests the sender state machine against scripted peers (kds §11.3 S1-S4; rules in
 //! kds §1.6, §4.10, §10.2).
 
+mod offers;
 mod sharing;
 mod sizes;
 
