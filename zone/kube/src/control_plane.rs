@@ -271,14 +271,20 @@ impl ControlPlaneClient {
         role: DataplaneRole,
         valid_for: Duration,
     ) -> Result<String, ControlPlaneError> {
-        // A builtin gateway need not have this tag, and cannot register without naming its service.
-        let tags = (role != DataplaneRole::BuiltinGateway)
-            .then(|| [(label::NAMESPACE.to_owned(), vec![namespace.to_owned()])].into());
+        let (tags, r#type) = match role {
+            // Without a type, the token serves only a MeshGateway that names the pod's service. Such a
+            // gateway need not have the namespace's tag, and cannot register without naming its service.
+            DataplaneRole::BuiltinGateway => (None, String::new()),
+            _ => {
+                let tags = [(label::NAMESPACE.to_owned(), vec![namespace.to_owned()])];
+                (Some(tags.into()), role.to_string())
+            }
+        };
         let request = DataplaneTokenRequest {
             mesh: mesh.to_owned(),
             name: name.to_owned(),
             tags,
-            r#type: role.to_string(),
+            r#type,
             valid_for: go_duration(valid_for),
             // This controller replaces it. A copy must not outlive the workload for long.
             no_renewal: true,

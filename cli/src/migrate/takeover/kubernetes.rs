@@ -8,7 +8,7 @@ use torii_resource::format::Strictness;
 use torii_resource::format::kubernetes::SYSTEM_NAMESPACE;
 use torii_resource::kinds::{KubernetesService, KubernetesServicePort};
 use torii_resource::meta::label;
-use torii_resource::tags::SERVICE;
+use torii_resource::tags::{ANY, SERVICE};
 use torii_resource::{Mode, ResourceKey, admit};
 
 use super::{is_own, vips};
@@ -52,6 +52,14 @@ pub(super) fn obstacle(object: &KumaDocument, zone: &str) -> Option<String> {
                 "it selects by {name}, which Torii does not give to the Dataplanes of pods"
             ));
         }
+    }
+    let mut selectors = items(&object.spec()["selectors"]).iter();
+    if object.kind() == "MeshGateway"
+        && selectors.any(|selector| ["", ANY].contains(&text(&selector["match"][SERVICE])))
+    {
+        return Some(format!(
+            "a pod of any namespace could get its keys; name the gateway's {SERVICE} in each selector"
+        ));
     }
     if !is_own(object) {
         return (!["", SYSTEM_NAMESPACE].contains(&namespace)).then(|| {
@@ -280,6 +288,11 @@ mod tests {
                 "virtual probes",
             ),
             ("transparentProxying", gateway, "NAME_shop_svc"),
+            (
+                "MeshTimeout,",
+                "MeshGateway, spec: {selectors: [{match: {kuma.io/service: '*'}}]},",
+                "could get its keys",
+            ),
         ] {
             let found = check(&EXPORT.replace(from, to));
             assert!(found.contains(reason), "{to}: {found}");

@@ -155,7 +155,11 @@ async fn handle(
     let mut caller = BootstrapCaller::parse(&body).map_err(|_| BootstrapRejection::Malformed)?;
     if let Some(exchange) = &bootstrap.token_exchange {
         // Envoy's bootstrap gets the token in the body, with which it can also connect to Kuma.
-        let exchanged = exchange.exchange(&caller.token).await?;
+        let exchanged = exchange.exchange(&caller.token).await;
+        let exchanged = exchanged.inspect_err(|error| {
+            let remote = peer.map(|peer| peer.remote);
+            rejections.record("service_account", remote, &error.to_string());
+        })?;
         caller.token = exchanged.unwrap_or(caller.token);
     }
     let token = bootstrap.authenticate(&caller).inspect_err(|rejection| {
