@@ -87,13 +87,14 @@ pub(crate) struct Migrate {
     #[arg(long, value_name = "ZONE")]
     zone: Option<String>,
 
-    /// With --zone: the context of Torii's global control plane, which has the latest policies of all
-    /// zones [default: the current context]
-    #[arg(long, value_name = "NAME", requires = "zone")]
+    /// When importing into a zone: the context of Torii's global control plane, which has the latest
+    /// policies of all zones [default: the current context]
+    #[arg(long, value_name = "NAME")]
     global_context: Option<String>,
 
-    /// With --zone: go on without comparing the proxies. Requests that Kuma denies may then be allowed
-    #[arg(long, requires = "zone")]
+    /// When importing into a zone: go on without comparing the proxies. Requests that Kuma denies may
+    /// then be allowed
+    #[arg(long)]
     skip_comparison: bool,
 
     /// When importing into a zone: also import Dataplanes, for proxies that do not register themselves
@@ -136,7 +137,7 @@ impl Migrate {
         let client = connect(&self.connection, terminal)?;
         let options = self.options(&client).await?;
         let stored = list_stored(&client, &options.mode).await?;
-        let global = match options.rename() {
+        let global = match options.zones() {
             Some(rename) => self.connect_global(rename.new, terminal).await?,
             None => None,
         };
@@ -147,7 +148,7 @@ impl Migrate {
         let mut plan = ImportPlan::new(&documents, &stored, &options);
         let preview = dry_run(&client, &mut plan).await?;
         let batch = plan.batch();
-        let compared = options.rename().filter(|_| !self.skip_comparison);
+        let compared = options.zones().filter(|_| !self.skip_comparison);
         let compared = compared.map(|rename| (rename, plan.resources()));
         let mut report = plan.into_report(&preview, current.as_deref());
         if let Some((rename, imported)) = compared {
@@ -219,11 +220,15 @@ impl Migrate {
         let global = global.ok_or_else(|| Failure::Usage(hint.to_owned()))?;
         // A single zone never connects to Torii, so only its own API has its proxies.
         let zones = global.status().await?.zones;
-        let is_connected = zones.iter().any(|zone| zone.name == rename.old);
+        let is_connected =
+            rename.old != rename.new && zones.iter().any(|zone| zone.name == rename.old);
         let api = self.kuma.client()?.filter(|_| !is_connected);
         let namespace = &self.kuma.system_namespace;
         let mut comparison = Comparison::read(global, api.as_ref(), namespace).await?;
         comparison.replace_zone(rename.old, rename.new, imported);
+        if rename.old == rename.new {
+            return comparison.run(Some(rename.old), None, terminal).await;
+        }
         comparison.run(None, Some(rename), terminal).await
     }
 

@@ -33,7 +33,7 @@ pub(crate) struct ImportOptions {
     pub(crate) is_export: bool,
 }
 
-/// A Kuma zone, and the Torii zone that replaces it under another name.
+/// A Kuma zone, and the Torii zone that replaces it.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ZoneRename<'a> {
     pub(crate) old: &'a str,
@@ -41,11 +41,17 @@ pub(crate) struct ZoneRename<'a> {
 }
 
 impl ImportOptions {
+    /// Returns the two names, which may be equal, if the import is into a zone.
+    pub(crate) fn zones(&self) -> Option<ZoneRename<'_>> {
+        let Mode::Zone(new) = &self.mode else {
+            return None;
+        };
+        let old = self.kuma_zone.as_ref().unwrap_or(new);
+        Some(ZoneRename { old, new })
+    }
+
     /// Returns the two names, if the import is into a zone whose name is not the Kuma zone's.
     pub(crate) fn rename(&self) -> Option<ZoneRename<'_>> {
-        match (&self.kuma_zone, &self.mode) {
-            (Some(old), Mode::Zone(new)) if old != new => Some(ZoneRename { old, new }),
-            _ => None,
-        }
+        self.zones().filter(|zones| zones.old != zones.new)
     }
 }

@@ -173,7 +173,7 @@ async fn compare(site: &mut KumaSite) {
     }
     site.runner
         .run(&format!(
-            "torii migrate --from http://localhost:5681 {zone}"
+            "torii migrate --from http://localhost:5681 --skip-comparison {zone}"
         ))
         .await;
     site.until(&is_equal(zone, 3)).await;
