@@ -89,22 +89,37 @@ fn is_own(document: &KumaDocument) -> bool {
     document.label(label::ORIGIN) != Some(ORIGIN_GLOBAL)
 }
 
-/// Returns a reason for each proxy that the global control plane has in `zone` and the export lacks.
+/// Returns a reason for each proxy of `zone` that only one of the export and the global control plane
+/// has. The comparison reads those of the global, and the import those of the export.
 pub(crate) fn absent_proxies(
     export: &[KumaDocument],
     global: &[KumaDocument],
     zone: &str,
 ) -> Vec<String> {
-    let exported: BTreeSet<_> = export.iter().map(|document| &document.key).collect();
-    let absent = global.iter().filter(|document| {
+    let is_proxy = |document: &&KumaDocument| {
         ["Dataplane", "ZoneIngress", "ZoneEgress"].contains(&document.kind())
             && document.label(label::ZONE) == Some(zone)
             && document.namespace.is_none()
-            && !exported.contains(&document.key)
+    };
+    let sides = [
+        (
+            global,
+            export,
+            "is not in the export; export the zone again",
+        ),
+        (
+            export,
+            global,
+            "is not at the global control plane; wait until the zone has synced, and export it again",
+        ),
+    ];
+    let absent = sides.into_iter().flat_map(|(own, other, reason)| {
+        let other: BTreeSet<_> = other.iter().map(|document| &document.key).collect();
+        let proxies = own.iter().filter(is_proxy);
+        let absent = proxies.filter(move |proxy| !other.contains(&proxy.key));
+        absent.map(move |proxy| format!("{} {reason}", proxy.key))
     });
-    absent
-        .map(|proxy| format!("{} is not in the export; export the zone again", proxy.key))
-        .collect()
+    absent.collect()
 }
 
 /// Identifies an export, so that the import can tell whether it is the one that was checked.
@@ -233,6 +248,14 @@ mod tests {
 {type: Dataplane, mesh: default, name: web, labels: {kuma.io/zone: east, kuma.io/env: universal}, networking: {address: a}}
 ---
 {type: DataplaneInsight, mesh: default, name: web, metadata: {workdir: b}}";
+
+    #[test]
+    fn proxy_must_be_in_export_and_at_global() {
+        let export = parse_export("e.yaml", COMPLETE, "kuma-system").unwrap();
+        assert!(absent_proxies(&export, &export, "east").is_empty());
+        assert!(absent_proxies(&[], &export, "east")[0].contains("not in the export"));
+        assert!(absent_proxies(&export, &[], "east")[0].contains("not at the global"));
+    }
 
     #[test]
     fn unsafe_and_incomplete_exports_are_refused() {
