@@ -184,7 +184,7 @@ fn next_step(zone: &ZoneProgress, zones: &[ZoneProgress]) -> String {
             format!("run `torii migrate take-over {name} -f {name}.yaml --context {name}`")
         }
         Stage::Disconnected if zone.product == ZoneKind::Kuma => format!(
-            "start Torii in place of Kuma with `torii zone run --name {name} --kuma-cert-file FILE --kuma-key-file FILE`, or start kuma-cp again. If a zone with another name has replaced it, run `torii delete zone {name}`"
+            "start Torii in place of Kuma with `torii zone run --name {name} --kuma-cert-file FILE --kuma-key-file FILE` or, on Kubernetes, the chart's controlPlane.replaceKuma, or start kuma-cp again. If a zone with another name has replaced it, run `torii delete zone {name}`"
         ),
         Stage::Disconnected => format!(
             "start the control plane of zone {name}. To go back to Kuma, first run `torii global accept-kuma-zone {name}`"
@@ -201,7 +201,7 @@ fn next_step(zone: &ZoneProgress, zones: &[ZoneProgress]) -> String {
             "wait for the proxies of zone {name}, which reconnect within 30 seconds; `torii status` has the reason for each"
         ),
         Stage::Adopted => format!(
-            "export zone {name} with `{} > {name}.yaml`, and run `torii migrate take-over {name} -f {name}.yaml --check`. If that passes, stop its kuma-cp",
+            "export zone {name} with `{} > {name}.yaml` or, on Kubernetes, with `kubectl get` as the guide shows, and run `torii migrate take-over {name} -f {name}.yaml --check`. If that passes, stop its kuma-cp",
             super::takeover::EXPORT
         ),
         Stage::Moved => {
