@@ -14,7 +14,7 @@ use std::sync::Arc;
 use jiff::Timestamp;
 use proptest::prelude::*;
 
-use torii_index::{AffectedProxies, Index, ProxyId};
+use torii_index::{AffectedProxies, Index, ProxyId, UpstreamView};
 use torii_pipeline::{Renderer, render_gateway};
 use torii_render::{Rendered, TypeUrl, XdsResource};
 use torii_resource::format::universal;
@@ -169,14 +169,38 @@ fn all_rendered(index: &Index) -> BTreeMap<ProxyId, Rendered> {
         .collect()
 }
 
-fn build_index(resources: &BTreeMap<ResourceKey, Arc<Resource>>, backwards: bool) -> Index {
+/// Builds a new index, which also gets the only history that `previous` may keep.
+fn build_index(
+    resources: &BTreeMap<ResourceKey, Arc<Resource>>,
+    previous: &Index,
+    backwards: bool,
+) -> Index {
     let mut list: Vec<Arc<Resource>> = resources.values().cloned().collect();
     if backwards {
         list.reverse();
     }
     let mut index = Index::new("");
     index.apply(changes(&list));
+    for id in previous.proxies() {
+        replay_removals(&mut index, &previous.view(id).unwrap().group.upstreams);
+    }
     index
+}
+
+/// Adds and removes an instance of each service that `upstreams` remembers with its last protocol.
+fn replay_removals(index: &mut Index, upstreams: &UpstreamView) {
+    for (service, last_protocol) in &upstreams.last_protocols {
+        let protocol = last_protocol.map_or("", |last_protocol| last_protocol.as_str());
+        let last = resource(
+            &format!(
+                "{{type: Dataplane, name: last, networking: {{address: 10.0.9.9, inbound: [{{port: 1, tags: {{kuma.io/service: \
+                 '{service}', kuma.io/protocol: '{protocol}'}}}}]}}}}"
+            ),
+            1,
+        );
+        index.apply([(last.key.clone(), Some(last.clone()))]);
+        index.apply([(last.key.clone(), None)]);
+    }
 }
 
 /// Returns the proxies whose configuration differs, including added and removed ones.
@@ -258,10 +282,10 @@ proptest! {
             let affected = index.apply([(key, change)]);
             let after = all_rendered(&index);
             assert_covers(&affected, &before, &after);
-            prop_assert_eq!(&after, &all_rendered(&build_index(&state, false)));
+            prop_assert_eq!(&after, &all_rendered(&build_index(&state, &index, false)));
             before = after;
         }
-        prop_assert_eq!(&before, &all_rendered(&build_index(&state, true)));
+        prop_assert_eq!(&before, &all_rendered(&build_index(&state, &index, true)));
 
         // Replacing the contents with the same resources affects no proxy. Replacing them with
         // others affects every proxy that changes.

@@ -14,7 +14,7 @@ use torii_render::{DataplaneFeatures, DnsMode, ProxyIdentity, split_sidecar_list
 use torii_resource::{Resource, ResourceKey};
 use torii_vip::{ActiveVipCidrs, VipCidrs, VipLease, VipLeases};
 
-use super::{dependencies, resource, xds_resources};
+use super::{dependencies, replay_removals, resource, xds_resources};
 use crate::support::changes;
 
 /// The initial resources, in which every destination has endpoints. One service has the same name
@@ -263,21 +263,8 @@ fn from_scratch(
         index = index.with_placeholders();
     }
     index.replace(state.values().cloned());
-    for (service, last_protocol) in view
-        .outbound
-        .iter()
-        .flat_map(|client| &client.upstreams.last_protocols)
-    {
-        let protocol = last_protocol.map_or("", |last_protocol| last_protocol.as_str());
-        let last = resource(
-            &format!(
-                "{{type: Dataplane, name: last, networking: {{address: 10.0.9.9, inbound: [{{port: 1, tags: {{kuma.io/service: \
-                 '{service}', kuma.io/protocol: '{protocol}'}}}}]}}}}"
-            ),
-            1,
-        );
-        index.apply([(last.key.clone(), Some(last.clone()))]);
-        index.apply([(last.key.clone(), None)]);
+    if let Some(client) = &view.outbound {
+        replay_removals(&mut index, &client.upstreams);
     }
     index.set_host_addresses(hosts.clone());
     index.sidecar(&view.proxy.id).unwrap()
