@@ -8,7 +8,8 @@
 //! The last two change the desired configuration, so the rest of the session needs to know nothing of
 //! them.
 
-use std::collections::BTreeSet;
+use std::cell::OnceCell;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use torii_render::slot::{self, SlotFilters};
@@ -87,7 +88,7 @@ impl SlotTransitions {
                     || slots.subscription.is_subscribed(name)
             });
         }
-        let mut rejected = SlotFilters::NONE;
+        let (mut rejected, held) = (SlotFilters::NONE, HeldFilters::new(slots));
         for name in slots
             .quarantine
             .keys()
@@ -95,7 +96,7 @@ impl SlotTransitions {
             .filter(|name| slot::is_slot(name))
         {
             // No request can use what Envoy never had, and keeping it would repeat the rejection forever.
-            let held = held_filters(slots, name);
+            let held = held.of(name);
             self.is_stale |= held.is_empty() && self.retained.remove(name);
             let needed = requested
                 .snapshot
@@ -139,30 +140,38 @@ impl SlotTransitions {
     }
 }
 
-/// Returns the filters that a slot in Envoy has for certain, whichever of the responses in flight it
-/// accepts.
-fn held_filters(slots: &TypeState, name: &str) -> SlotFilters {
-    let acked = slots
-        .acked
-        .get(name)
-        .and_then(|entry| entry.resource.as_ref());
-    let uncertain = slots
-        .uncertain
-        .get(name)
-        .into_iter()
-        .flatten()
-        .map(Option::as_ref);
-    let in_flight = slots
-        .in_flight
-        .iter()
-        .flat_map(|response| &response.upserts);
-    let versions = [acked]
-        .into_iter()
-        .chain(uncertain)
-        .chain(in_flight.filter(|slot| slot.name == name).map(Some));
-    versions.fold(SlotFilters::ALL, |held, slot| {
-        held & slot.map_or(SlotFilters::NONE, |slot| filters_of(slot))
-    })
+/// The filters that the slots in Envoy have for certain, whichever of the responses in flight it accepts.
+struct HeldFilters<'a> {
+    slots: &'a TypeState,
+    /// The filters that all versions in flight of a slot have. Built on first use.
+    in_flight: OnceCell<BTreeMap<&'a str, SlotFilters>>,
+}
+
+impl<'a> HeldFilters<'a> {
+    fn new(slots: &'a TypeState) -> Self {
+        let in_flight = OnceCell::new();
+        Self { slots, in_flight }
+    }
+
+    fn of(&self, name: &str) -> SlotFilters {
+        let slots = self.slots;
+        let in_flight = self.in_flight.get_or_init(|| {
+            let mut all = BTreeMap::new();
+            for slot in slots.in_flight.iter().flat_map(|sent| &sent.upserts) {
+                let held = all.entry(&*slot.name).or_insert(SlotFilters::ALL);
+                *held = *held & filters_of(slot);
+            }
+            all
+        });
+        let in_flight = in_flight.get(name).copied().unwrap_or(SlotFilters::ALL);
+        let acked = slots.acked.get(name);
+        let acked = acked.and_then(|entry| entry.resource.as_ref());
+        let uncertain = slots.uncertain.get(name).into_iter().flatten();
+        let versions = [acked].into_iter().chain(uncertain.map(Option::as_ref));
+        versions.fold(in_flight, |held, slot| {
+            held & slot.map_or(SlotFilters::NONE, |slot| filters_of(slot))
+        })
+    }
 }
 
 impl Session {
@@ -180,8 +189,14 @@ impl Session {
         snapshot: &XdsSnapshot,
         blocked: &mut BTreeSet<Arc<str>>,
     ) {
+        let pending = self.types[TypeUrl::Route as usize].pending.as_ref();
+        // Envoy subscribes to each slot with a request of its own, so this runs thousands of times.
+        let Some(pending) = pending.filter(|pending| !pending.upserts.is_empty()) else {
+            return;
+        };
         let slots = &self.types[SLOTS as usize];
         let missing = if slots.subscription.has_requested() {
+            let held = HeldFilters::new(slots);
             let unsent = slots
                 .pending
                 .iter()
@@ -191,7 +206,8 @@ impl Session {
                 .chain(slots.in_flight_names())
                 .filter(|name| slot::is_slot(name));
             let needed = changing.filter_map(|name| {
-                Some(filters_of(snapshot.get(SLOTS, name)?) - held_filters(slots, name))
+                let needed = filters_of(snapshot.get(SLOTS, name)?);
+                (!needed.is_empty()).then(|| needed - held.of(name))
             });
             needed.fold(SlotFilters::NONE, |all, own| all | own) - self.slots.rejected
         } else {
@@ -200,8 +216,7 @@ impl Session {
         if missing.is_empty() {
             return;
         }
-        let pending = self.types[TypeUrl::Route as usize].pending.iter();
-        let waiting = pending.flat_map(|pending| &pending.upserts).filter(|name| {
+        let waiting = pending.upserts.iter().filter(|name| {
             snapshot
                 .get(TypeUrl::Route, name)
                 .is_some_and(|table| !(filters_of(table) & missing).is_empty())
