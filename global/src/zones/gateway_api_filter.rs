@@ -19,6 +19,9 @@ pub(super) struct GatewayApiFilter {
     placement: GatewayPlacement,
     /// What the zone would serve without its policies. Empty for a Torii zone.
     unenforceable: BTreeMap<KindName, BTreeSet<WireKey>>,
+    /// The kinds of which the zone lacks an object. For the others, it uses the entries that all zones
+    /// share.
+    incomplete: BTreeSet<KindName>,
 }
 
 impl GatewayApiFilter {
@@ -36,6 +39,7 @@ impl GatewayApiFilter {
             zone: zone.to_owned(),
             placement,
             unenforceable,
+            incomplete: BTreeSet::new(),
         }
     }
 
@@ -54,12 +58,15 @@ impl GatewayApiFilter {
     }
 
     /// Filters the snapshot of `view`.
-    pub(super) fn adapt_snapshot(&self, view: &View, snapshot: &mut FullSnapshot) {
+    pub(super) fn adapt_snapshot(&mut self, view: &View, snapshot: &mut FullSnapshot) {
         for (kind, entries) in &mut snapshot.types {
             if gateway_api::is_kind(kind.as_str()) {
                 let placed = self.placed(view.list(kind.as_str()).map(|resource| &**resource));
-                let kept = entries.iter().filter(|entry| placed.contains(&entry.key));
-                *entries = kept.cloned().collect();
+                if entries.iter().any(|entry| !placed.contains(&entry.key)) {
+                    let kept = entries.iter().filter(|entry| placed.contains(&entry.key));
+                    *entries = kept.cloned().collect();
+                    self.incomplete.insert(kind.clone());
+                }
             } else if let Some(withheld) = self.unenforceable.get(kind) {
                 let kept = entries
                     .iter()
@@ -70,7 +77,7 @@ impl GatewayApiFilter {
     }
 
     /// Filters the changes of a batch. An object that moves to other zones is removed.
-    pub(super) fn adapt_changes(&self, batch: &Batch, changed: &mut PeerChanges) {
+    pub(super) fn adapt_changes(&mut self, batch: &Batch, changed: &mut PeerChanges) {
         for (kind, changes) in &mut changed.types {
             if gateway_api::is_kind(kind.as_str()) {
                 let of_kind = batch
@@ -81,10 +88,14 @@ impl GatewayApiFilter {
                 let withheld = changes
                     .upserts
                     .extract_if(.., |resource| !placed.contains(&resource.key));
-                changes
-                    .removals
-                    .extend(withheld.map(|resource| resource.key.clone()));
-                changed.shared.remove(kind);
+                for entry in withheld {
+                    changes.removals.push(entry.key.clone());
+                    self.incomplete.insert(kind.clone());
+                }
+                // The supporting kinds include private keys, so their entries are never adopted.
+                if self.incomplete.contains(kind) || !gateway_api::is_object_kind(kind.as_str()) {
+                    changed.shared.remove(kind);
+                }
             } else if let Some(withheld) = self.unenforceable.get(kind) {
                 changes
                     .upserts

@@ -195,7 +195,7 @@ async fn forward_store_events(
     // The encoder's view is at least as new as the one that was just read.
     let load = || {
         let (view, mut snapshot) = zones.encoder.snapshot(variant, &cluster_id);
-        let zone_view = ZoneView::for_zone(observer.zone, variant, &view);
+        let mut zone_view = ZoneView::for_zone(observer.zone, variant, &view);
         zone_view.adapt_snapshot(&view, &mut snapshot);
         if is_adopted {
             // The operator accepted the replacement of all kinds. A kind that stayed back would be

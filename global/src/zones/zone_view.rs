@@ -55,7 +55,7 @@ impl ZoneView {
 
     /// Removes the entries that the zone does not receive from a full snapshot, and adds the
     /// generated ones.
-    pub(super) fn adapt_snapshot(&self, view: &View, snapshot: &mut FullSnapshot) {
+    pub(super) fn adapt_snapshot(&mut self, view: &View, snapshot: &mut FullSnapshot) {
         self.gateway_api.adapt_snapshot(view, snapshot);
         for (kind, entries) in &mut snapshot.types {
             *entries = std::mem::take(entries).hiding(&self.hidden);

@@ -220,7 +220,7 @@ async fn kuma_zone_loses_a_gateway_while_a_policy_restricts_it() {
     let encoder = Encoder::new(fixture.store.clone());
     let load = |variant| {
         let (view, mut snapshot) = encoder.snapshot(variant, "cluster");
-        let zone = ZoneView::for_zone("east", variant, &view);
+        let mut zone = ZoneView::for_zone("east", variant, &view);
         zone.adapt_snapshot(&view, &mut snapshot);
         let sent = &snapshot.types[&torii_resource::KindName::new("MeshGateway")];
         (zone, sent.iter().count())
@@ -246,5 +246,54 @@ async fn kuma_zone_loses_a_gateway_while_a_policy_restricts_it() {
     let mut changed = encoder.changes(Variant::Hashed, "cluster", &batch);
     zone.adapt_changes(&batch, &mut changed);
     assert!(changed.shared.is_empty() && changed.types.values().all(|own| own.upserts.is_empty()));
+    fixture.store.shutdown().await;
+}
+
+#[tokio::test]
+async fn zone_shares_the_entries_of_routes_until_it_lacks_one() {
+    use torii_kds::scope::Variant;
+
+    use crate::zones::encode::Encoder;
+    use crate::zones::zone_view::ZoneView;
+
+    let fixture = Fixture::new().await;
+    let kind = torii_resource::KindName::new("HTTPRoute");
+    let route = |name: &str, parent: &str| {
+        let spec = format!("{{parentRefs: [{{name: {parent}}}]}}");
+        create(resource(
+            &format!("{{type: HTTPRoute, name: {name}.shop, spec: {spec}}}"),
+            &[],
+        ))
+    };
+    let stored = [
+        "{type: Mesh, name: default}",
+        "{type: Gateway, name: edge.shop, spec: {}}",
+    ];
+    fixture
+        .commit(stored.map(|text| create(resource(text, &[]))).into())
+        .await;
+    let encoder = Encoder::new(fixture.store.clone());
+    let load = || {
+        let (view, mut snapshot) = encoder.snapshot(Variant::Torii, "cluster");
+        let mut zone = ZoneView::for_zone("east", Variant::Torii, &view);
+        zone.adapt_snapshot(&view, &mut snapshot);
+        zone
+    };
+    let mut zone = load();
+    for (name, parent, reconnects, is_shared) in [
+        ("a", "edge", false, true),
+        ("b", "edge", true, true),
+        ("c", "missing", false, false),
+        ("d", "edge", false, false),
+        ("e", "edge", true, false),
+    ] {
+        if reconnects {
+            zone = load();
+        }
+        let batch = fixture.commit(vec![route(name, parent)]).await;
+        let mut changed = encoder.changes(Variant::Torii, "cluster", &batch);
+        zone.adapt_changes(&batch, &mut changed);
+        assert_eq!(changed.shared.contains_key(&kind), is_shared, "{name}");
+    }
     fixture.store.shutdown().await;
 }
