@@ -91,7 +91,7 @@ pub(super) fn problems(index: &Index) -> Vec<Diagnostic> {
         });
         found.extend(problems.into_iter().map(|problem| Diagnostic {
             xds_name: "Gateway API".to_owned(),
-            resource: key.clone(),
+            resource: (**key).clone(),
             severity: if problem.is_error() {
                 Severity::Error
             } else {

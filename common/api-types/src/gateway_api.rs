@@ -66,7 +66,7 @@ impl ApiObjectId {
     /// Returns the ID of a stored object.
     pub fn of(meta: &SourceMeta) -> Self {
         Self {
-            kind: meta.key.kind.as_str().into(),
+            kind: meta.key.kind.to_shared(),
             name: meta.name.clone(),
             global: meta.is_global,
         }

@@ -15,6 +15,7 @@ pub mod gateway_api;
 pub mod hostname;
 pub mod http_match;
 pub mod http_path;
+mod interner;
 pub mod kind;
 pub mod meta;
 mod outcome;
@@ -24,6 +25,7 @@ pub mod tags;
 pub mod violation;
 
 pub use compact_map::{CompactMap, CompactMapIter};
+pub use interner::Interner;
 pub use kind::Kind;
 pub use meta::{KindName, Resource, ResourceKey, Revision, Stamp};
 pub use outcome::Outcome;

@@ -64,6 +64,11 @@ impl KindName {
     pub fn as_str(&self) -> &str {
         &self.0
     }
+
+    /// Returns the name without copying it.
+    pub fn to_shared(&self) -> Arc<str> {
+        Arc::clone(&self.0)
+    }
 }
 
 impl fmt::Display for KindName {

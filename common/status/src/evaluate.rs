@@ -221,7 +221,7 @@ impl<'a> Evaluation<'a> {
             .sort_by_key(|finding| Reverse((finding.state, finding.reason)));
         self.findings.truncate(MAX_PROBLEMS);
         ResourceStatus {
-            resource: self.scope.key.clone(),
+            resource: (*self.scope.key).clone(),
             revision: self.scope.revision,
             state,
             reason,
@@ -356,7 +356,7 @@ impl<'a> Evaluation<'a> {
         }
         let mut total = PolicyEffect::default();
         for (zone, _) in &self.selected {
-            if let Some(effect) = zone.policy_effects.get(&self.scope.reported_key) {
+            if let Some(effect) = zone.policy_effects.get(&*self.scope.reported_key) {
                 total.routes = total.routes.saturating_add(effect.routes);
                 total.proxies = total.proxies.saturating_add(effect.proxies);
             }

@@ -33,9 +33,9 @@ const LISTENER_TYPE: &str = "type.googleapis.com/envoy.config.listener.v3.Listen
 /// A version of a resource, and the proxies that it configures.
 #[derive(Clone, Debug)]
 pub struct ResourceScope {
-    pub(crate) key: ResourceKey,
+    pub(crate) key: Arc<ResourceKey>,
     /// The key under which problems name it.
-    pub(crate) reported_key: ResourceKey,
+    pub(crate) reported_key: Arc<ResourceKey>,
     /// The revision that last changed it.
     pub(crate) revision: u64,
     /// Whether it was written in a zone.
@@ -45,7 +45,7 @@ pub struct ResourceScope {
     /// Set for an object of Gateway API.
     pub(crate) object: Option<ApiObjectId>,
     /// Set for a policy that the owner of a namespace may have written.
-    tenant: Option<Tenant>,
+    tenant: Option<Box<Tenant>>,
     rule: SelectionRule,
 }
 
@@ -140,17 +140,23 @@ impl ResourceScope {
         let zone = resource
             .label(label::ZONE)
             .filter(|_| is_local && is_global);
+        let reported_key = if zone.is_some() {
+            ResourceKey::new(key.kind.as_str(), &key.mesh, &resource.name_in_zone())
+        } else {
+            original_key(key)
+        };
+        let shared = Arc::new(key.clone());
         Self {
-            key: key.clone(),
-            reported_key: if zone.is_some() {
-                ResourceKey::new(key.kind.as_str(), &key.mesh, &resource.name_in_zone())
+            reported_key: if reported_key == *key {
+                Arc::clone(&shared)
             } else {
-                original_key(key)
+                Arc::new(reported_key)
             },
+            key: shared,
             revision: resource.modified.revision.0,
             is_local,
             zone: zone.map(ToOwned::to_owned),
-            tenant: Tenant::of(resource),
+            tenant: Tenant::of(resource).map(Box::new),
             rule: object
                 .as_ref()
                 .map_or_else(kuma_rule, |id| api_rule(resource, id)),
@@ -179,8 +185,8 @@ impl ResourceScope {
             global: false,
         };
         Self {
-            key: id.key(),
-            reported_key: id.key(),
+            key: id.key().into(),
+            reported_key: id.key().into(),
             revision: 0,
             is_local: true,
             zone: Some(zone.to_owned()),
@@ -292,7 +298,7 @@ impl ResourceScope {
             SelectionRule::RoutePolicy(_) => true,
             SelectionRule::Unknown => {
                 self.key.kind.as_str() != Dataplane::DESCRIPTOR.name
-                    || proxy.key() != self.reported_key
+                    || proxy.key() != *self.reported_key
             }
             _ => false,
         }

@@ -13,8 +13,9 @@ use torii_api_types::status::{
     ControlPlaneRole, ProblemCategory, ReportedProblem, ReportedProxy, ReportedProxyType,
     ResourceStatus, ServedState, Status, has_status,
 };
-use torii_resource::ResourceKey;
 use torii_resource::gateway_api::NamespacedName;
+use torii_resource::gateway_api::status::ObjectStatus;
+use torii_resource::{Interner, ResourceKey};
 
 use crate::evaluate::Evaluation;
 use crate::scope::api_gateway;
@@ -32,9 +33,9 @@ type Keys = BTreeSet<Arc<ResourceKey>>;
 #[derive(Debug, Default)]
 pub struct StatusTracker {
     evidence: Arc<Evidence>,
-    scopes: BTreeMap<Arc<ResourceKey>, ResourceScope>,
+    scopes: BTreeMap<Arc<ResourceKey>, Box<ResourceScope>>,
     /// The resources that problems name by another key.
-    renamed: BTreeMap<ResourceKey, Keys>,
+    renamed: BTreeMap<Arc<ResourceKey>, Keys>,
     gateways: Keys,
     /// Everything but gateways and routes.
     policies: Keys,
@@ -47,15 +48,20 @@ pub struct StatusTracker {
     derived: BTreeMap<Arc<ResourceKey>, Vec<ReportedProblem>>,
     statuses: ResourceStatuses,
     objects: StatusMap,
+    namespaces: Interner<str>,
+    shared_objects: Interner<ObjectStatus>,
     #[cfg(test)]
     pub(crate) evaluations: usize,
 }
 
 impl StatusTracker {
     /// Adds a resource or replaces its earlier version. Call [`Self::update`] afterward.
-    pub fn insert(&mut self, scope: ResourceScope) {
+    pub fn insert(&mut self, mut scope: ResourceScope) {
         self.remove(&scope.key);
-        let key = Arc::new(scope.key.clone());
+        if let Some(id) = &mut scope.object {
+            id.name.namespace = self.namespaces.intern(Arc::clone(&id.name.namespace));
+        }
+        let key = Arc::clone(&scope.key);
         if scope.reported_key != scope.key {
             self.renamed
                 .entry(scope.reported_key.clone())
@@ -68,7 +74,7 @@ impl StatusTracker {
             self.policies.insert(Arc::clone(&key));
         }
         self.outdated.insert(Arc::clone(&key));
-        self.scopes.insert(key, scope);
+        self.scopes.insert(key, Box::new(scope));
     }
 
     /// Forgets a deleted resource.
@@ -296,7 +302,8 @@ impl StatusTracker {
         if let (Some(id), Some(object)) = (&scope.object, evidence.object(&scope)) {
             let object = conditions::publish(evidence, &scope, &status, object.clone());
             if self.objects.get(id).is_none_or(|old| **old != object) {
-                self.objects.insert(id.clone(), Arc::new(object));
+                let object = self.shared_objects.intern(object);
+                self.objects.insert(id.clone(), object);
             }
         }
         if self.statuses.get(key).is_none_or(|old| **old != status) {

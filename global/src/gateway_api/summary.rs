@@ -15,7 +15,7 @@ use torii_resource::gateway_api::status::{
     ACCEPTED, ApiCondition, ObjectStatus, PROGRAMMED, ParentStatus,
 };
 use torii_resource::gateway_api::{self, GatewayClass, ParentRef, SourceMeta};
-use torii_resource::{Resource, ResourceKey, ZoneSelection};
+use torii_resource::{Interner, Resource, ResourceKey, ZoneSelection};
 use torii_store::View;
 
 use super::placement::{GatewayPlacement, GatewayZones, parent_refs};
@@ -50,7 +50,7 @@ pub(crate) struct ZoneObjects {
 struct Object {
     resource: Arc<Resource>,
     generation: i64,
-    parents: Vec<ParentRef>,
+    parents: Arc<[ParentRef]>,
 }
 
 /// The Gateway API objects of the global control plane, and their status across zones.
@@ -59,13 +59,15 @@ pub(super) struct Summary {
     view: Option<View>,
     placement: GatewayPlacement,
     zones: BTreeMap<String, ZoneObjects>,
-    ids: BTreeMap<ResourceKey, ApiObjectId>,
     objects: BTreeMap<ApiObjectId, Object>,
     /// The objects that a connected zone has yet to report on.
     behind: BTreeSet<ApiObjectId>,
     statuses: StatusMap,
     /// What `torii status` shows, for the objects that have anything to show.
     reports: BTreeMap<ApiObjectId, (Vec<GatewayInZone>, Vec<ReportedProblem>)>,
+    namespaces: Interner<str>,
+    shared_parents: Interner<[ParentRef]>,
+    shared_statuses: Interner<ObjectStatus>,
 }
 
 impl Summary {
@@ -92,7 +94,8 @@ impl Summary {
         // A zone may have caught up with an object without changing its report on it.
         let mut dirty = std::mem::take(&mut self.behind);
         for key in changed_objects {
-            if let Some(id) = self.ids.remove(&key) {
+            if let Some(before) = self.view.as_ref().and_then(|old| old.get(&key)) {
+                let id = global_id(&SourceMeta::of(before));
                 self.objects.remove(&id);
                 dirty.insert(id);
             }
@@ -150,25 +153,21 @@ impl Summary {
                 .iter()
                 .chain(&gateway_api::EDGE_KINDS)
                 .flat_map(|kind| view.list(kind))
-                .map(|resource| &resource.key)
-                .chain(self.ids.keys())
-                .cloned()
+                .chain(self.objects.values().map(|object| &object.resource))
+                .map(|resource| resource.key.clone())
                 .collect(),
         }
     }
 
     fn insert(&mut self, resource: &Arc<Resource>) -> ApiObjectId {
         let meta = SourceMeta::of(resource);
-        let id = ApiObjectId {
-            global: true,
-            ..ApiObjectId::of(&meta)
-        };
+        let mut id = global_id(&meta);
+        id.name.namespace = self.namespaces.intern(id.name.namespace);
         let object = Object {
             resource: Arc::clone(resource),
             generation: meta.generation,
-            parents: parent_refs(resource),
+            parents: self.shared_parents.intern(parent_refs(resource)),
         };
-        self.ids.insert(meta.key, id.clone());
         self.objects.insert(id.clone(), object);
         id
     }
@@ -190,7 +189,8 @@ impl Summary {
         };
         status.observed_generation = object.generation;
         if self.statuses.get(&id).is_none_or(|old| **old != status) {
-            self.statuses.insert(id.clone(), Arc::new(status));
+            let status = self.shared_statuses.intern(status);
+            self.statuses.insert(id.clone(), status);
         }
         if is_behind {
             self.behind.insert(id);
@@ -337,6 +337,13 @@ impl Summary {
             gateway: gateway.to_string(),
             conditions: sum::conditions(&answers, &[ACCEPTED, CONFIGURED]),
         })
+    }
+}
+
+fn global_id(meta: &SourceMeta) -> ApiObjectId {
+    ApiObjectId {
+        global: true,
+        ..ApiObjectId::of(meta)
     }
 }
 

@@ -16,14 +16,15 @@ const MAX_CLOCK_SKEW_MS: u64 = 24 * 60 * 60 * 1000;
 /// The sizes of entries that partial reports add up, in bytes.
 #[derive(Debug, Default)]
 struct EntrySizes {
-    by_name: BTreeMap<Vec<String>, usize>,
+    by_name: BTreeMap<Box<str>, usize>,
     total: usize,
 }
 
 impl EntrySizes {
     /// Sets the size of an entry, or removes it.
     fn set(&mut self, name: &[&String], size: Option<usize>) {
-        let name: Vec<String> = name.iter().copied().cloned().collect();
+        // Quoting keeps the parts apart, whatever they contain.
+        let name = Box::from(format!("{name:?}").as_str());
         let before = match size {
             Some(size) => self.by_name.insert(name, size),
             None => self.by_name.remove(&name),

@@ -35,8 +35,9 @@ pub(crate) enum ResolverInput {
 /// The inputs of results of one type, and the results that must be recomputed.
 #[derive(Debug)]
 pub(crate) struct InputIndex<K> {
-    inputs: BTreeMap<Arc<K>, Vec<ResolverInput>>,
-    readers: MultiMap<ResolverInput, Arc<K>>,
+    inputs: BTreeMap<Arc<K>, Box<[Arc<ResolverInput>]>>,
+    /// All readers of an input share one copy of it.
+    readers: MultiMap<Arc<ResolverInput>, Arc<K>>,
     pub(crate) dirty: BTreeSet<K>,
 }
 
@@ -53,25 +54,34 @@ impl<K> Default for InputIndex<K> {
 impl<K: Ord + Clone> InputIndex<K> {
     /// Replaces the inputs of a result.
     pub(crate) fn set(&mut self, key: &K, inputs: BTreeSet<ResolverInput>) {
-        let key = Arc::new(key.clone());
-        for input in self.inputs.remove(&key).into_iter().flatten() {
+        self.set_shared(&Arc::new(key.clone()), inputs);
+    }
+
+    /// Like [`Self::set`], without copying the key.
+    pub(crate) fn set_shared(&mut self, key: &Arc<K>, inputs: BTreeSet<ResolverInput>) {
+        for input in self.inputs.remove(key).into_iter().flatten() {
             self.readers.remove(input, key.clone());
         }
-        for input in &inputs {
+        let mut shared = Vec::with_capacity(inputs.len());
+        for input in inputs.into_iter().map(Arc::new) {
+            let next = self.readers.iter_from(input.clone()).next();
+            let known = next.map(|(own, _)| own).filter(|own| **own == input);
+            let input = known.cloned().unwrap_or(input);
             self.readers.insert(input.clone(), key.clone());
+            shared.push(input);
         }
-        if !inputs.is_empty() {
-            self.inputs.insert(key, Vec::from_iter(inputs));
+        if !shared.is_empty() {
+            self.inputs.insert(key.clone(), shared.into());
         }
     }
 
     /// Marks the results that read `input`.
     pub(crate) fn invalidate(&mut self, input: &ResolverInput) {
-        let readers = self.readers.get(input);
+        let readers = self.readers.get(&Arc::new(input.clone()));
         self.dirty.extend(readers.map(|key| K::clone(key)));
     }
 
     pub(crate) fn is_read(&self, input: &ResolverInput) -> bool {
-        self.readers.get(input).next().is_some()
+        self.readers.get(&Arc::new(input.clone())).next().is_some()
     }
 }

@@ -30,6 +30,6 @@ pub use torii_resource::gateway_api::MeshBackend;
 
 /// The status of every Gateway API object that has one, by the key of its resource.
 pub type ObjectStatuses = imbl::OrdMap<
-    torii_resource::ResourceKey,
+    std::sync::Arc<torii_resource::ResourceKey>,
     std::sync::Arc<torii_resource::gateway_api::status::ObjectStatus>,
 >;

@@ -194,7 +194,7 @@ impl ResolvedRoute {
     }
 }
 
-/// A rule of a route.
+/// A rule of a route. The large fields that few rules have are boxed.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct ResolvedRule {
     /// The name by which a policy selects the rule.
@@ -214,9 +214,9 @@ pub struct ResolvedRule {
     /// Replaces the Host header of the forwarded request.
     pub host: Option<String>,
     /// If set, the rule has no backends.
-    pub redirect: Option<ResolvedRedirect>,
+    pub redirect: Option<Box<ResolvedRedirect>>,
     /// The CORS filter. Its values are valid in headers.
-    pub cors: Option<CorsFilter>,
+    pub cors: Option<Box<CorsFilter>>,
     /// Only those with a valid backend and a share above zero.
     pub mirrors: Vec<ResolvedMirror>,
     /// In document order, without those of weight 0. Two can have the same target. If there are
@@ -229,7 +229,7 @@ pub struct ResolvedRule {
     /// `timeouts.backendRequest`. Zero disables it.
     pub backend_timeout: Option<Duration>,
     /// `retry`.
-    pub retry: Option<ResolvedRetry>,
+    pub retry: Option<Box<ResolvedRetry>>,
     /// The edge policies of the rule and its route, and its `ExternalAuth` filters in document order.
     pub policies: Box<[AttachedPolicy]>,
 }

@@ -42,6 +42,27 @@ impl<T> ApiObject<T> {
     }
 }
 
+impl ApiObject<RouteSpec> {
+    /// Decodes a route of this kind, or returns why that is not possible.
+    pub(crate) fn route(kind: RouteKind, resource: &Resource) -> Result<Self, String> {
+        fn decode<K: JsonKind>(resource: &Resource) -> Result<ApiObject<RouteSpec>, String>
+        where
+            RouteSpec: From<K::Spec>,
+        {
+            let spec = K::decode(&resource.spec).map_err(|error| error.to_string())?;
+            Ok(ApiObject::new::<K>(resource, RouteSpec::from(spec)))
+        }
+
+        match kind {
+            RouteKind::Http => decode::<api::HTTPRoute>(resource),
+            RouteKind::Grpc => decode::<api::GRPCRoute>(resource),
+            RouteKind::Tls => decode::<api::TLSRoute>(resource),
+            RouteKind::Tcp => decode::<api::TCPRoute>(resource),
+            RouteKind::Udp => decode::<api::UDPRoute>(resource),
+        }
+    }
+}
+
 /// The objects of one kind. A local and a global object can have the same name.
 #[derive(Debug)]
 pub(crate) struct ObjectTable<T> {
@@ -161,11 +182,8 @@ pub(crate) struct ApiObjects {
     pub(crate) gateways: ObjectTable<MeshedGateway>,
     pub(crate) listener_sets: ObjectTable<api::ListenerSet>,
     pub(crate) sets_by_gateway: MultiMap<NamespacedName, ResourceKey>,
-    /// Not decoded, because a spec shares its bytes with the store, and is needed only to resolve
-    /// the route. See [`Self::take_route`].
-    pub(crate) routes: BTreeMap<ResourceKey, Arc<Resource>>,
-    /// The routes that were decoded to check them, until they are resolved.
-    new_routes: BTreeMap<ResourceKey, ApiObject<RouteSpec>>,
+    /// Shared with the store. A route is decoded only while it is resolved.
+    pub(crate) routes: BTreeMap<Arc<ResourceKey>, Arc<Resource>>,
     pub(crate) grants: ObjectTable<api::ReferenceGrant>,
     pub(crate) policies: ObjectTable<api::BackendTLSPolicy>,
     pub(crate) namespaces: ObjectTable<api::KubernetesNamespace>,
@@ -210,17 +228,6 @@ impl ObjectChange {
         Some(ApiObject::new::<K>(resource, convert(spec)))
     }
 
-    fn decode_route(&mut self, resource: &Resource) -> Option<ApiObject<RouteSpec>> {
-        let route = Some(resource);
-        match RouteKind::of(&resource.key)? {
-            RouteKind::Http => self.decode::<api::HTTPRoute, _>(route, RouteSpec::from),
-            RouteKind::Grpc => self.decode::<api::GRPCRoute, _>(route, RouteSpec::from),
-            RouteKind::Tls => self.decode::<api::TLSRoute, _>(route, RouteSpec::from),
-            RouteKind::Tcp => self.decode::<api::TCPRoute, _>(route, RouteSpec::from),
-            RouteKind::Udp => self.decode::<api::UDPRoute, _>(route, RouteSpec::from),
-        }
-    }
-
     /// Stores an object that others refer to by name.
     fn put<K: JsonKind, T>(
         &mut self,
@@ -239,7 +246,7 @@ impl ObjectChange {
 }
 
 impl ApiObjects {
-    /// Adds, replaces or removes an object.
+    /// Adds, replaces or removes an object that is not a route.
     pub(crate) fn put(
         &mut self,
         key: &ResourceKey,
@@ -337,24 +344,9 @@ impl ApiObjects {
                     None => self.edge_policies.remove(key),
                 };
             }
-            _ => match resource.and_then(|route| Some((route, change.decode_route(route)?))) {
-                Some((route, decoded)) => {
-                    self.routes.insert(key.clone(), Arc::new(route.clone()));
-                    self.new_routes.insert(key.clone(), decoded);
-                }
-                None => {
-                    self.routes.remove(key);
-                    self.new_routes.remove(key);
-                }
-            },
+            _ => {}
         }
         change
-    }
-
-    /// Returns a decoded route, and keeps only its bytes.
-    pub(crate) fn take_route(&mut self, key: &ResourceKey) -> Option<ApiObject<RouteSpec>> {
-        let new = self.new_routes.remove(key);
-        new.or_else(|| ObjectChange::default().decode_route(self.routes.get(key)?))
     }
 
     fn put_listener_set(

@@ -28,7 +28,8 @@ use crate::edge::table::EdgePolicyTable;
 use crate::gateway::GatewayListeners;
 use crate::listener::add_closed;
 use crate::model::{
-    BackendUse, ResolvedGateway, ResolvedListener, ResolvedRoute, ResolvedService, ServicePortUse,
+    BackendUse, ResolvedGateway, ResolvedListener, ResolvedRoute, ResolvedService, RouteKind,
+    ServicePortUse,
 };
 use crate::objects::ApiObjects;
 use crate::reference::ObjectReader;
@@ -36,7 +37,7 @@ use crate::route::{ListenerKey, RouteParents};
 
 use edge::GatewayPolicies;
 use kuma::KumaAttachments;
-use routes::AttachedRoute;
+use routes::{AttachedRoute, SharedValues};
 
 pub use kuma::KumaOriginLookup;
 
@@ -56,6 +57,8 @@ pub struct ResolverChanges {
     pub gateways: Vec<GatewayChange>,
     /// The meshes whose [edge policies](GatewayResolver::mesh_policies) changed.
     pub meshes: Vec<Arc<str>>,
+    /// The routes that cannot be decoded, and why. They are treated as removed.
+    pub undecodable: Vec<(ResourceKey, String)>,
 }
 
 /// The routes of one listener.
@@ -81,6 +84,7 @@ type ServiceUser = (ServicePortUse, NamespacedName);
 #[derive(Debug, Default)]
 pub struct GatewayResolver {
     objects: ApiObjects,
+    /// Of all objects but routes.
     keys: BTreeSet<ResourceKey>,
     policy_inputs: InputIndex<ResourceKey>,
     gateway_inputs: InputIndex<NamespacedName>,
@@ -97,7 +101,8 @@ pub struct GatewayResolver {
     dirty_statuses: BTreeSet<ResourceKey>,
     gateways: BTreeMap<NamespacedName, GatewayListeners>,
     parents: RouteParents,
-    routes: BTreeMap<ResourceKey, AttachedRoute>,
+    routes: BTreeMap<Arc<ResourceKey>, AttachedRoute>,
+    shared: SharedValues,
     listener_routes: BTreeMap<ListenerKey, ListenerRoutes>,
     backends: BTreeMap<NamespacedName, GatewayBackends>,
     /// The number of routes of each Gateway that use a port.
@@ -121,18 +126,25 @@ impl GatewayResolver {
     /// The change takes effect at the next [`Self::flush`].
     ///
     /// # Errors
-    /// Returns why the spec cannot be decoded. The resource is then treated as removed.
+    /// Returns why the spec cannot be decoded. The resource is then treated as removed. For a route,
+    /// the flush returns that.
     pub fn put(
         &mut self,
         key: &ResourceKey,
-        resource: Option<&Resource>,
+        resource: Option<&Arc<Resource>>,
         last_known_good: Option<&[u8]>,
     ) -> Result<(), String> {
+        if RouteKind::of(key).is_some() {
+            self.put_route(key, resource);
+            return Ok(());
+        }
         match resource {
             Some(_) => self.keys.insert(key.clone()),
             None => self.keys.remove(key),
         };
-        let change = self.objects.put(key, resource, last_known_good);
+        let change = self
+            .objects
+            .put(key, resource.map(Arc::as_ref), last_known_good);
         for input in &change.inputs {
             self.policy_inputs.invalidate(input);
             self.edge_inputs.invalidate(input);
@@ -151,7 +163,6 @@ impl GatewayResolver {
                 self.kuma.is_dirty = true;
             }
             kind if policy_kind(kind).is_some() => drop(self.edge_inputs.dirty.insert(key.clone())),
-            kind if kind.ends_with("Route") => drop(self.route_inputs.dirty.insert(key.clone())),
             _ => {}
         }
         change.error.map_or(Ok(()), Err)
@@ -172,7 +183,7 @@ impl GatewayResolver {
         self.update_edge_policies();
         self.update_listeners();
         self.update_listener_policies(mesh);
-        self.update_routes(mesh);
+        let undecodable = self.update_routes(mesh);
         for service in std::mem::take(&mut self.dirty_services) {
             self.update_service(&service);
             policies.extend(
@@ -193,6 +204,7 @@ impl GatewayResolver {
                 .filter_map(|name| self.update_output(name))
                 .collect(),
             meshes,
+            undecodable,
         }
     }
 
@@ -219,7 +231,9 @@ impl GatewayResolver {
 
     /// Returns the keys of all resources.
     pub fn keys(&self) -> impl Iterator<Item = &ResourceKey> {
-        self.keys.iter()
+        self.keys
+            .iter()
+            .chain(self.objects.routes.keys().map(Arc::as_ref))
     }
 
     fn update_class(&mut self, key: &ResourceKey) {
@@ -456,10 +470,18 @@ fn gateway_ancestor(gateway: &NamespacedName, conditions: Vec<ApiCondition>) -> 
 
 /// Sets or removes a status. An equal one keeps its `Arc`.
 fn set_status(statuses: &mut ObjectStatuses, key: &ResourceKey, status: Option<ObjectStatus>) {
-    if statuses.get(key).map(|old| &**old) != status.as_ref() {
+    set_shared_status(statuses, Arc::new(key.clone()), status.map(Arc::new));
+}
+
+fn set_shared_status(
+    statuses: &mut ObjectStatuses,
+    key: Arc<ResourceKey>,
+    status: Option<Arc<ObjectStatus>>,
+) {
+    if statuses.get(&key) != status.as_ref() {
         match status {
-            Some(status) => statuses.insert(key.clone(), Arc::new(status)),
-            None => statuses.remove(key),
+            Some(status) => statuses.insert(key, status),
+            None => statuses.remove(&key),
         };
     }
 }

@@ -217,11 +217,11 @@ fn timeouts_and_retry(
         if retry.codes.iter().any(|code| !(400..600).contains(code)) {
             return Err(format!("{field}.retry.codes: must be from 400 to 599"));
         }
-        rule.retry = Some(ResolvedRetry {
+        rule.retry = Some(Box::new(ResolvedRetry {
             codes: retry.codes.clone(),
             attempts: retry.attempts.unwrap_or(1),
             backoff: duration(&retry.backoff, "retry.backoff")?.filter(|time| !time.is_zero()),
-        });
+        }));
     }
     Ok(())
 }

@@ -220,7 +220,7 @@ impl Index {
             .map(|resource| (resource.key.clone(), Some(resource)));
         for (key, resource) in reapply.chain(changes) {
             if torii_resource::gateway_api::is_kind(key.kind.as_str()) {
-                self.put_gateway_api(&key, resource.as_deref(), &mut affected);
+                self.put_gateway_api(&key, resource.as_ref(), &mut affected);
                 continue;
             }
             let forbidden = resource.as_deref().and_then(|new| check_stored(new).err());

@@ -18,7 +18,7 @@ use torii_resource::gateway_api::status::{
     RESOLVED_REFS, find,
 };
 use torii_resource::gateway_api::{EDGE_KINDS, ListenerSet, NamespacedName, SourceMeta};
-use torii_resource::{Resource, ResourceKey, Revision};
+use torii_resource::{Interner, Resource, ResourceKey, Revision};
 
 use torii_translate::{listener_uses, route_uses};
 
@@ -33,7 +33,7 @@ type ResolvedGateways = OrdMap<NamespacedName, Arc<ResolvedGateway>>;
 /// The resolver's statuses, whose effects are in all published snapshots.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ResolvedStatuses {
-    pub(crate) statuses: OrdMap<ResourceKey, Arc<ObjectStatus>>,
+    pub(crate) statuses: OrdMap<Arc<ResourceKey>, Arc<ObjectStatus>>,
     pub(crate) gateways: ResolvedGateways,
     /// The local revision at which they last changed.
     pub(crate) revision: Revision,
@@ -49,7 +49,7 @@ struct TrackedObject {
     id: ApiObjectId,
     generation: i64,
     /// The Gateways whose proxies serve it, and the ListenerSets that it is attached to.
-    parents: Vec<Parent>,
+    parents: Arc<[Parent]>,
     /// Whether it is an ACMECertificate that has yet to get its first certificate.
     is_ordering: bool,
     /// The local revision at which the fields above changed, or a listener got its first certificate.
@@ -65,8 +65,8 @@ type InvalidListeners = BTreeMap<String, bool>;
 /// See the module documentation.
 #[derive(Debug, Default)]
 pub(super) struct StatusTracker {
-    resolved: OrdMap<ResourceKey, Arc<ObjectStatus>>,
-    objects: BTreeMap<Arc<ResourceKey>, TrackedObject>,
+    resolved: OrdMap<Arc<ResourceKey>, Arc<ObjectStatus>>,
+    objects: BTreeMap<Arc<ResourceKey>, Box<TrackedObject>>,
     proxies: BTreeMap<NamespacedName, GatewayProxies>,
     dependents: KeysByParent,
     /// The dependents whose status can change with the next ACK, and the Gateways themselves.
@@ -75,6 +75,9 @@ pub(super) struct StatusTracker {
     listener_warnings: ListenerWarnings,
     dirty: BTreeSet<Arc<ResourceKey>>,
     statuses: StatusMap,
+    namespaces: Interner<str>,
+    shared_parents: Interner<[Parent]>,
+    shared_statuses: Interner<ObjectStatus>,
 }
 
 impl StatusTracker {
@@ -104,7 +107,9 @@ impl StatusTracker {
         let before = std::mem::replace(&mut self.resolved, resolved.statuses.clone());
         for (key, status) in changed_entries(&before, &resolved.statuses) {
             match status.map(|status| (status, resource(key))) {
-                Some((status, Some(stored))) => self.track(&stored, status, resolved.revision),
+                Some((status, Some(stored))) => {
+                    self.track(Arc::clone(key), &stored, status, resolved.revision)
+                }
                 // Deleted since. Forgetting its status makes a recreated object count as changed.
                 Some((_, None)) => {
                     self.resolved.remove(key);
@@ -120,10 +125,16 @@ impl StatusTracker {
         self.statuses.clone()
     }
 
-    fn track(&mut self, resource: &Resource, status: &ObjectStatus, revision: Revision) {
-        let key = Arc::new(resource.key.clone());
-        let id = ApiObjectId::of(&SourceMeta::of(resource));
-        let parents = parents(&id, resource, status);
+    fn track(
+        &mut self,
+        key: Arc<ResourceKey>,
+        resource: &Resource,
+        status: &ObjectStatus,
+        revision: Revision,
+    ) {
+        let mut id = ApiObjectId::of(&SourceMeta::of(resource));
+        id.name.namespace = self.namespaces.intern(id.name.namespace);
+        let parents = self.shared_parents.intern(parents(&id, resource, status));
         let generation = status.observed_generation;
         let mut conditions = status.parents.iter().flat_map(|parent| &parent.conditions);
         let is_ordering = conditions.any(|own| own.r#type == ISSUED && is_unknown(own));
@@ -138,7 +149,7 @@ impl StatusTracker {
         if let Some(previous) = previous.filter(|previous| previous.id != id) {
             self.statuses.remove(&previous.id);
         }
-        for parent in &parents {
+        for parent in &*parents {
             let dependents = self.dependents.entry(parent.clone()).or_default();
             dependents.insert(Arc::clone(&key));
         }
@@ -151,7 +162,7 @@ impl StatusTracker {
             since,
             can_be_overridden: edge::can_be_overridden(resource),
         };
-        self.objects.insert(Arc::clone(&key), object);
+        self.objects.insert(Arc::clone(&key), Box::new(object));
         self.dirty.insert(key);
     }
 
@@ -189,9 +200,9 @@ impl StatusTracker {
         }
     }
 
-    fn unlink(&mut self, key: &ResourceKey) -> Option<TrackedObject> {
+    fn unlink(&mut self, key: &ResourceKey) -> Option<Box<TrackedObject>> {
         let object = self.objects.remove(key)?;
-        for parent in &object.parents {
+        for parent in &*object.parents {
             remove_key(&mut self.dependents, parent, key);
             remove_key(&mut self.waiting, parent, key);
         }
@@ -318,7 +329,8 @@ impl StatusTracker {
             }
         }
         if self.statuses.get(id).is_none_or(|old| **old != status) {
-            self.statuses.insert(id.clone(), Arc::new(status));
+            let status = self.shared_statuses.intern(status);
+            self.statuses.insert(id.clone(), status);
         }
     }
 

@@ -1,9 +1,11 @@
 //! Sends the statuses of global objects from a zone to the global control plane, and from there to
 //! its other nodes, as a series of changes.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use torii_proto::torii::status::v1::{GatewayApiObject, GatewayApiReport};
+use torii_resource::Interner;
 use torii_resource::gateway_api::NamespacedName;
 
 use super::{ApiObjectId, StatusMap, changed_entries};
@@ -23,17 +25,20 @@ pub fn next_report(
         ..GatewayApiReport::default()
     };
     let before = sent.take().unwrap_or_default();
-    let (mut after, mut bytes) = (before.clone(), 0);
+    let (mut reported, mut bytes) = (Vec::new(), 0);
+    // Most objects share their status with others.
+    let mut encoded = BTreeMap::new();
     for (id, status) in changed_entries(&before, current).filter(|(id, _)| id.global) {
         if bytes > max_bytes {
             report.continued = true;
             break;
         }
-        match status {
-            Some(status) => after.insert(id.clone(), Arc::clone(status)),
-            None => after.remove(id),
-        };
-        let json = status.and_then(|status| serde_json::to_vec(&**status).ok());
+        reported.push((id, status));
+        let json = status.map(|status| {
+            let encode = || serde_json::to_vec(&**status).unwrap_or_default();
+            let json = encoded.entry(Arc::as_ptr(status)).or_insert_with(encode);
+            json.clone()
+        });
         let object = GatewayApiObject {
             kind: id.kind.to_string(),
             namespace: id.name.namespace.to_string(),
@@ -44,6 +49,13 @@ pub fn next_report(
         report.objects.push(object);
     }
     *sent = Some(if report.continued {
+        let mut after = before.clone();
+        for (id, status) in reported {
+            match status {
+                Some(status) => after.insert(id.clone(), Arc::clone(status)),
+                None => after.remove(id),
+            };
+        }
         after
     } else {
         current.clone()
@@ -67,15 +79,22 @@ impl ReportedObjects {
             self.statuses.clear();
         }
         self.is_incomplete = report.continued;
+        let (mut names, mut decoded) = (Interner::<str>::default(), BTreeMap::new());
         for object in report.objects {
             let id = ApiObjectId {
-                kind: object.kind.into(),
-                name: NamespacedName::new(&object.namespace, &object.name),
+                kind: names.intern(object.kind),
+                name: NamespacedName {
+                    namespace: names.intern(object.namespace),
+                    name: object.name.into(),
+                },
                 global: true,
             };
-            match serde_json::from_slice(&object.status) {
-                Ok(status) => self.statuses.insert(id, Arc::new(status)),
-                Err(_) => self.statuses.remove(&id),
+            let status = decoded
+                .entry(object.status)
+                .or_insert_with_key(|json| serde_json::from_slice(json).ok().map(Arc::new));
+            match status {
+                Some(status) => self.statuses.insert(id, Arc::clone(status)),
+                None => self.statuses.remove(&id),
             };
         }
     }

@@ -159,7 +159,17 @@ pub struct RouteGroupKind {
 
 /// An address of a Gateway.
 #[derive(
-    Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema, utoipa::ToSchema,
+    Clone,
+    Debug,
+    Default,
+    PartialEq,
+    Eq,
+    PartialOrd,
+    Ord,
+    Serialize,
+    Deserialize,
+    JsonSchema,
+    utoipa::ToSchema,
 )]
 #[serde(default, rename_all = "camelCase")]
 pub struct GatewayAddress {

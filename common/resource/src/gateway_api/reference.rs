@@ -30,7 +30,19 @@ pub struct ObjectRef {
 }
 
 /// The Gateway or ListenerSet that an object attaches to.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema, ToSchema)]
+#[derive(
+    Clone,
+    Debug,
+    Default,
+    PartialEq,
+    Eq,
+    PartialOrd,
+    Ord,
+    Serialize,
+    Deserialize,
+    JsonSchema,
+    ToSchema,
+)]
 #[schema(as = GatewayParentRef)]
 #[serde(default, rename_all = "camelCase")]
 pub struct ParentRef {

@@ -100,5 +100,7 @@ pub(super) fn api_rule(resource: &Resource, id: &ApiObjectId) -> SelectionRule {
             ("Gateway", gateway) => Some(gateway.to_string()),
             _ => None,
         });
-    SelectionRule::GatewayApi(gateways.collect())
+    let mut gateways = Vec::from_iter(gateways);
+    gateways.shrink_to_fit();
+    SelectionRule::GatewayApi(gateways)
 }

@@ -236,7 +236,7 @@ impl GatewayResolver {
                 .rules
                 .iter()
                 .map(|rule| (rule.name.as_deref(), &*rule.policies));
-            return Some((&attached.gateways, rules.collect()));
+            return Some((&attached.attachment.gateways, rules.collect()));
         }
         let (kind, name) = match self.objects.gateways.get(key) {
             Some(gateway) => ("Gateway", &gateway.meta.name),

@@ -3,37 +3,103 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use torii_resource::ResourceKey;
+use torii_ir::ResourceRef;
 use torii_resource::gateway_api::NamespacedName;
 use torii_resource::gateway_api::status::{
     ACCEPTED, ApiCondition, ObjectStatus, PARTIALLY_INVALID, ParentStatus,
 };
+use torii_resource::{Interner, Resource, ResourceKey};
 
-use super::{GatewayResolver, set_status};
+use super::{GatewayResolver, set_shared_status};
 use crate::backend::{MeshServiceLookup, RouteBackends};
 use crate::edge::PolicyLevel;
 use crate::model::{BackendTarget, BackendUse, ResolvedRoute, RouteKind};
+use crate::objects::ApiObject;
 use crate::reference::{ApiFailure, ObjectReader, resolved_refs};
-use crate::route::{ListenerKey, ParentAttachment, attach};
+use crate::route::{ListenerKey, ParentAttachment, RouteSpec, attach};
 use crate::rule::CheckedRules;
 
 /// A route and everything that it adds to Gateways.
 #[derive(Debug, PartialEq)]
 pub(super) struct AttachedRoute {
     pub(super) route: Arc<ResolvedRoute>,
-    is_accepted: bool,
-    /// Each with the form of the route that it serves.
-    listeners: Box<[(ListenerKey, Arc<ResolvedRoute>)]>,
-    pub(super) gateways: Box<[NamespacedName]>,
+    /// The form for the listeners that terminate TLS, if others pass it through.
+    terminated: Option<Arc<ResolvedRoute>>,
+    pub(super) attachment: Arc<RouteAttachment>,
     backends: Box<[BackendTarget]>,
 }
 
+/// Where a route is attached.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct RouteAttachment {
+    is_accepted: bool,
+    /// Each with whether it passes TLS through.
+    listeners: Box<[(ListenerKey, bool)]>,
+    pub(super) gateways: Box<[NamespacedName]>,
+}
+
+/// The values that many routes have in common.
+#[derive(Clone, Debug, Default)]
+pub(super) struct SharedValues {
+    names: Interner<str>,
+    attachments: Interner<RouteAttachment>,
+    statuses: Interner<ObjectStatus>,
+}
+
+impl SharedValues {
+    fn route(&mut self, route: &ApiObject<RouteSpec>, rules: &CheckedRules) -> Arc<ResolvedRoute> {
+        let mut share = |name: &Arc<str>| self.names.intern(Arc::clone(name));
+        Arc::new(ResolvedRoute {
+            resource: ResourceRef {
+                mesh: share(&route.resource.mesh),
+                ..route.resource.clone()
+            },
+            name: NamespacedName {
+                namespace: share(&route.meta.name.namespace),
+                name: route.meta.name.name.clone(),
+            },
+            created: route.meta.created,
+            kind: route.spec.kind,
+            hostnames: route.spec.hostnames.iter().map(share).collect(),
+            // The copy has no spare capacity, which is most of a small route's size.
+            rules: rules.rules.clone(),
+        })
+    }
+}
+
 impl GatewayResolver {
-    /// Resolves the routes whose inputs have changed.
-    pub(super) fn update_routes(&mut self, mesh: MeshServiceLookup<'_>) {
+    pub(super) fn put_route(&mut self, key: &ResourceKey, resource: Option<&Arc<Resource>>) {
+        let routes = &mut self.objects.routes;
+        match resource {
+            Some(route) => routes.insert(Arc::new(key.clone()), Arc::clone(route)),
+            None => routes.remove(key),
+        };
+        self.route_inputs.dirty.insert(key.clone());
+    }
+
+    /// Resolves the routes whose inputs have changed. Returns those that cannot be decoded.
+    pub(super) fn update_routes(
+        &mut self,
+        mesh: MeshServiceLookup<'_>,
+    ) -> Vec<(ResourceKey, String)> {
+        let mut undecodable = Vec::new();
         for key in std::mem::take(&mut self.route_inputs.dirty) {
-            let (new, status) = self.resolve_route(&key, mesh).unzip();
-            set_status(&mut self.statuses, &key, status);
+            let stored = self.objects.routes.get_key_value(&key);
+            let decoded = RouteKind::of(&key).zip(stored);
+            let decoded = decoded.map(|(kind, (_, route))| ApiObject::route(kind, route));
+            let key = stored.map_or_else(|| Arc::new(key), |(shared, _)| Arc::clone(shared));
+            let route = decoded.transpose().unwrap_or_else(|reason| {
+                self.objects.routes.remove(&key);
+                undecodable.push((ResourceKey::clone(&key), reason));
+                None
+            });
+            let (new, status) = route
+                .map(|route| self.resolve_route(&key, &route, mesh))
+                .unzip();
+            if new.is_none() {
+                self.route_inputs.set_shared(&key, BTreeSet::new());
+            }
+            set_shared_status(&mut self.statuses, Arc::clone(&key), status);
             if self.routes.get(&key) == new.as_ref() {
                 continue;
             }
@@ -46,17 +112,15 @@ impl GatewayResolver {
                 self.routes.insert(key, new);
             }
         }
+        undecodable
     }
 
     fn resolve_route(
         &mut self,
-        key: &ResourceKey,
+        key: &Arc<ResourceKey>,
+        route: &ApiObject<RouteSpec>,
         mesh: MeshServiceLookup<'_>,
-    ) -> Option<(AttachedRoute, ObjectStatus)> {
-        let Some(route) = &self.objects.take_route(key) else {
-            self.route_inputs.set(key, BTreeSet::new());
-            return None;
-        };
+    ) -> (AttachedRoute, Arc<ObjectStatus>) {
         let mut reader = ObjectReader::new(&self.objects);
         let attachments = attach(route, &self.parents, &mut reader);
         let (mut passes_through, mut gateways) = (BTreeMap::new(), BTreeSet::new());
@@ -97,7 +161,7 @@ impl GatewayResolver {
             CheckedRules::new(&route.spec.rules, &mut backends)
         });
         let used = backends.used;
-        self.route_inputs.set(key, reader.inputs);
+        self.route_inputs.set_shared(key, reader.inputs);
 
         let is_accepted = !rules.is_invalid(&route.spec.rules);
         let invalid = route.spec.invalid_hostnames.iter();
@@ -117,50 +181,41 @@ impl GatewayResolver {
                 .collect(),
             ..ObjectStatus::default()
         };
-        let resolved = |rules: &CheckedRules| {
-            Arc::new(ResolvedRoute {
-                resource: route.resource.clone(),
-                name: route.meta.name.clone(),
-                created: route.meta.created,
-                kind: route.spec.kind,
-                hostnames: route.spec.hostnames.clone(),
-                // The copy has no spare capacity, which is most of a small route's size.
-                rules: rules.rules.clone(),
-            })
-        };
-        let (route, terminated) = (resolved(&rules), terminated.as_ref().map(resolved));
-        let listeners = passes_through.into_iter().map(|(key, is_passthrough)| {
-            let form = terminated.as_ref().filter(|_| !is_passthrough);
-            (key, form.unwrap_or(&route).clone())
-        });
-        let attached = AttachedRoute {
-            listeners: listeners.collect(),
-            route,
+        let attachment = RouteAttachment {
             is_accepted,
+            listeners: Box::from_iter(passes_through),
             gateways: Box::from_iter(gateways),
+        };
+        let shared = &mut self.shared;
+        let attached = AttachedRoute {
+            route: shared.route(route, &rules),
+            terminated: terminated.map(|rules| shared.route(route, &rules)),
+            attachment: shared.attachments.intern(attachment),
             backends: Box::from_iter(used),
         };
-        Some((attached, status))
+        (attached, shared.statuses.intern(status))
     }
 
     /// Adds a route to its listeners and its backends to their Gateways, or removes them.
     fn count_route(&mut self, attached: &AttachedRoute, is_added: bool) {
         let step = |count: usize| if is_added { count + 1 } else { count - 1 };
-        for (listener, route) in &attached.listeners {
+        for (listener, is_passthrough) in &attached.attachment.listeners {
+            let terminated = attached.terminated.as_ref().filter(|_| !is_passthrough);
+            let route = terminated.unwrap_or(&attached.route);
             let routes = self.listener_routes.entry(listener.clone()).or_default();
             if is_added {
                 routes.served.insert(route.resource.clone(), route.clone())
             } else {
                 routes.served.remove(&route.resource)
             };
-            if attached.is_accepted {
+            if attached.attachment.is_accepted {
                 routes.accepted = step(routes.accepted);
             }
             if routes.served.is_empty() {
                 self.listener_routes.remove(listener);
             }
         }
-        for gateway in &attached.gateways {
+        for gateway in &attached.attachment.gateways {
             self.dirty_outputs.insert(gateway.clone());
             self.count_backends(gateway, &attached.backends, is_added);
             let policies = attached.route.rules.iter().flat_map(|rule| &rule.policies);

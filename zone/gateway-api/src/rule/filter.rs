@@ -58,7 +58,7 @@ pub(super) fn add_to_rule(
             }
             "RequestRedirect" => {
                 let (spec, field) = required(&filter.request_redirect, &field, "requestRedirect")?;
-                rule.redirect = Some(redirect(spec, &field)?);
+                rule.redirect = Some(Box::new(redirect(spec, &field)?));
                 rule.path = path(rule, spec.path.as_ref(), &field)?;
             }
             "URLRewrite" => {
@@ -85,7 +85,7 @@ pub(super) fn add_to_rule(
                         "{field}: origins, methods and headers must be printable ASCII without spaces"
                     ));
                 }
-                rule.cors = Some(spec.clone());
+                rule.cors = Some(Box::new(spec.clone()));
             }
             "ExternalAuth" => {
                 let (spec, field) = required(&filter.external_auth, &field, "externalAuth")?;

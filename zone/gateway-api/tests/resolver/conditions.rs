@@ -217,7 +217,7 @@ fn broken_secret_keeps_its_certificate_but_deleted_one_does_not() {
         .map(|spec| object("TLSSecret infra/tls", &spec));
     assert!(needs_previous_version(&valid, &broken));
     zone.0
-        .put(&broken.key, Some(&broken), Some(&valid.spec))
+        .put(&broken.key, Some(&broken.clone().into()), Some(&valid.spec))
         .unwrap();
     zone.0.flush(&lookup, &|_| None);
     assert_eq!(zone.edge().listeners.len(), 1);
@@ -361,4 +361,33 @@ fn port_that_needs_tls_is_unsupported_until_it_has_policy() {
         zone.put("BackendTLSPolicy sales/tls", policy);
         assert!(zone.condition(ROUTE, RESOLVED_REFS).holds());
     }
+}
+
+#[test]
+fn routes_with_equal_statuses_share_one_copy() {
+    let (mut zone, other) = (zone(), "HTTPRoute sales/other");
+    let spec = route_to("{name: shop, port: 80}");
+    zone.put(ROUTE, &spec).put(other, &spec);
+    assert!(std::ptr::eq(zone.status(ROUTE), zone.status(other)));
+    zone.put(other, &route_to("{name: missing, port: 80}"));
+    assert!(zone.condition(ROUTE, RESOLVED_REFS).holds());
+    assert!(!zone.condition(other, RESOLVED_REFS).holds());
+}
+
+#[test]
+fn undecodable_route_is_reported_and_removed() {
+    let mut zone = zone();
+    zone.put(ROUTE, PARENT);
+    let broken = Arc::new(object(ROUTE, "rules: 1"));
+    zone.0.put(&broken.key, Some(&broken), None).unwrap();
+    let changes = zone.0.flush(&lookup, &|_| None);
+    let [(key, reason)] = &changes.undecodable[..] else {
+        panic!("{:?}", changes.undecodable);
+    };
+    assert!(
+        *key == broken.key && reason.contains("spec.rules"),
+        "{key}: {reason}"
+    );
+    assert!(zone.edge().listeners[0].routes.is_empty());
+    assert!(!zone.0.statuses().contains_key(key));
 }

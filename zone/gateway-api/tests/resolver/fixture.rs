@@ -67,7 +67,9 @@ pub(crate) struct Zone(pub(crate) GatewayResolver);
 
 impl Zone {
     pub(crate) fn put(&mut self, id: &str, spec: &str) -> &mut Self {
-        self.0.put(&key(id), Some(&object(id, spec)), None).unwrap();
+        self.0
+            .put(&key(id), Some(&object(id, spec).into()), None)
+            .unwrap();
         self.0.flush(&lookup, &origin);
         self
     }

@@ -176,9 +176,9 @@ proptest! {
     fn result_does_not_depend_on_history(steps in proptest::collection::vec(step(), 1..60)) {
         let (mut resolver, mut stored) = (GatewayResolver::default(), BTreeMap::new());
         for (resource, is_stored, ends_batch) in &steps {
-            let current = is_stored.then_some(resource);
+            let current = is_stored.then(|| std::sync::Arc::new(resource.clone()));
+            resolver.put(&resource.key, current.as_ref(), None).unwrap();
             stored.insert(&resource.key, current);
-            resolver.put(&resource.key, current, None).unwrap();
             if !ends_batch {
                 continue;
             }

@@ -44,7 +44,7 @@ impl Index {
     pub(super) fn put_gateway_api(
         &mut self,
         key: &ResourceKey,
-        resource: Option<&Resource>,
+        resource: Option<&Arc<Resource>>,
         affected: &mut AffectedProxies,
     ) {
         let last_known_good = self.last_known_good.get(key).map(|spec| &spec[..]);
@@ -71,6 +71,9 @@ impl Index {
             })
         };
         let changes = self.gateway_api.flush(&service, &origin);
+        for (key, reason) in changes.undecodable {
+            self.record_decode_result(&key, Err(reason), affected);
+        }
         for name in changes.meshes {
             let policies = self.gateway_api.mesh_policies(&name).cloned();
             let mesh = self.mesh_or_insert(&name);

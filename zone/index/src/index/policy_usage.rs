@@ -30,7 +30,7 @@ pub struct PolicyUsage {
     distinct: Counts<Policies>,
     sidecar_counts: Counts<ResourceKey>,
     /// The routes of all groups by policy.
-    routes: BTreeMap<ResourceKey, Counts<ResourceRef>>,
+    routes: BTreeMap<ResourceKey, Counts<Arc<ResourceRef>>>,
     unmatched: Vec<UnmatchedReference>,
     is_changed: bool,
 }

@@ -90,7 +90,9 @@ impl Fixture {
     /// Changes an object at the next revision.
     fn put(&mut self, kind: &str, name: &str, status: ObjectStatus) {
         let key = ResourceKey::new(kind, "", &format!("{name}.shop"));
-        self.resolved.statuses.insert(key, Arc::new(status));
+        self.resolved
+            .statuses
+            .insert(Arc::new(key), Arc::new(status));
         self.resolved.revision = self.resolved.revision.next();
     }
 

@@ -8,19 +8,21 @@ use imbl::OrdMap;
 use imbl::ordmap::DiffItem;
 
 use torii_ir::{self as ir, ResourceRef, Source};
-use torii_resource::registry;
+use torii_resource::{Interner, registry};
 
 use crate::index::counts::{self, Counts};
 
 /// Changes in how often the IR names a policy for a route resource, or for no route.
-type Changes = Counts<(ResourceRef, Option<ResourceRef>)>;
+type Changes = Counts<(ResourceRef, Option<Arc<ResourceRef>>)>;
 type Policies = BTreeSet<ResourceRef>;
 
 /// The last version of a gateway's IR.
 #[derive(Debug, Default)]
 pub(super) struct GatewaySources {
     last: ir::Gateway,
-    routes_by_cluster: BTreeMap<Arc<str>, Counts<ResourceRef>>,
+    routes_by_cluster: BTreeMap<Arc<str>, Counts<Arc<ResourceRef>>>,
+    /// A route is counted for each of its clusters and policies.
+    routes: Interner<ResourceRef>,
 }
 
 impl GatewaySources {
@@ -31,6 +33,7 @@ impl GatewaySources {
         let mut counter = Counter {
             old: &old,
             routes_by_cluster: &mut self.routes_by_cluster,
+            routes: &mut self.routes,
             changes: Changes::new(),
         };
         let tables: BTreeSet<_> = old
@@ -75,7 +78,8 @@ impl GatewaySources {
 
 struct Counter<'a> {
     old: &'a ir::Gateway,
-    routes_by_cluster: &'a mut BTreeMap<Arc<str>, Counts<ResourceRef>>,
+    routes_by_cluster: &'a mut BTreeMap<Arc<str>, Counts<Arc<ResourceRef>>>,
+    routes: &'a mut Interner<ResourceRef>,
     changes: Changes,
 }
 
@@ -109,7 +113,7 @@ impl Counter<'_> {
         }
         for (of_host, routes) in &by_host_policies {
             for (route, change) in unshared(routes) {
-                let resource = &route.id.resource;
+                let resource = &self.routes.intern(route.id.resource.clone());
                 self.count(of_host, Some(resource), change);
                 if let ir::Action::Forward(forward) = &route.rule.action {
                     self.count(&traffic_policies(&forward.traffic), Some(resource), change);
@@ -155,19 +159,20 @@ impl Counter<'_> {
         let of_chain = policies(sources);
         self.count(&of_chain, None, change);
         for backend in backends {
-            self.count(&of_chain, Some(&backend.source.resource), change);
-            self.target(&backend.target, &backend.source.resource, change);
+            let route = self.routes.intern(backend.source.resource.clone());
+            self.count(&of_chain, Some(&route), change);
+            self.target(&backend.target, &route, change);
         }
     }
 
-    fn target(&mut self, target: &ir::Target, route: &ResourceRef, change: i64) {
+    fn target(&mut self, target: &ir::Target, route: &Arc<ResourceRef>, change: i64) {
         if let Some(cluster) = target.valid_cluster() {
             counts::add_nested(self.routes_by_cluster, cluster, route, change);
             self.count(&cluster_policies(self.old, cluster), Some(route), change);
         }
     }
 
-    fn count(&mut self, policies: &Policies, route: Option<&ResourceRef>, change: i64) {
+    fn count(&mut self, policies: &Policies, route: Option<&Arc<ResourceRef>>, change: i64) {
         for policy in policies {
             counts::add(&mut self.changes, &(policy.clone(), route.cloned()), change);
         }

@@ -147,10 +147,12 @@ mod tests {
             let rule = ResolvedRule {
                 request_timeout: millis(request),
                 backend_timeout: millis(backend),
-                retry: retries.map(|attempts| ResolvedRetry {
-                    codes: Vec::new(),
-                    attempts,
-                    backoff: None,
+                retry: retries.map(|attempts| {
+                    Box::new(ResolvedRetry {
+                        codes: Vec::new(),
+                        attempts,
+                        backoff: None,
+                    })
                 }),
                 ..ResolvedRule::default()
             };
