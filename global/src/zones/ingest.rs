@@ -64,6 +64,10 @@ pub(super) fn plan(
         for resource in change.upserts.values() {
             match plan_upsert(view, zone, origin, resource) {
                 Ok((key, Some(change))) => {
+                    if let Some(copy) = superseded_copy(view, zone, origin, &key, resource) {
+                        let removal = system_change::remove(copy);
+                        changes.entry(copy.key.clone()).or_insert(removal);
+                    }
                     changes.insert(key, change);
                 }
                 Ok((key, None)) => {
@@ -137,6 +141,20 @@ fn plan_upsert(
     let key = imported.key.clone();
     let stored = view.get(&key).map(|stored| &**stored);
     Ok((key, system_change::copy(imported, stored)))
+}
+
+/// Returns the copy of `resource` under the fallback name, if it is about to be created under `key`
+/// because that name has become free.
+fn superseded_copy<'a>(
+    view: &'a View,
+    zone: &str,
+    origin: &SyncOrigin,
+    key: &ResourceKey,
+    resource: &Resource,
+) -> Option<&'a Resource> {
+    let copy = view.get(&fallback_key(key, zone))?;
+    let is_same = origin.owns(copy) && copy.display_name() == resource.display_name();
+    (is_same && view.get(key).is_none()).then_some(&**copy)
 }
 
 /// Returns whether the zone may publish `resource` to other zones.

@@ -164,6 +164,27 @@ async fn taken_name_falls_back_to_hashed_name() {
 }
 
 #[tokio::test]
+async fn copy_under_fallback_name_is_removed_when_plain_name_becomes_free() {
+    let hash = hashed("default", "a", &["east"]);
+    let dataplane = |mut resource: Resource| {
+        resource.key.kind = KindName::new("Dataplane");
+        resource
+    };
+    // The second is another Dataplane, which happens to have the fallback name.
+    for (display_name, is_removed) in [("a", true), (hash.as_str(), false)] {
+        let mut copy = dataplane(zone_gateway("east", &hash));
+        copy.labels.insert(label::DISPLAY_NAME, display_name);
+        let fixture = Fixture::with(&[copy]).await;
+        let sent = upserts(&[dataplane(gateway("a"))]);
+        let plan = plan(&fixture.view(), "east", &east(false), &sent);
+        let mut expected = vec![("a".to_owned(), true, false)];
+        expected.extend(is_removed.then(|| (hash.clone(), false, true)));
+        assert_eq!(summary(&plan), expected);
+        fixture.shutdown().await;
+    }
+}
+
+#[tokio::test]
 async fn resource_with_both_names_taken_is_rejected_individually() {
     let hash = hashed("default", "a", &["east"]);
     let fixture = Fixture::with(&[gateway("a"), gateway(&hash)]).await;
