@@ -43,7 +43,7 @@ fn main() -> BenchResult<()> {
 async fn run() -> BenchResult<()> {
     let workloads = env_number("TORII_BENCH_WORKLOADS", 20).clamp(1, BASELINE_SERVICES);
     let proxies = env_number("TORII_BENCH_PROXIES", 200);
-    let zone = SidecarZone::start(NET, workloads, proxies).await?;
+    let zone = SidecarZone::start(&torii_testing::torii_binary(), NET, workloads, proxies).await?;
 
     let changes = env_number("TORII_BENCH_CHANGES", 20);
     let first_end = BASELINE_SERVICES + changes;

@@ -1,12 +1,16 @@
 //! A real zone with mTLS, and the Dataplanes of its simulated sidecars.
 
 use std::error::Error;
+use std::path::Path;
 use std::time::{Duration, Instant};
 
-use torii_local::{LocalDeployment, LocalOptions};
+use serde_json::{Value, json};
+
+use torii_local::{LocalDeployment, LocalOptions, wait_until};
 use torii_testing::proc_stats::cpu_seconds;
 
 use crate::pods;
+use crate::sidecars::Sidecars;
 
 pub const ZONE: &str = "east";
 /// Number of documents per write, as in `torii-kube`.
@@ -14,6 +18,8 @@ const BATCH_SIZE: usize = 200;
 /// The zone counts as idle if it uses less than `IDLE_CPU_SHARE` of a core for this long.
 const IDLE_WINDOW: Duration = Duration::from_secs(4);
 const IDLE_CPU_SHARE: f64 = 0.03;
+/// Number of sidecars of each Service in a [`ConnectedMesh`].
+pub const REPLICAS: usize = 10;
 /// Timeout for every wait. An unoptimized zone takes minutes to configure the sidecars.
 pub const TIMEOUT: Duration = Duration::from_secs(1800);
 
@@ -30,10 +36,14 @@ pub struct SidecarZone {
 impl SidecarZone {
     /// Starts a zone at 127.0.`net`.x, whose `proxies` sidecars are replicas of the first
     /// `workloads` Services.
-    pub async fn start(net: u8, workloads: usize, proxies: usize) -> BenchResult<Self> {
-        let binary = torii_testing::torii_binary();
-        let options = LocalOptions::new(&binary).nodes(1).zones(&[ZONE]);
-        let mut options = options.without_gateways();
+    pub async fn start(
+        binary: &Path,
+        net: u8,
+        workloads: usize,
+        proxies: usize,
+    ) -> BenchResult<Self> {
+        let options = LocalOptions::new(&torii_testing::torii_binary()).binary(binary);
+        let mut options = options.nodes(1).zones(&[ZONE]).without_gateways();
         (options.net, options.apps) = (Some(net), false);
         let deployment = LocalDeployment::start(options).await?;
         let pid = deployment.zone(ZONE)?.control_plane.id().await;
@@ -73,6 +83,68 @@ impl SidecarZone {
         }
         Err("timed out waiting for the zone to become idle".into())
     }
+}
+
+/// An idle zone with `TORII_BENCH_PROXIES` (1,000) connected sidecars, each of which can reach every
+/// Service.
+pub struct ConnectedMesh {
+    pub zone: SidecarZone,
+    sidecars: Sidecars,
+    /// The share of a core that the zone uses while nothing changes.
+    idle: f64,
+}
+
+impl ConnectedMesh {
+    /// Starts the zone at 127.0.`net`.x.
+    pub async fn start(binary: &Path, net: u8) -> BenchResult<Self> {
+        let services = env_number("TORII_BENCH_PROXIES", 1_000)
+            .div_ceil(REPLICAS)
+            .max(2);
+        let zone = SidecarZone::start(binary, net, services, services * REPLICAS).await?;
+        zone.write((0..services).flat_map(pods::service).collect())
+            .await?;
+        let sidecars = Sidecars::connect(&zone.deployment, &zone.clients).await?;
+        sidecars.wait_for(services - 1).await?;
+        let idle = zone.wait_until_idle().await?;
+        Ok(Self {
+            zone,
+            sidecars,
+            idle,
+        })
+    }
+
+    /// Applies a policy that changes the routes of `selected` sidecars to the Service with this number.
+    /// Returns the CPU time that this costs the zone, in seconds.
+    pub async fn apply(
+        &mut self,
+        policy: &Value,
+        selected: usize,
+        service: usize,
+    ) -> BenchResult<f64> {
+        let (zone, sidecars) = (&self.zone, &self.sidecars);
+        let expected = sidecars.route_updates(service) + selected;
+        let (before, started) = (cpu_seconds(zone.pid)?, Instant::now());
+        zone.deployment.apply(&policy.to_string()).await?;
+        wait_until("the sidecars have the policy", TIMEOUT, || async {
+            let updates = sidecars.route_updates(service);
+            (updates >= expected)
+                .then_some(())
+                .ok_or_else(|| format!("{updates} of {expected}"))
+        })
+        .await?;
+        // Include the last ACKs and the status report.
+        self.idle = self.idle.min(zone.wait_until_idle().await?);
+        let cpu = cpu_seconds(zone.pid)? - before - self.idle * started.elapsed().as_secs_f64();
+        Ok(cpu.max(0.0))
+    }
+}
+
+/// Returns a MeshTimeout for the HTTP requests from the sidecars of `target` to `to`.
+pub fn mesh_timeout(name: &str, target: &Value, to: &Value, http: &Value) -> Value {
+    json!({"type": "MeshTimeout", "mesh": "default", "name": name, "spec": {
+        "targetRef": target,
+        "to": [{"targetRef": to, "default": {"http": http}}],
+    }})
 }
 
 /// Reads a number from an environment variable, or returns `default`.

@@ -3,7 +3,8 @@
 //!
 //! Run it with `make bench-scale`. `TORII_BENCH_ROUNDS` (5), `TORII_BENCH_ROUTES` (5,000) and
 //! `TORII_BENCH_ZONES` (900) change its size. The restart and the bulk write use ten times as many
-//! routes. `TORII_BENCH_ONLY` selects `reconnect`, `storm`, `restart` or `host`.
+//! routes. `TORII_BENCH_PROXIES` (1,000) is the number of sidecars.
+//! `TORII_BENCH_ONLY` selects `reconnect`, `storm`, `restart`, `host` or `mesh`.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -12,11 +13,12 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
+use serde_json::json;
 use tokio::runtime::{Handle, Runtime};
 use tokio::time::sleep;
 
 use torii_bench::results::{Results, millis};
-use torii_bench::zone::env_number;
+use torii_bench::zone::{BenchResult, ConnectedMesh, env_number, mesh_timeout};
 use torii_local::{LocalDeployment, LocalOptions, Server, wait_until};
 use torii_system_tests::route_api::{RouteApi, RouteSpec, external_service};
 use torii_testing::FaultProxy;
@@ -36,6 +38,8 @@ const MISSED_CHANGES: usize = 10;
 /// Number of routes in one write.
 const BATCH_SIZE: usize = 1000;
 const ROUTES_PER_HOST: usize = 10;
+/// Third octet of the loopback addresses of the zone with sidecars.
+const MESH_NET: u8 = 74;
 /// Limit of each wait.
 const TIMEOUT: Duration = Duration::from_secs(600);
 /// A zone is idle if it uses less than `IDLE_CPU` in this time.
@@ -43,7 +47,7 @@ const IDLE_WINDOW: Duration = Duration::from_secs(2);
 const IDLE_CPU: Duration = Duration::from_millis(60);
 
 /// The keys of each figure: its ratio, its value, and the value of the older binary.
-const KEYS: [[&str; 3]; 7] = [
+const KEYS: [[&str; 3]; 8] = [
     [
         "reconnect_bytes_ratio",
         "reconnect_bytes",
@@ -69,6 +73,11 @@ const KEYS: [[&str; 3]; 7] = [
         "route_memory_ratio",
         "route_memory_kib",
         "before_route_memory_kib",
+    ],
+    [
+        "mesh_policy_cpu_ratio",
+        "mesh_policy_cpu_s",
+        "before_mesh_policy_cpu_s",
     ],
     [
         "one_host_change_ratio",
@@ -131,8 +140,12 @@ async fn measure(binary: &Path, routes: usize, zones: usize) -> Fallible<Figures
     if is_selected("host") {
         figures.extend(Box::pin(change_one_host(binary, routes)).await?);
     }
+    if is_selected("mesh") {
+        let measured = Box::pin(mesh_policy(binary)).await;
+        figures.extend(measured.map_err(|error| error.to_string())?);
+    }
     if figures.is_empty() {
-        return Err("invalid TORII_BENCH_ONLY: use reconnect, storm, restart or host".into());
+        return Err("invalid TORII_BENCH_ONLY: use reconnect, storm, restart, host or mesh".into());
     }
     Ok(figures)
 }
@@ -238,6 +251,17 @@ async fn change_one_host(binary: &Path, routes: usize) -> Fallible<Figures> {
     }
     site.local.stop().await;
     Ok(vec![("one_host_change_ms", median(times))])
+}
+
+/// Measures the zone's CPU time for a MeshTimeout that changes every route of every sidecar.
+async fn mesh_policy(binary: &Path) -> BenchResult<Figures> {
+    let mut connected = ConnectedMesh::start(binary, MESH_NET).await?;
+    let mesh = json!({"kind": "Mesh"});
+    let policy = mesh_timeout("all", &mesh, &mesh, &json!({"requestTimeout": "100s"}));
+    let proxies = connected.zone.clients.len();
+    let cpu = connected.apply(&policy, proxies, 0).await?;
+    connected.zone.deployment.stop().await;
+    Ok(vec![("mesh_policy_cpu_s", cpu)])
 }
 
 /// A global control plane with one real zone and one Gateway.
