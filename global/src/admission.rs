@@ -7,6 +7,7 @@
 mod mesh_ca;
 pub(crate) mod mesh_defaults;
 mod rate_limit_conflict;
+mod zone_drain;
 mod zone_scope;
 
 use tokio::sync::watch;
@@ -68,6 +69,7 @@ impl AdmissionHooks for GlobalAdmissionHooks {
             kind if kind == RateLimit::DESCRIPTOR.name => {
                 rate_limit_conflict::validate_rate_limit(write).map(|()| Vec::new())
             }
+            kind if kind == Zone::DESCRIPTOR.name => zone_drain::check(write, &self.status),
             _ => Ok(mesh_defaults::delete_superseded_policies(write)),
         }
     }

@@ -20,6 +20,11 @@ const DESCRIPTIONS: &[Description] = &[
     Description::new(expiry::METRIC, Type::Gauge, expiry::METRIC_HELP),
     Description::new(last_backup::METRIC, Type::Gauge, last_backup::METRIC_HELP),
     Description::new(status::METRIC, Type::Gauge, status::METRIC_HELP),
+    Description::new(
+        status::HOSTNAME_METRIC,
+        Type::Gauge,
+        status::HOSTNAME_METRIC_HELP,
+    ),
     Description::new(problems::METRIC, Type::Gauge, problems::METRIC_HELP),
     Description::new(
         SYNC_DURATION,

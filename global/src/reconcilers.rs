@@ -2,6 +2,7 @@
 
 pub(crate) mod acme;
 pub(crate) mod bootstrap;
+pub(crate) mod drains;
 pub(crate) mod gc;
 pub(crate) mod hostname_generators;
 pub(crate) mod mesh_placement;

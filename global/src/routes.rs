@@ -300,6 +300,7 @@ impl StatusSource for GlobalRouteState {
         problems.extend(summed.problems);
         let status = Status {
             gateways: summed.gateways,
+            hostnames: Vec::new(),
             role: ControlPlaneRole::Global,
             name: self.node.clone(),
             version: env!("CARGO_PKG_VERSION").to_owned(),

@@ -43,6 +43,7 @@ use crate::metrics;
 use crate::node_dir::{NodeDir, NodeDirError};
 use crate::ports::{self, GlobalPorts, GlobalRouters};
 use crate::reconcilers::acme;
+use crate::reconcilers::drains::DrainReconciler;
 use crate::reconcilers::gc::OrphanCollector;
 use crate::reconcilers::hostname_generators::HostnameGeneratorReconciler;
 use crate::reconcilers::mesh_placement::MeshPlacementReconciler;
@@ -189,6 +190,10 @@ pub async fn run(
         ),
     );
     tasks.spawn_loop(
+        "reconciler drains",
+        run_reconciler(store.clone(), DrainReconciler, reconcile_status.clone()),
+    );
+    tasks.spawn_loop(
         "reconciler hostname-generators",
         run_reconciler(
             store.clone(),
@@ -294,6 +299,7 @@ pub async fn run(
         .with_audit_log(audit_log.clone())
         .with_stop(shutdown.token());
     let evaluator = StatusEvaluator::new(Arc::<GlobalRouteState>::clone(&route_state));
+    let planner = torii_api::Planner::new(queries.clone());
     let global_routes = || {
         let insights = InsightSource(Arc::<GlobalRouteState>::clone(&route_state));
         let routes = routes::global_routes()
@@ -303,6 +309,7 @@ pub async fn run(
         let routes = routes
             .with_extension(members.clone())
             .with_extension(queries.clone())
+            .with_extension(planner.clone())
             .with_extension(shared.clone());
         routes.with_extension(ProxyQueries::new(queries.clone()))
     };

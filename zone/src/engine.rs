@@ -4,8 +4,10 @@
 //! It renders only proxies that are connected and affected by a batch. `torii-index` determines
 //! which those are, and `torii-pipeline` builds their configuration.
 
+mod candidate;
 mod disconnected;
 mod handle;
+mod hostnames;
 pub(crate) mod last_known_good;
 pub(crate) mod membership;
 mod policy_effects;
@@ -42,6 +44,7 @@ use crate::pki::certificates::ProxyCertificates;
 use crate::storage::replica;
 use crate::traffic::TrafficHealth;
 
+pub(crate) use candidate::Candidate;
 pub(crate) use handle::EngineHandle;
 use handle::EngineRequest;
 use render::GroupRenderers;
@@ -208,13 +211,7 @@ impl Engine {
         }
         self.traffic_health.record_changes(&batch.changes);
         self.endpoint_health.record_changes(keys, clock::now());
-        let changes = batch
-            .changes
-            .iter()
-            .map(|change| (change.key.clone(), change.after.clone()));
-        let mut affected = self
-            .index
-            .apply_with(last_known_good::changed_versions(batch), changes);
+        let mut affected = candidate::apply_to_index(&mut self.index, batch);
         self.update_disconnected(replica::changed_registrations(batch), &mut affected);
         let mut progress = self.progress.borrow().clone();
         progress.local_revision = progress.local_revision.max(batch.revision);
@@ -330,8 +327,16 @@ impl Engine {
                 let affected = self.index.set_host_addresses(addresses);
                 self.process_affected(affected, progress).await;
             }
-            EngineRequest::RefreshProblems => self.refresh_problems(false),
+            EngineRequest::RefreshProblems => {
+                self.refresh_problems(false);
+                self.publish_hostnames();
+            }
             EngineRequest::Query(query) => query.run(&self.index),
+            EngineRequest::Candidate(reply) => {
+                let (index, groups) = (self.index.clone(), self.groups.clone());
+                // The caller may have been cancelled.
+                let _ = reply.send(Box::new(Candidate { index, groups }));
+            }
             EngineRequest::Gateway(id, reply) => {
                 let group = self.index.view(&id).map(|view| {
                     let rendered = self.groups.current_gateway(&view.group).cloned();

@@ -24,6 +24,11 @@ const REVISION: &str = "torii_zone_global_revision";
 const DESCRIPTIONS: &[Description] = &[
     Description::new(expiry::METRIC, Type::Gauge, expiry::METRIC_HELP),
     Description::new(status::METRIC, Type::Gauge, status::METRIC_HELP),
+    Description::new(
+        status::HOSTNAME_METRIC,
+        Type::Gauge,
+        status::HOSTNAME_METRIC_HELP,
+    ),
     Description::new(problems::METRIC, Type::Gauge, problems::METRIC_HELP),
     Description::new(
         PERSIST_DURATION,

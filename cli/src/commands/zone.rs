@@ -7,6 +7,7 @@ use crate::error::{Exit, Failure};
 use crate::output::Terminal;
 
 mod accept_global;
+mod drain;
 mod run;
 
 /// Run and manage a zone control plane
@@ -23,6 +24,8 @@ pub(crate) struct ZoneCommand {
 #[derive(Debug, Subcommand)]
 enum ZoneSubcommand {
     Run(Box<run::Run>),
+    Drain(drain::Drain),
+    Undrain(drain::Undrain),
     AcceptGlobal(accept_global::AcceptGlobal),
     AdminToken(ZoneAdminToken),
 }
@@ -31,6 +34,8 @@ impl ZoneCommand {
     pub(crate) async fn run(self, terminal: Terminal) -> Result<Exit, Failure> {
         match self.command {
             ZoneSubcommand::Run(run) => run.run().await,
+            ZoneSubcommand::Drain(command) => command.run(terminal).await,
+            ZoneSubcommand::Undrain(command) => command.run(terminal).await,
             ZoneSubcommand::AcceptGlobal(command) => command.run(terminal).await,
             ZoneSubcommand::AdminToken(command) => command.run(terminal).await,
         }

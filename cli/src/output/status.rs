@@ -1,8 +1,11 @@
 //! Renders a control plane's status as tables. Unknown state is never shown as healthy.
 
+use std::collections::BTreeSet;
+
 use torii_api_types::gateway_api::GatewayInZone;
 use torii_api_types::status::{
-    NodeDisk, ProxyState, ReportedNode, ReportedProxyType, ReportedZone, Status, product_version,
+    HostnameInZone, HostnameState, NodeDisk, ProxyState, ReportedNode, ReportedProxyType,
+    ReportedZone, Status, product_version,
 };
 use torii_resource::gateway_api::status::ApiConditionStatus;
 
@@ -18,8 +21,10 @@ pub(crate) fn render(status: &Status, color: bool) -> String {
     sections.push(render_nodes(&status.nodes, color));
     sections.extend(render_raft(status));
     sections.push(render_zones(&status.zones, color));
+    sections.push(render_drains(&status.zones));
     sections.push(render_proxies(&status.zones, color));
     sections.push(render_gateways(&status.gateways, color));
+    sections.push(render_hostnames(&status.hostnames, color));
     sections.push(render_issues(status, color));
     sections.retain(|section| !section.is_empty());
     sections.join("\n")
@@ -148,6 +153,7 @@ pub(crate) fn zone_state(zone: &ReportedZone) -> (&'static str, Option<TextStyle
         None => UNKNOWN,
         Some(false) => ("disconnected", Some(TextStyle::Bad)),
         Some(true) if !zone.fence_reason.is_empty() => ("fenced", Some(TextStyle::Warning)),
+        Some(true) if zone.drain.is_some() => ("drained", Some(TextStyle::Warning)),
         Some(true) => ("connected", Some(TextStyle::Good)),
     }
 }
@@ -203,6 +209,39 @@ fn render_gateways(gateways: &[GatewayInZone], color: bool) -> String {
             (&gateway.attached_routes.to_string(), None),
             (&gateway.addresses.join(", "), None),
         ]);
+    }
+    render_unless_empty(&table)
+}
+
+fn render_drains(zones: &[ReportedZone]) -> String {
+    let lines = zones.iter().filter_map(|zone| {
+        let drain = zone.drain.as_ref()?;
+        Some(format!("zone {} {}\n", zone.name, drain.summary()))
+    });
+    lines.collect()
+}
+
+/// Renders a row for each hostname, and a column for each zone.
+fn render_hostnames(entries: &[HostnameInZone], color: bool) -> String {
+    let zones: BTreeSet<&str> = entries.iter().map(|entry| &*entry.zone).collect();
+    let header = Vec::from_iter(["HOSTNAME"].into_iter().chain(zones.iter().copied()));
+    let mut table = TextTable::new(&header, color);
+    for row in entries.chunk_by(|left, right| left.hostname == right.hostname) {
+        let cells = zones.iter().map(|zone| {
+            let entry = row.iter().find(|entry| entry.zone == *zone);
+            let style = entry.map(|entry| match entry.state {
+                HostnameState::Healthy => TextStyle::Good,
+                HostnameState::Unhealthy => TextStyle::Bad,
+                _ => TextStyle::Warning,
+            });
+            (
+                entry.map(HostnameInZone::summary).unwrap_or_default(),
+                style,
+            )
+        });
+        let cells: Vec<_> = cells.collect();
+        let cells = cells.iter().map(|(text, style)| (text.as_str(), *style));
+        table.row([(&*row[0].hostname, None)].into_iter().chain(cells));
     }
     render_unless_empty(&table)
 }

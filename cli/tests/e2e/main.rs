@@ -59,6 +59,7 @@ mod recorded_cases;
 mod regions;
 mod resource_commands;
 mod roles;
+mod rollout;
 mod scale;
 mod scoped_routes;
 mod service_hostnames;
@@ -74,6 +75,7 @@ mod unattended;
 mod upgrade;
 mod vip_cidr;
 mod wait_status;
+mod zone_drain;
 mod zone_ownership;
 mod zone_scope;
 

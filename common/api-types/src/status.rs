@@ -3,6 +3,7 @@
 
 mod code;
 mod collect;
+mod hostname;
 mod policy_effect;
 mod problem;
 mod propagation;
@@ -25,6 +26,7 @@ use crate::{is_default, known_or_default};
 
 pub use code::ProblemCode;
 pub use collect::proxy_problems;
+pub use hostname::{GatewayHostnames, HostnameInZone, HostnameState, ReportedDrain};
 pub use policy_effect::{PolicyEffect, policy_effects};
 pub use problem::{ProblemCategory, ReportedProblem, Severity, original_key, wire_name};
 pub use propagation::{PropagationStatus, WaitRequest};
@@ -80,6 +82,10 @@ pub struct Status {
     /// plane lists only those that were written there.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub gateways: Vec<crate::gateway_api::GatewayInZone>,
+    /// The health of each hostname that has a health endpoint, sorted by hostname and zone. A zone that
+    /// is known not to serve a hostname has no entry for it.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub hostnames: Vec<HostnameInZone>,
 }
 
 /// The type of a control plane.
@@ -245,6 +251,13 @@ pub struct ReportedZone {
     /// What each policy changes, by its key in the zone. A policy that changes nothing has no entry.
     #[serde(skip)]
     pub policy_effects: BTreeMap<ResourceKey, PolicyEffect>,
+    /// The drain that the zone last reported.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub drain: Option<ReportedDrain>,
+    /// What the zone last reported about its hostnames. `None` if it has not reported, or cannot be
+    /// drained.
+    #[serde(skip)]
+    pub hostnames: Option<Vec<GatewayHostnames>>,
 }
 
 /// Sync state of a proxy, relative to one revision or to everything that its zone has stored.

@@ -20,7 +20,9 @@ use serde::Serialize;
 use tokio::sync::watch;
 use tokio_stream::wrappers::WatchStream;
 use torii_api_types::gateway_api::StatusMap;
-use torii_api_types::status::{ProblemCode, ReportedZone, ServedState, Status, has_status};
+use torii_api_types::status::{
+    HostnameState, ProblemCode, ReportedZone, ServedState, Status, has_status,
+};
 use torii_auth::Action;
 use torii_resource::kinds::Mesh;
 use torii_resource::{Kind as _, ResourceKey, ZoneSelection};
@@ -38,6 +40,10 @@ pub const METRIC: &str = "torii_resource_states";
 /// Help text of [`METRIC`].
 pub const METRIC_HELP: &str =
     "Gateways and routes, by kind and state (Served, Pending, Unknown, NotServed).";
+/// Gauge with the state of each hostname in each zone.
+pub const HOSTNAME_METRIC: &str = "torii_hostname_state";
+/// Help text of [`HOSTNAME_METRIC`].
+pub const HOSTNAME_METRIC_HELP: &str = "1 for the current state of a hostname with a health endpoint, and 0 for its earlier states, by hostname, zone and state (healthy, failingOver, drained, unhealthy, unknown).";
 const METRIC_KINDS: [&str; 9] = [
     "Gateway",
     "GRPCRoute",
@@ -102,6 +108,8 @@ struct State {
     tracker: StatusTracker,
     /// The resources that the tracker has.
     view: Option<View>,
+    /// The labels of the series of [`HOSTNAME_METRIC`] that are 1.
+    hostnames: BTreeSet<(String, String, HostnameState)>,
 }
 
 /// The tracker after an update, and the rest of its observation.
@@ -167,6 +175,7 @@ impl StatusEvaluator {
         );
         problems::record_metrics(&status);
         crate::admin::expiry::record_proxy_tokens(&status);
+        self.record_hostnames(status);
         let mut counts = BTreeMap::<_, u32>::new();
         for (key, status) in &statuses {
             *counts.entry((key.kind.as_str(), status.state)).or_default() += 1;
@@ -177,6 +186,20 @@ impl StatusEvaluator {
                 metrics::gauge!(METRIC, "kind" => kind, "state" => state.as_str()).set(count);
             }
         }
+    }
+
+    fn record_hostnames(&self, status: Status) {
+        let entries = status.hostnames.into_iter();
+        let current: BTreeSet<_> = entries
+            .map(|own| (own.hostname, own.zone, own.state))
+            .collect();
+        let mut shared = self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        // A gauge cannot be unregistered.
+        for labels @ (hostname, zone, state) in shared.hostnames.union(&current) {
+            metrics::gauge!(HOSTNAME_METRIC, "hostname" => hostname.clone(), "zone" => zone.clone(), "state" => state.as_str())
+                .set(u32::from(current.contains(labels)));
+        }
+        shared.hostnames = current;
     }
 
     fn evaluate<T>(&self, read: impl FnOnce(Evaluated<'_>) -> T) -> T {

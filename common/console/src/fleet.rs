@@ -168,6 +168,7 @@ pub(crate) fn zone_state(status: &Status, zone: &ReportedZone) -> StateLabel {
         _ if !zone.fence_reason.is_empty() => (Tone::Bad, "Fenced"),
         _ if !zone.error.is_empty() => (Tone::Bad, "Not syncing"),
         (_, Some(Severity::Error)) => (Tone::Bad, "Has errors"),
+        _ if zone.drain.is_some() => (Tone::Warn, "Drained"),
         (_, Some(Severity::Warning)) => (Tone::Warn, "Has warnings"),
         (_, None) if zone.kind == ZoneKind::Kuma => (Tone::Neutral, "Connected"),
         (_, None) => (Tone::Good, "Healthy"),

@@ -19,7 +19,7 @@ pub const KINDS: [&str; 10] = [
 ];
 
 /// The kinds of the group `torii.io` that extend Gateway API: the edge policies (decision 041).
-pub const EDGE_KINDS: [&str; 11] = [
+pub const EDGE_KINDS: [&str; 12] = [
     "ACMECertificate",
     "AuthenticationPolicy",
     "AuthorizationPolicy",
@@ -28,6 +28,7 @@ pub const EDGE_KINDS: [&str; 11] = [
     "ClientTrafficPolicy",
     "CompressionPolicy",
     "ErrorPagePolicy",
+    "GlobalTrafficPolicy",
     "HTTPRouteFilter",
     "RateLimitPolicy",
     "SessionPersistencePolicy",

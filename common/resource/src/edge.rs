@@ -8,6 +8,7 @@ mod authentication;
 mod authorization;
 mod client_traffic;
 pub mod credentials;
+mod global_traffic;
 mod limits;
 mod reference;
 mod responses;
@@ -34,6 +35,10 @@ pub use authorization::{
 pub use client_traffic::{
     ClientAddress, ClientCertificate, ClientCertificateMode, ClientHeaders, ClientTls,
     ClientTrafficPolicy, EscapedSlashes, ForwardedHeaders, Http3, TlsVersion, Underscores,
+};
+pub use global_traffic::{
+    Failover, FailoverZones, GlobalTrafficPolicy, HealthEndpoint, HealthHost, ZoneList,
+    matches_required_path,
 };
 pub use limits::{BodyLimitPolicy, LimitKey, LimitMode, RateLimitPolicy};
 pub use reference::{DataReference, KeyRef, NameRef, check_data, references};
@@ -125,6 +130,7 @@ policies! {
     Compression(CompressionPolicy), "compressionpolicies", Http, restricts: false;
     Cors(CORSPolicy), "corspolicies", Http, restricts: false;
     ErrorPage(ErrorPagePolicy), "errorpagepolicies", Http, restricts: false;
+    GlobalTraffic(GlobalTrafficPolicy), "globaltrafficpolicies", GlobalTraffic, restricts: false;
     RateLimit(RateLimitPolicy), "ratelimitpolicies", Http, restricts: true;
     RouteFilter(HTTPRouteFilter), "httproutefilters", Routes, restricts: true;
     SessionPersistence(SessionPersistencePolicy), "sessionpersistencepolicies", Http, restricts: false;

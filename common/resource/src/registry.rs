@@ -39,11 +39,13 @@ pub static KINDS: &[KindEntry] = &[
     KindEntry::new::<kinds::Dataplane>().unconfined(),
     KindEntry::json::<edge::ErrorPagePolicy>(),
     KindEntry::new::<kinds::ExternalService>(),
+    KindEntry::json::<kinds::FailoverPort>(),
     KindEntry::policy::<kinds::FaultInjection>(),
     KindEntry::json::<gateway_api::GRPCRoute>(),
     KindEntry::json::<gateway_api::Gateway>(),
     KindEntry::json::<gateway_api::GatewayClass>(),
     KindEntry::new::<kinds::GlobalSecret>(),
+    KindEntry::json::<edge::GlobalTrafficPolicy>(),
     KindEntry::json::<gateway_api::HTTPRoute>(),
     KindEntry::json::<edge::HTTPRouteFilter>(),
     KindEntry::policy::<kinds::HealthCheck>(),
@@ -110,9 +112,11 @@ pub fn kuma_kinds() -> impl Iterator<Item = &'static KindEntry> {
 }
 
 /// Returns whether a kind has no `kuma.io` CRD and is unknown to Kuma's control planes and tools:
-/// those of Gateway API, and roles and their bindings.
+/// those of Gateway API, failover ports, and roles and their bindings.
 pub fn is_torii_only(kind: &str) -> bool {
-    gateway_api::is_kind(kind) || kinds::access_role::is_kind(kind)
+    gateway_api::is_kind(kind)
+        || kind == kinds::FailoverPort::DESCRIPTOR.name
+        || kinds::access_role::is_kind(kind)
 }
 
 /// Looks up a kind by its type name. Case-sensitive, as in YAML and on the wire.

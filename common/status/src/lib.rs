@@ -6,6 +6,7 @@
 //! - [`StatusTracker`] keeps the state of every resource, and evaluates only those that a change
 //!   affects.
 //! - [`Change`] applies the same evaluation to the resources of one write.
+//! - [`hostname_table`] says which zones are healthy for each hostname.
 //! - [`kuma_differences`] finds the resources that mean something else in a Kuma zone.
 //!
 //! Pure: no I/O, clock or randomness.
@@ -14,12 +15,14 @@ mod change;
 mod conditions;
 mod evaluate;
 mod evidence;
+mod hostnames;
 pub mod kuma_differences;
 mod scope;
 mod tracker;
 
 pub use change::{Change, WriteKind};
 pub use evidence::Evidence;
+pub use hostnames::{hostname_table, hostnames_only_in, why_not_drainable};
 pub use scope::ResourceScope;
 pub use tracker::{ResourceStatuses, StatusTracker};
 

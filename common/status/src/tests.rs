@@ -2,6 +2,7 @@
 
 mod change;
 mod edge;
+mod hostnames;
 mod incremental;
 mod state;
 

@@ -184,6 +184,7 @@ impl StatusTracker {
     /// evidence came.
     pub fn complete(&self, status: &mut Status) {
         status.add_problems(self.derived_problems().cloned());
+        status.hostnames = crate::hostname_table(&status.zones, status.role);
         for zone in &mut status.zones {
             let mut states = BTreeMap::new();
             for proxy in &mut zone.proxies {

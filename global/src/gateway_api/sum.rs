@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use torii_api_types::gateway_api::{is_fault, is_negative, reason, unknown};
 use torii_resource::gateway_api::GatewayAddress;
 use torii_resource::gateway_api::status::{
-    ApiCondition, ApiConditionStatus, KEYS_CURRENT, ListenerStatus, ObjectStatus, find,
+    ApiCondition, ApiConditionStatus, FAILOVER, KEYS_CURRENT, ListenerStatus, ObjectStatus, find,
 };
 
 /// Kubernetes rejects the status of a Gateway with more addresses.
@@ -70,7 +70,9 @@ pub(super) fn conditions(
 
 /// Returns whether a zone leaves out a condition of this type unless it has something to say.
 fn is_optional(r#type: &str) -> bool {
-    is_negative(r#type) || r#type == KEYS_CURRENT || r#type.ends_with("Affected")
+    is_negative(r#type)
+        || [FAILOVER, KEYS_CURRENT].contains(&r#type)
+        || r#type.ends_with("Affected")
 }
 
 /// Returns the condition that counts for one zone.
@@ -133,10 +135,12 @@ fn condition(r#type: &str, zones: &[(&str, ApiCondition)], total: usize) -> Opti
 }
 
 /// Sums up a Gateway or ListenerSet. The addresses of a zone that does not report are kept, because
-/// it keeps serving. Counts are the largest of any zone, because zones can attach their own objects.
+/// it keeps serving, and those of a drained zone are left out. Counts are the largest of any zone, because
+/// zones can attach their own objects.
 pub(super) fn gateway(
     answers: &[ZoneAnswer<'_, &ObjectStatus>],
     required: &[&str],
+    is_drained: impl Fn(&str) -> bool,
 ) -> ObjectStatus {
     let statuses = || answers.iter().filter_map(|answer| answer.value);
     let is_current = |answer: &&ZoneAnswer<'_, _>| answer.freshness == Freshness::Current;
@@ -166,7 +170,10 @@ pub(super) fn gateway(
             ..listener.clone()
         }
     });
-    let addresses = statuses().flat_map(|status| &status.addresses);
+    let serving = answers.iter().filter(|answer| !is_drained(answer.zone));
+    let addresses = serving
+        .filter_map(|answer| answer.value)
+        .flat_map(|status| &status.addresses);
     let addresses: BTreeSet<_> = addresses
         .map(|address| (&address.value, &address.r#type))
         .collect();

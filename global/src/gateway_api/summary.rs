@@ -43,6 +43,8 @@ pub(crate) struct ZoneObjects {
     /// The epoch and revision that `objects` are about.
     pub(crate) position: (u64, u64),
     pub(crate) objects: ReportedObjects,
+    /// Whether its Zone has a drain, or it reports one that was ordered there.
+    pub(crate) is_drained: bool,
 }
 
 /// A stored object, with the fields that its status depends on.
@@ -287,7 +289,11 @@ impl Summary {
                     no_parent(PROGRAMMED, "ParentNotAccepted"),
                 ];
             }
-            "Gateway" | "ListenerSet" => status = sum::gateway(answers, &[ACCEPTED, PROGRAMMED]),
+            "Gateway" | "ListenerSet" => {
+                let is_drained =
+                    |name: &str| self.zones.get(name).is_some_and(|zone| zone.is_drained);
+                status = sum::gateway(answers, &[ACCEPTED, PROGRAMMED], is_drained);
+            }
             "BackendTLSPolicy" => status.parents = ancestors(answers),
             _ if id.is_edge() => status = self.sum_edge(id, object, answers),
             _ if id.is_route() => status.parents = self.route_parents(id, object),
@@ -354,10 +360,10 @@ fn affects_all_objects(
     after: &BTreeMap<String, ZoneObjects>,
 ) -> bool {
     !before.keys().eq(after.keys())
-        || before
-            .values()
-            .zip(after.values())
-            .any(|(before, after)| after.link != before.link || after.position < before.position)
+        || before.values().zip(after.values()).any(|(before, after)| {
+            (after.link, after.is_drained) != (before.link, before.is_drained)
+                || after.position < before.position
+        })
 }
 
 fn no_parent(r#type: &str, reason: &str) -> ApiCondition {

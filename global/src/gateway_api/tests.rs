@@ -3,12 +3,14 @@ mod edge;
 use serde_json::{Value, json};
 use tokio_util::sync::CancellationToken;
 
-use torii_api::resources::system_change::{create, remove};
+use torii_api::resources::system_change::{copy, create, remove};
 use torii_api_types::gateway_api::{ApiObjectId, next_report};
 use torii_api_types::status::ZoneKind;
+use torii_proto::kuma::system::v1alpha1::{Zone as ZoneSpec, zone};
 use torii_proto::torii::status::v1::ZoneReport;
 use torii_resource::gateway_api::status::{ACCEPTED, ApiCondition, ObjectStatus, PROGRAMMED, find};
 use torii_resource::gateway_api::{GROUP, GatewayAddress, NamespacedName, is_kind};
+use torii_resource::kinds::Zone;
 use torii_resource::meta::label;
 use torii_resource::{Resource, ResourceKey, Stamp};
 use torii_store::{Proposal, StoreConfig};
@@ -258,6 +260,37 @@ async fn condition_is_false_in_any_zone_and_unknown_while_one_is_behind_or_disco
             .starts_with(r#"Unknown ZoneUnavailable ["a", "b"]"#)
     );
     global.summed.store.shutdown().await;
+}
+
+#[tokio::test]
+async fn addresses_of_drained_zone_leave_status_without_its_report() {
+    let global = Fixture::new().await;
+    global.create("Gateway", "edge.shop", None, json!({})).await;
+    for zone in ["east", "west"] {
+        global.connect(zone, "torii").await;
+        global.report(zone, Some((ApiCondition::ok(PROGRAMMED), zone)));
+    }
+    for (drain, addresses) in [
+        (Some(zone::Drain::default()), r#"["west"]"#),
+        (None, r#"["east", "west"]"#),
+    ] {
+        let spec = ZoneSpec {
+            enabled: None,
+            drain,
+        };
+        let (east, store) = (
+            Resource::new::<Zone>("", "east", &spec),
+            &global.summed.store,
+        );
+        let stored = store.view().get(&east.key).cloned();
+        let proposal = Proposal {
+            changes: Vec::from_iter(copy(east, stored.as_deref())),
+            ..Proposal::default()
+        };
+        store.propose(proposal).await.unwrap();
+        let programmed = global.programmed();
+        assert!(programmed.contains(addresses), "{programmed}");
+    }
 }
 
 #[tokio::test]

@@ -465,6 +465,7 @@ fn merge_reports(existing: Option<ZoneReport>, mut new: ZoneReport) -> ZoneRepor
         return new;
     };
     new.policy_effects = new.policy_effects.or(existing.policy_effects);
+    new.hostnames = new.hostnames.or(existing.hostnames);
     // Update the sorted list in place, because most reports list only a few of many proxies.
     let mut proxies = existing.proxies;
     let find = |proxies: &[ProxyReport], id: &str| {

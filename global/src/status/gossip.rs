@@ -17,7 +17,7 @@ use torii_kds::kuma::ZoneInstanceId;
 use torii_proto::torii::status::v1::status_peer_client::StatusPeerClient;
 use torii_proto::torii::status::v1::status_peer_server::StatusPeer;
 use torii_proto::torii::status::v1::{NodeStatus, ProxyReport, WatchStatusRequest, ZoneReport};
-use torii_resource::kinds::Zone;
+use torii_resource::kinds::{Zone, ZoneDrain};
 use torii_resource::{Kind as _, ResourceKey};
 use torii_runtime::{Backoff, clock};
 use torii_store::{ClusterVersion, Member, Membership, Store, StoreEvent, View};
@@ -188,8 +188,11 @@ impl SharedStatus {
     /// Returns what each zone in `view` has reported about Gateway API objects.
     pub(crate) fn zone_objects(&self, view: &View) -> BTreeMap<String, ZoneObjects> {
         let aggregate = self.lock();
-        let names = view.list(Zone::DESCRIPTOR.name).map(|zone| &zone.key.name);
-        let zones = names.map(|name| (name.clone(), aggregate.zone_objects(name)));
+        let zones = view.list(Zone::DESCRIPTOR.name).map(|zone| {
+            let mut objects = aggregate.zone_objects(&zone.key.name);
+            objects.is_drained |= ZoneDrain::of(zone).is_some();
+            (zone.key.name.clone(), objects)
+        });
         zones.collect()
     }
 

@@ -71,7 +71,10 @@ pub(super) fn zone_document(node: &str, state: ZoneState) -> document::ReportedZ
             let at = i64::try_from(state.disconnected_at_unix_ms / 1000).unwrap_or_default();
             format!("{}: {}", timestamp(at), state.disconnect_reason)
         },
+        drain: None,
+        hostnames: None,
     }
+    .with_hostnames(report.hostnames.as_ref())
 }
 
 /// Converts Unix seconds reported by another node. An out-of-range value becomes the Unix epoch.

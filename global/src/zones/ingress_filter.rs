@@ -72,7 +72,10 @@ mod tests {
         let mut watch = store.watch(Revision::ZERO);
         let before = RemoteZoneFilter::for_zone("east", &store.view());
         let zone = |name: &str, enabled| {
-            let spec = system::Zone { enabled };
+            let spec = system::Zone {
+                enabled,
+                drain: None,
+            };
             create(Resource::new::<Zone>("", name, &spec))
         };
         let proposal = Proposal {

@@ -23,6 +23,7 @@ const NEW_ZONE_WINDOW: SignedDuration = SignedDuration::from_secs(60);
 pub(super) async fn ensure_zone(zones: &KdsServerState, name: &str) -> Result<(), StoreError> {
     let spec = system::Zone {
         enabled: Some(true),
+        drain: None,
     };
     let zone = Resource::new::<Zone>("", name, &spec);
     let by = format!("zone {name}");

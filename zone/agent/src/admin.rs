@@ -27,14 +27,27 @@ impl EnvoyAdmin {
         }
     }
 
-    /// Makes `/ready` fail and makes Envoy close connections after each response.
+    /// Sets whether Envoy's health check passes. While it does not, `/ready` fails and Envoy closes
+    /// connections after each response.
     ///
     /// # Errors
     /// Fails if the admin request fails.
-    pub(crate) async fn fail_health_check(&self) -> io::Result<()> {
-        self.request(Method::POST, "/healthcheck/fail")
-            .await
-            .map(drop)
+    pub(crate) async fn set_health_check(&self, passes: bool) -> io::Result<()> {
+        let path = if passes {
+            "/healthcheck/ok"
+        } else {
+            "/healthcheck/fail"
+        };
+        self.request(Method::POST, path).await.map(drop)
+    }
+
+    /// Returns whether Envoy's health check passes, or `None` if it is not initialized or does not respond.
+    pub(crate) async fn passes_health_check(&self) -> Option<bool> {
+        let response = send_request(&self.socket, Method::GET, "/ready", HeaderMap::new());
+        let response = response.await.ok()?;
+        let passes = response.status().is_success();
+        // The body is the name of the server's state.
+        (passes || response.body().starts_with(b"DRAINING")).then_some(passes)
     }
 
     /// Closes all listeners. Existing connections stay open.

@@ -25,9 +25,51 @@ pub(crate) struct DownstreamLoad {
 impl DownstreamLoad {
     /// Parses Envoy's `name: value` statistics.
     pub(crate) fn parse(statistics: &str) -> Self {
-        let mut sums: BTreeMap<(bool, &str), u64> = BTreeMap::new();
-        // A UDP session lasts until it times out, so only datagrams count.
-        let mut datagrams = 0;
+        let sums = Sums::parse(statistics);
+        Self {
+            active: sums.http("downstream_rq_active") + sums.not_http(),
+            total: sums.http("downstream_rq_total")
+                + sums.listeners("downstream_cx_total")
+                + sums.datagrams,
+        }
+    }
+}
+
+/// The connections of an Envoy that it cannot ask to reconnect.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct OpenConnections {
+    /// Upgraded HTTP connections.
+    pub web_sockets: u64,
+    /// Connections to TCP and TLS listeners.
+    pub tcp: u64,
+}
+
+impl OpenConnections {
+    /// Selects the statistics that [`Self::parse`] needs.
+    pub const FILTER: &str = "downstream_cx_(upgrades_)?active$";
+
+    /// Parses Envoy's `name: value` statistics.
+    pub fn parse(statistics: &str) -> Self {
+        let sums = Sums::parse(statistics);
+        Self {
+            web_sockets: sums.http("downstream_cx_upgrades_active"),
+            tcp: sums.not_http(),
+        }
+    }
+}
+
+/// Statistics, summed over all listeners or all HTTP connection managers except those of the admin API.
+#[derive(Default)]
+struct Sums<'a> {
+    /// By whether it is that of listeners, and its name.
+    values: BTreeMap<(bool, &'a str), u64>,
+    /// A UDP session lasts until it times out, so only datagrams count.
+    datagrams: u64,
+}
+
+impl<'a> Sums<'a> {
+    fn parse(statistics: &'a str) -> Self {
+        let mut sums = Self::default();
         for line in statistics.lines() {
             let Some((name, value)) = line.split_once(": ") else {
                 continue;
@@ -41,20 +83,27 @@ impl DownstreamLoad {
             let is_per_thread = scope.contains(".worker_") || scope.ends_with(".main_thread");
             let value: u64 = value.trim().parse().unwrap_or_default();
             if stat == "downstream_sess_rx_datagrams" {
-                datagrams += value;
+                sums.datagrams += value;
             }
             if is_admin || is_per_thread || !(is_listener || scope.starts_with("http.")) {
                 continue;
             }
-            *sums.entry((is_listener, stat)).or_default() += value;
+            *sums.values.entry((is_listener, stat)).or_default() += value;
         }
-        let sum = |is_listener, stat| sums.get(&(is_listener, stat)).copied().unwrap_or_default();
-        let not_http =
-            sum(true, "downstream_cx_active").saturating_sub(sum(false, "downstream_cx_active"));
-        Self {
-            active: sum(false, "downstream_rq_active") + not_http,
-            total: sum(false, "downstream_rq_total") + sum(true, "downstream_cx_total") + datagrams,
-        }
+        sums
+    }
+
+    fn http(&self, stat: &'a str) -> u64 {
+        self.values.get(&(false, stat)).copied().unwrap_or_default()
+    }
+
+    fn listeners(&self, stat: &'a str) -> u64 {
+        self.values.get(&(true, stat)).copied().unwrap_or_default()
+    }
+
+    fn not_http(&self) -> u64 {
+        let all = self.listeners("downstream_cx_active");
+        all.saturating_sub(self.http("downstream_cx_active"))
     }
 }
 
@@ -138,6 +187,7 @@ mod tests {
 http.admin.downstream_cx_active: 1
 http.admin.downstream_rq_active: 1
 http.edge.downstream_cx_active: 3
+http.edge.downstream_cx_upgrades_active: 1
 http.edge.downstream_rq_active: 2
 http.edge.downstream_rq_total: 40
 listener.admin.downstream_cx_active: 1
@@ -165,6 +215,8 @@ nonsense
                 total: 47
             }
         );
+        let open = OpenConnections::parse(STATISTICS);
+        assert_eq!((open.web_sockets, open.tcp), (1, 4));
         assert_eq!(DownstreamLoad::parse(""), DownstreamLoad::default());
     }
 

@@ -38,12 +38,14 @@ mod worker;
 mod xds_cache;
 mod xds_proxy;
 mod zone_addresses;
+mod zone_drain;
 
 #[cfg(test)]
 mod tests;
 
 pub use admin::EnvoyAdmin;
 pub use config::AgentFlags;
+pub use drain::OpenConnections;
 pub use envoy::{EnvoyVersion, find_envoy};
 pub use error::DataplaneError;
 pub use reload::request_reload;

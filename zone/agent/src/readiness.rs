@@ -15,6 +15,7 @@ use tokio::time::Instant;
 use tokio_util::sync::{CancellationToken, DropGuard};
 use torii_runtime::{ServeOptions, serve_plain};
 
+use super::zone_drain::ClosingConnections;
 use super::{ApplicationProbe, DataplaneError, EnvoyAdmin, SharedDnsTable};
 
 const FLAG: &str = "--readiness-address";
@@ -123,6 +124,8 @@ pub(crate) struct ReadinessCheck {
     /// When Envoy first became ready.
     ready_since: Arc<OnceLock<Instant>>,
     permits: Arc<Semaphore>,
+    /// The proxies of a drained zone stay ready, or Kubernetes would stop sending requests to them.
+    pub(crate) closing: ClosingConnections,
 }
 
 async fn ready(State(state): State<ReadinessCheck>, uri: Uri) -> (StatusCode, &'static str) {
@@ -141,6 +144,7 @@ impl ReadinessCheck {
             dns_table,
             ready_since: Arc::default(),
             permits: Arc::new(Semaphore::new(MAX_CONCURRENT_CHECKS)),
+            closing: ClosingConnections::default(),
         }
     }
 
@@ -156,7 +160,9 @@ impl ReadinessCheck {
     pub(crate) async fn is_ready(&self) -> bool {
         // The semaphore is never closed.
         let _permit = self.permits.acquire().await;
-        self.admin.get("/ready").await.is_ok()
+        let was_closing = self.closing.is_set();
+        let passes = self.admin.passes_health_check().await;
+        passes.is_some_and(|passes| passes || was_closing || self.closing.is_set())
             && self.is_dns_ready()
             && (self.mesh.is_empty()
                 || matches!(self.admin.lacks_certificate(&self.mesh).await, Ok(false)))

@@ -60,6 +60,16 @@ impl AgentFlags {
             }
             std::future::pending().await
         };
+        let ShutdownPlan {
+            xds_proxy, admin, ..
+        } = &prepared.shutdown;
+        let closing = &prepared.readiness.closing;
+        let serving = async {
+            tokio::select! {
+                never = serving => never,
+                never = closing.follow(xds_proxy.cache().closes_connections_at(), admin) => never,
+            }
+        };
         // A load balancer must not see the failing health check of the old Envoy.
         let close_port = || drop(port.take());
         let supervised = supervise(
@@ -210,6 +220,7 @@ impl AgentFlags {
                 "torii.trafficPipe".to_owned(),
                 absolute_path(traffic.path()),
             );
+            metadata.insert("torii.trafficFormat".to_owned(), "samples".to_owned());
         }
         let policy_socket = proxy
             .may_be_builtin_gateway()

@@ -117,7 +117,7 @@ impl ShutdownPlan {
             }
             self.save().await;
         }
-        if let Err(error) = self.admin.fail_health_check().await {
+        if let Err(error) = self.admin.set_health_check(false).await {
             tracing::warn!(%error, "failed to start draining Envoy; stopping it now");
             return;
         }

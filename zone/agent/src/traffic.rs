@@ -138,6 +138,8 @@ async fn read(receiver: pipe::Receiver, pending: Arc<PendingTraffic>, ended: Can
         }
         // The details of a failed login quote the request.
         match TrafficEntry::parse(&String::from_utf8_lossy(&line)) {
+            // A balancer keeps probing a zone that is unhealthy or drained.
+            Some(entry) if entry.is_health_check() => {}
             Some(entry) => pending.count(&entry),
             None if has_warned => {}
             None => {

@@ -36,6 +36,7 @@ pub(crate) struct XdsCache {
     /// When the configuration was saved, while Envoy serves it without the zone.
     serving_saved: watch::Sender<Option<Timestamp>>,
     has_agent_cluster: CancellationToken,
+    closes_connections_at: watch::Sender<Option<Timestamp>>,
     /// The bootstrap and the settings of this process, without resources.
     header: SavedConfig,
     state_dir: StateDir,
@@ -101,7 +102,7 @@ impl XdsCache {
 
     /// Records a response to Envoy.
     pub(crate) fn record_response(&self, response: &DeltaDiscoveryResponse) {
-        self.look_for_agent_cluster(response);
+        self.observe(response);
         self.lock().record_response(response);
         self.changed.notify_one();
     }
@@ -120,7 +121,7 @@ impl XdsCache {
         request: &DeltaDiscoveryRequest,
     ) -> Option<DeltaDiscoveryResponse> {
         let response = self.lock().respond(request);
-        response.inspect(|response| self.look_for_agent_cluster(response))
+        response.inspect(|response| self.observe(response))
     }
 
     /// Returns a token that is canceled when Envoy gets the cluster through which policies call the
@@ -129,7 +130,14 @@ impl XdsCache {
         self.has_agent_cluster.clone()
     }
 
-    fn look_for_agent_cluster(&self, response: &DeltaDiscoveryResponse) {
+    /// Returns the time from which Envoy must close its connections, while its zone is drained.
+    pub(crate) fn closes_connections_at(&self) -> watch::Receiver<Option<Timestamp>> {
+        self.closes_connections_at.subscribe()
+    }
+
+    /// Takes from a response what concerns the agent itself.
+    fn observe(&self, response: &DeltaDiscoveryResponse) {
+        crate::zone_drain::observe(response, &self.closes_connections_at);
         let mut resources = response.resources.iter();
         if resources.any(|resource| resource.name == AGENT_CLUSTER) {
             self.has_agent_cluster.cancel();

@@ -10,6 +10,7 @@ use torii_ir::{self as ir, Action, Fallback, PatchTarget, Traffic};
 use crate::action::{self, MatchedRoute};
 use crate::edge::{self, PolicyCheck};
 use crate::headers::Headers;
+use crate::health::HealthCheck;
 use crate::select::{self, Selected};
 use crate::{backend, client, normalize, query};
 
@@ -20,6 +21,7 @@ pub(crate) struct Reached<'a> {
     pub(crate) route: Option<&'a ir::Route>,
     /// In the order of the outcome's backends.
     pub(crate) backends: &'a [ir::Backend],
+    pub(crate) health: Option<HealthCheck<'a>>,
     listener: Option<&'a str>,
     route_table: Option<&'a str>,
     domain: Option<&'a str>,
@@ -31,15 +33,35 @@ impl Reached<'_> {
         let mut backends = self.backends.iter();
         let host = self.route_table.zip(self.domain);
         let host_table = host.map(|(table, domain)| ir::name::host_route_table(table, domain));
-        [self.listener, self.route_table, host_table.as_deref()].contains(&Some(name))
+        // The tables per path prefix count as one. Their names start with that of their host's table.
+        [self.listener, self.route_table].contains(&Some(name))
+            || host_table.as_deref() == name.split('#').next()
             || backends.any(|backend| backend.target.cluster() == name)
     }
+}
+
+/// How much an evaluation records.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Detail {
+    /// Also why each other host and route was not selected.
+    Alternatives,
+    /// Nothing about hosts and routes, which is much faster if there are thousands.
+    Outcome,
 }
 
 /// Explains how `gateway` handles `request`, leaving [`Explanation::proxy`] empty.
 pub(crate) fn evaluate<'a>(
     gateway: &'a ir::Gateway,
     request: &GatewayRequest,
+) -> (Explanation, Reached<'a>) {
+    evaluate_with(gateway, request, Detail::Alternatives)
+}
+
+/// Like [`evaluate`], with the given detail.
+pub(crate) fn evaluate_with<'a>(
+    gateway: &'a ir::Gateway,
+    request: &GatewayRequest,
+    detail: Detail,
 ) -> (Explanation, Reached<'a>) {
     let mut explanation = Explanation {
         gateway: gateway
@@ -50,7 +72,8 @@ pub(crate) fn evaluate<'a>(
         ..Explanation::default()
     };
     let mut reached = Reached::default();
-    explanation.outcome = evaluate_connection(gateway, request, &mut explanation, &mut reached);
+    explanation.outcome =
+        evaluate_connection(gateway, request, detail, &mut explanation, &mut reached);
     explanation
         .notes
         .extend(gateway.all_patches().filter_map(patches_note));
@@ -61,6 +84,7 @@ pub(crate) fn evaluate<'a>(
 fn evaluate_connection<'a>(
     gateway: &'a ir::Gateway,
     request: &GatewayRequest,
+    detail: Detail,
     explanation: &mut Explanation,
     reached: &mut Reached<'a>,
 ) -> RequestOutcome {
@@ -125,7 +149,7 @@ fn evaluate_connection<'a>(
             reached.route_table = Some(route_table);
             match gateway.route_tables.get(route_table) {
                 Some(table) => {
-                    evaluate_request(gateway, chain, table, request, explanation, reached)
+                    evaluate_request(gateway, chain, table, request, detail, explanation, reached)
                 }
                 None => not_found("the route table does not exist"),
             }
@@ -139,6 +163,7 @@ fn evaluate_request<'a>(
     chain: &ir::Chain,
     table: &'a ir::RouteTable,
     request: &GatewayRequest,
+    detail: Detail,
     explanation: &mut Explanation,
     reached: &mut Reached<'a>,
 ) -> RequestOutcome {
@@ -152,8 +177,13 @@ fn evaluate_request<'a>(
         chain,
         &mut headers,
     ));
-    let Selected { step, value: found } = select::host(&headers.authority, table);
-    explanation.virtual_host = step;
+    let found = if detail == Detail::Outcome {
+        select::find_host(&headers.authority, table)
+    } else {
+        let Selected { step, value } = select::host(&headers.authority, table);
+        explanation.virtual_host = step;
+        value
+    };
     let Some(host) = found else {
         return not_found("no virtual host matches the hostname");
     };
@@ -168,15 +198,20 @@ fn evaluate_request<'a>(
     explanation
         .notes
         .extend(faults.map(|faults| format!("faults for every request: {faults}")));
-    // Challenges and the paths of logins come before the host's other routes.
+    // Challenges, the health endpoint and the paths of logins come before the host's other routes.
     let challenge = edge::challenge_reply(host, &headers);
+    let health = HealthCheck::of(host, &headers).filter(|_| challenge.is_none());
+    reached.health = health.filter(|_| normalize::reject_upgrade(request).is_none());
+    let own_reply = challenge.or_else(|| Some(health?.reply(gateway, |_, _| false)));
     let login = host
         .login_paths()
         .get(query::without(&headers.path))
         .copied();
-    let has_own_route = challenge.is_some() || login.is_some() || host.fallback.is_some();
+    let has_own_route = own_reply.is_some() || login.is_some() || host.fallback.is_some();
     let route = if has_own_route {
         None
+    } else if detail == Detail::Outcome {
+        select::find_route(host, &headers)
     } else {
         select_route(host, &headers, explanation)
     };
@@ -184,7 +219,7 @@ fn evaluate_request<'a>(
     let is_routed = has_own_route || has_catch_all || route.is_some();
     if let Some(reply) = normalize::reject_upgrade(request)
         .filter(|_| is_routed)
-        .or(challenge)
+        .or(own_reply)
     {
         return RequestOutcome::Answered(reply);
     }
@@ -240,7 +275,7 @@ fn select_route<'a>(
 }
 
 /// Returns the response to a request that matches none of a host's routes.
-fn unmatched(host: &ir::VirtualHost, headers: &Headers) -> RequestOutcome {
+pub(crate) fn unmatched(host: &ir::VirtualHost, headers: &Headers) -> RequestOutcome {
     match host.fallback {
         Some(Fallback::Misdirected) => {
             let reason = "misdirected request: another listener on this port serves this host, so the client must open a new connection";

@@ -23,14 +23,17 @@ mod gateway;
 mod header_mutation;
 mod header_value;
 mod headers;
+mod health;
 mod limits;
 mod matching;
 mod normalize;
 mod observations;
 mod other_policies;
 mod outbound;
+mod outcome;
 mod pattern;
 mod query;
+mod replay;
 mod route_list;
 mod select;
 mod telemetry;
@@ -42,7 +45,10 @@ mod view;
 
 pub use observations::{EndpointFailure, Observations, RouteFailure};
 pub use outbound::{OutboundContext, OutboundQueryError, explain_outbound};
+pub use outcome::{Evaluation, RuleId, backend_name, evaluate_request, rules};
+pub use replay::{Sample, replay, sampled_routes};
 pub use route_list::list_routes;
 pub use view::{
     GatewaySelectorError, explain, explain_observed, matching_gateways, select_gateway,
+    select_translated,
 };

@@ -42,6 +42,10 @@ impl Observations<'_> {
         request: &GatewayRequest,
         outcome: &mut RequestOutcome,
     ) {
+        if let Some((health, failure)) = reached.health.zip(self.endpoint_failure) {
+            let reply = health.reply(gateway, |service, own| failure(service, own).is_some());
+            *outcome = RequestOutcome::Answered(reply);
+        }
         if let Some(failure) = self.failure(gateway, reached, request) {
             *outcome = failure;
         }
@@ -57,6 +61,10 @@ impl Observations<'_> {
                     .error(&backend.source)
                     .or_else(|| self.backend_failure(&cluster.service, endpoints));
                 trace.problem = reason.map(BackendProblem::new);
+                if let Some(failure) = self.endpoint_failure {
+                    let fails = |own: &ir::Endpoint| failure(&cluster.service, own).is_some();
+                    trace.zone = backend::failover_zone(in_mesh, fails);
+                }
             }
         }
         self.add_route_failure(gateway, reached, outcome);

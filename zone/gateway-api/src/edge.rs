@@ -6,6 +6,7 @@ pub(crate) mod acme;
 mod authentication;
 mod client_traffic;
 pub(crate) mod compile;
+mod global_traffic;
 pub(crate) mod table;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -23,6 +24,8 @@ use torii_resource::gateway_api::{BackendRef, CorsFilter};
 use torii_resource::tags::Tags;
 
 use crate::model::BackendTarget;
+
+pub use global_traffic::GlobalTraffic;
 
 /// An edge policy or `ExternalAuth` filter, valid or not.
 #[derive(Debug, PartialEq, Eq)]
@@ -75,6 +78,8 @@ pub enum PolicyContent {
     Cors(CorsFilter),
     /// An ErrorPagePolicy, without the pages whose ConfigMap is missing.
     ErrorPages(Arc<ErrorPages>),
+    /// A GlobalTrafficPolicy.
+    GlobalTraffic(Arc<GlobalTraffic>),
     /// A RateLimitPolicy.
     RateLimit {
         /// The limit, without the part of its key that names the client.

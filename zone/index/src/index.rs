@@ -13,6 +13,7 @@ mod counts;
 mod dataplane;
 mod decoded;
 mod disconnected;
+mod drain;
 mod egress;
 mod external;
 mod gateway;
@@ -47,7 +48,7 @@ use torii_proto::kuma::mesh::v1alpha1::zone_ingress::AvailableService;
 use torii_proto::torii::status::v1::ServedGateway;
 use torii_resource::namespace::{ForbiddenResource, check_stored};
 use torii_resource::policy::AnyPolicy;
-use torii_resource::{Kind, Resource, ResourceKey, kinds};
+use torii_resource::{JsonKind as _, Kind, Resource, ResourceKey, kinds};
 
 use crate::host_addresses::HostAddresses;
 use crate::model::{IndexedEgress, ProxyId, ZoneProxy};
@@ -125,6 +126,7 @@ pub struct ShadowedGateway {
 }
 
 /// The index of all meshes in a zone.
+#[derive(Clone)]
 pub struct Index {
     meshes: BTreeMap<String, MeshIndex>,
     egresses: BTreeMap<String, IndexedEgress>,
@@ -170,13 +172,14 @@ impl Index {
                 cas: BTreeMap::new(),
                 missing_secrets: MissingSecretPolicy::Missing,
                 vip_cidrs: Arc::default(),
+                drains: drain::Drains::default(),
                 kubernetes_services: KubernetesServices::default(),
             },
             hostnames: MeshHostnames::new(zone),
             decode_errors: BTreeMap::new(),
             forbidden: BTreeMap::new(),
             gateway_addresses: GatewaysByAddress::default(),
-            gateway_api: GatewayResolver::default(),
+            gateway_api: GatewayResolver::new(zone),
             egress_inputs: ResourceSet::default(),
             last_known_good: BTreeMap::new(),
         }
@@ -219,6 +222,13 @@ impl Index {
             .into_iter()
             .map(|resource| (resource.key.clone(), Some(resource)));
         for (key, resource) in reapply.chain(changes) {
+            if key.kind.as_str() == kinds::FailoverPort::DESCRIPTOR.name {
+                let result = self
+                    .gateway_api
+                    .put_failover_port(&key, resource.as_deref());
+                self.record_decode_result(&key, result, &mut affected);
+                continue;
+            }
             if torii_resource::gateway_api::is_kind(key.kind.as_str()) {
                 self.put_gateway_api(&key, resource.as_ref(), &mut affected);
                 continue;
@@ -411,8 +421,11 @@ impl Index {
     }
 
     /// Returns the services that this zone advertises to other zones. Empty while the zone has no
-    /// ingress.
+    /// ingress, or is drained.
     pub fn available_services(&self) -> Vec<AvailableService> {
+        if self.drain().is_some() {
+            return Vec::new();
+        }
         self.available_services.to_advertised()
     }
 

@@ -51,6 +51,8 @@ pub struct GatewayGroupView {
     /// Upstreams of the services that the attached routes reference. Also holds the listeners'
     /// secrets.
     pub upstreams: UpstreamView,
+    /// Set while the zone is drained.
+    pub drain: Option<torii_ir::Drain>,
     /// The selected MeshGateway. If `None`, the proxies have no listeners.
     pub gateway: Option<Arc<Gateway>>,
     /// The edge policies of all MeshGateways and their routes in the mesh.

@@ -8,9 +8,9 @@ use imbl::OrdMap;
 use serde::Serialize;
 
 use crate::{
-    AccessLog, Action, Backend, Chain, Cluster, Collector, Endpoint, Endpoints, Listener,
-    MetricsListener, Patches, RateLimit, Route, RouteTable, Secret, SecretName, Source, Tracing,
-    Traffic, Upstream, is_default,
+    AccessLog, Action, Backend, Chain, Cluster, Collector, Endpoint, Endpoints, FailoverPort,
+    Listener, MetricsListener, Patches, RateLimit, Route, RouteTable, Secret, SecretName, Source,
+    Tracing, Traffic, Upstream, is_default,
 };
 
 /// The configuration that all proxies of a gateway group share.
@@ -27,12 +27,18 @@ pub struct Gateway {
     /// The zone of the proxies, or empty if there are no zones.
     #[serde(skip_serializing_if = "is_default")]
     pub zone: Arc<str>,
+    /// Set while that zone is drained.
+    #[serde(skip_serializing_if = "is_default")]
+    pub drain: Option<crate::Drain>,
     /// The service name of the proxies.
     pub service: Arc<str>,
     /// What all HTTP filter chains do.
     pub http: HttpSettings,
     /// In ascending port order.
     pub listeners: Arc<[Listener]>,
+    /// The port for the gateway's proxies in other zones.
+    #[serde(skip_serializing_if = "is_default")]
+    pub failover_port: Option<FailoverPort>,
     /// The route table of each HTTP filter chain, by name.
     pub route_tables: BTreeMap<Arc<str>, Arc<RouteTable>>,
     /// The clusters that routes reference, by name. A cluster that cannot be served is missing,

@@ -21,10 +21,12 @@ pub mod cors;
 mod diagnostics;
 pub mod edge;
 mod endpoint;
+mod failover;
 pub mod format;
 mod gateway;
 pub mod header;
 mod health;
+mod health_endpoint;
 mod inbound;
 mod listener;
 mod mesh;
@@ -58,12 +60,14 @@ pub use cors::CorsRules;
 pub use diagnostics::{Category, Diagnostic, DiagnosticLocation, Diagnostics};
 pub use edge::HttpPolicies;
 pub use endpoint::{Endpoint, Endpoints, NoEndpointsReason};
+pub use failover::FailoverPort;
 pub use gateway::{Gateway, HttpSettings, Proxy};
 pub use header::{HeaderAction, HeaderEdit, HeaderEdits};
 pub use health::{
     CircuitBreaker, Detection, Detector, Detectors, FailurePercentage, HealthCheck, Limits,
     OutlierDetection, Probe, ProbeRequest, SuccessRate,
 };
+pub use health_endpoint::{Drain, HealthAnswer, HealthCondition, HealthEndpoint, RequiredRule};
 pub use inbound::{
     Application, ClientRequestTimeouts, Clients, ForClients, Inbound, InboundChain, MtlsMode,
     Permission,
@@ -91,7 +95,7 @@ pub use secret::{Certificate, Secret, SecretContent, SecretName, SecretString};
 pub use sourced::Sourced;
 pub use telemetry::{
     AccessLog, AdminAddress, AgentTelemetry, CertificateFiles, Collector, LogCondition, LogSink,
-    LogValue, MetricsListener, SpanTag, Tracing, TracingProvider,
+    LogValue, MetricsListener, SpanTag, Tracing, TracingProvider, TrafficFormat,
 };
 pub use traffic::{BackOff, Fault, FaultInjection, RateLimit, Retry, Timeouts, TrafficPolicy};
 pub use value::{Duration, Percentage};

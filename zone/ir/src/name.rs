@@ -25,6 +25,9 @@ pub const SLOT_PREFIX: &str = "policies:";
 /// Start of the names of the clusters that only edge policies use.
 pub const POLICY_PREFIX: &str = "policy:";
 
+/// Start of the names of the clusters that health endpoints check. The names of their backends follow.
+pub const PROBE_PREFIX: &str = "policy:health:";
+
 /// The cluster of the data plane agent, which checks passwords and forwards rate limit requests.
 pub const AGENT_CLUSTER: &str = "policy:agent";
 

@@ -73,6 +73,9 @@ pub struct VirtualHost {
     /// The ACME challenges that are answered before any route, and without any policy.
     #[serde(skip_serializing_if = "is_default")]
     pub challenges: Challenges,
+    /// The health endpoint, which is answered in the same way.
+    #[serde(skip_serializing_if = "is_default")]
+    pub health: Option<Arc<crate::HealthEndpoint>>,
     /// Edits of every request, which those of a route override.
     #[serde(skip_serializing_if = "is_default")]
     pub request: HeaderEdits,

@@ -24,6 +24,7 @@ use imbl::ordmap::DiffItem;
 use torii_ir as ir;
 
 use crate::dp_features::DEFAULT_SYSTEM_CA;
+use crate::mesh::zone_proxy;
 use crate::policy::{collector, metrics};
 use crate::resource::{TypeUrl, XdsResource, XdsSnapshot};
 use crate::slot::{self, SlotFilters};
@@ -38,7 +39,7 @@ use route_table::EncodedTable;
 ///
 /// The cache never affects the output: after any sequence of gateways, the result equals that of a
 /// new renderer.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct GatewayRenderer {
     last: ir::Gateway,
     tables: BTreeMap<Arc<str>, EncodedTable>,
@@ -174,11 +175,16 @@ pub fn render_listeners(gateway: &ir::Gateway, proxy: &ir::Proxy) -> XdsSnapshot
     {
         snapshot.insert(TypeUrl::Listener, resource);
     }
+    if let Some(port) = &gateway.failover_port
+        && let Some(resource) = zone_proxy::failover_listener(port, &gateway.mesh, &proxy.addresses)
+    {
+        snapshot.insert(TypeUrl::Listener, resource);
+    }
     for node in &proxy.collectors {
         snapshot.insert(TypeUrl::Cluster, collector::render(node));
     }
     metrics::add(&proxy.metrics, true, &mut snapshot);
-    snapshot.insert(TypeUrl::Runtime, runtime::render(&gateway.listeners));
+    snapshot.insert(TypeUrl::Runtime, runtime::render(gateway));
     snapshot
 }
 

@@ -11,6 +11,7 @@ mod access;
 mod authentication;
 mod closed;
 mod composite;
+pub(crate) mod health;
 mod limits;
 mod responses;
 
@@ -56,7 +57,8 @@ struct SlotFilter {
 
 /// The filters, in the order in which they see a request. Preflights need no credentials, and refusals
 /// get CORS headers and error pages.
-const FILTERS: [SlotFilter; 19] = [
+const FILTERS: [SlotFilter; 20] = [
+    health::HEALTH,
     responses::ERROR_PAGES,
     responses::compressor::<0>("compressor-1"),
     responses::compressor::<1>("compressor-2"),
@@ -79,11 +81,12 @@ const FILTERS: [SlotFilter; 19] = [
 ];
 /// The slots of a chain, in order, each with its part of [`FILTERS`]. Every slot costs every request a
 /// little, and every idle filter in a filled one about five times as much.
-const GROUPS: [(&str, Range<usize>); 4] = [
-    ("responses", 0..4),
-    ("addresses", 4..6),
-    ("authentication", 6..11),
-    ("authorization", 11..FILTERS.len()),
+const GROUPS: [(&str, Range<usize>); 5] = [
+    ("health", 0..1),
+    ("responses", 1..5),
+    ("addresses", 5..7),
+    ("authentication", 7..12),
+    ("authorization", 12..FILTERS.len()),
 ];
 
 const _: () = assert!(torii_ir::edge::MAX_AUTHORIZATION_SERVICES == 4);

@@ -179,6 +179,7 @@ impl ZoneRouteState {
     /// Returns this zone's entry in the status response.
     fn reported_zone(&self) -> document::ReportedZone {
         let engine = &self.queries.engine;
+        let hostnames = engine.status().borrow().hostnames.clone();
         let progress = engine.progress().borrow().clone();
         let proxies = self.inventory.since(0).reports;
         let mut problems = engine.status().borrow().problems.clone();
@@ -225,6 +226,7 @@ impl ZoneRouteState {
             connected_at_unix_ms: kds_status.connected_at_unix_ms,
             ..document::ReportedZone::default()
         }
+        .with_hostnames(Some(&hostnames))
     }
 
     /// Converts the zone's entry to the revisions of its own store, of which the engine has processed
@@ -310,6 +312,7 @@ impl StatusSource for ZoneRouteState {
         );
         let status = Status {
             gateways: objects.gateways(&zone.name),
+            hostnames: Vec::new(),
             role: ControlPlaneRole::Zone,
             name: self.queries.zone.to_string(),
             version: env!("CARGO_PKG_VERSION").to_owned(),

@@ -25,6 +25,7 @@ impl Engine {
             *previous = progress;
             changed
         });
+        self.publish_hostnames();
     }
 
     /// Renders and publishes proxies without advancing the engine's progress.

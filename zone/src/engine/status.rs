@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use torii_index::ProxyId;
-use torii_proto::torii::status::v1::{PolicyEffects, Problem, ServedGateway};
+use torii_proto::torii::status::v1::{HostnameReport, PolicyEffects, Problem, ServedGateway};
 use torii_resource::Revision;
 use torii_store::{Batch, View};
 
@@ -29,6 +29,8 @@ pub(crate) struct EngineStatus {
     pub(crate) unapplied_policies: UnappliedPolicies,
     /// What each policy changes. It remains the same `Arc` until a count changes.
     pub(crate) policy_effects: Arc<PolicyEffects>,
+    /// The drain and the health of hostnames. It remains the same `Arc` until they change.
+    pub(crate) hostnames: Arc<HostnameReport>,
 }
 
 impl Engine {

@@ -77,6 +77,7 @@ async fn send_reports(kds: &KdsClient, queue: mpsc::Sender<ZoneReport>) {
     let mut statuses = kds.gateway_api.published();
     let mut sent_statuses = None;
     let mut sent_effects = None;
+    let mut sent_hostnames = None;
     let mut was_continued = false;
     loop {
         // Reserve capacity first, so that changes during backpressure are coalesced into one
@@ -85,12 +86,14 @@ async fn send_reports(kds: &KdsClient, queue: mpsc::Sender<ZoneReport>) {
             return;
         };
         proxies.mark_unchanged();
+        // Read these first, so that the proxies that lack a reported drain are pending.
+        let hostnames = engine_status.borrow_and_update().hostnames.clone();
         // Read the zone's revision before proxy status, so that no proxy is reported at a revision
         // that it has not been sent.
         let current_progress = progress.borrow_and_update().clone();
         let delta = kds.inventory.since(counter);
         counter = delta.cursor;
-        let mut problems = engine_status.borrow_and_update().problems.clone();
+        let mut problems = engine_status.borrow().problems.clone();
         let current_status = status.borrow_and_update().clone();
         name_conflicts.mark_unchanged();
         disk.mark_unchanged();
@@ -107,6 +110,14 @@ async fn send_reports(kds: &KdsClient, queue: mpsc::Sender<ZoneReport>) {
         {
             base.policy_effects = Some((*effects).clone());
             sent_effects = Some(effects);
+        }
+        if delta.full
+            || sent_hostnames
+                .as_ref()
+                .is_none_or(|sent| !Arc::ptr_eq(sent, &hostnames))
+        {
+            base.hostnames = Some((*hostnames).clone());
+            sent_hostnames = Some(hostnames);
         }
         let objects = next_report(&mut sent_statuses, &current.statuses, MAX_STATUS_BYTES);
         let is_continued = objects.continued;
@@ -187,10 +198,12 @@ impl ReportBuilder {
     fn next(&mut self, mut current: ZoneReport, delta: InventoryDelta) -> Option<ZoneReport> {
         let gateway_api = current.gateway_api.take();
         let policy_effects = current.policy_effects.take();
+        let hostnames = current.hostnames.take();
         let no_proxy_changes = !delta.full && delta.reports.is_empty() && delta.removed.is_empty();
         if no_proxy_changes
             && gateway_api.is_none()
             && policy_effects.is_none()
+            && hostnames.is_none()
             && self.last_sent.as_ref() == Some(&current)
         {
             return None;
@@ -207,6 +220,7 @@ impl ReportBuilder {
             removed: delta.removed.iter().map(ToString::to_string).collect(),
             gateway_api,
             policy_effects,
+            hostnames,
             ..current
         })
     }

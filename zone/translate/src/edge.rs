@@ -6,6 +6,7 @@
 pub(crate) mod client;
 mod combine;
 pub(crate) mod cors;
+pub(crate) mod health;
 pub(crate) mod kuma;
 pub(crate) mod needs;
 
@@ -14,7 +15,9 @@ use std::fmt::Write as _;
 use std::sync::Arc;
 
 use sha2::{Digest as _, Sha256};
-use torii_gateway_api::edge::{AttachedPolicy, MeshEdgePolicies, PolicyContent, ResolvedPolicy};
+use torii_gateway_api::edge::{
+    AttachedPolicy, GlobalTraffic, MeshEdgePolicies, PolicyContent, ResolvedPolicy,
+};
 use torii_ir::edge::{AddressRule, Challenges, ClientSettings};
 use torii_ir::{self as ir, Action, Category, DiagnosticLocation, Diagnostics, Source};
 use torii_proto::torii::status::v1::Severity;
@@ -23,7 +26,7 @@ use torii_resource::hostname::covers;
 use combine::{Cause, Combination, Fault};
 
 /// The edge policies of one HTTP listener, and what they depend on.
-#[derive(Debug, Default, PartialEq)]
+#[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct ListenerEdge {
     /// The policies of the listener and its gateway.
     pub(crate) attached: Arc<[AttachedPolicy]>,
@@ -40,7 +43,7 @@ pub(crate) struct ListenerEdge {
 }
 
 /// What the routes of a listener share.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct ListenerCombination {
     secure: bool,
     combination: Combination,
@@ -53,6 +56,11 @@ impl ListenerEdge {
             secure,
             combination: Combination::new(self.attached.iter().collect(), self, secure),
         }
+    }
+
+    /// Returns the GlobalTrafficPolicy of the listener's gateway.
+    pub(crate) fn global_traffic(&self) -> Option<&Arc<GlobalTraffic>> {
+        GlobalTraffic::of_gateway(self.attached.iter())
     }
 
     /// Adds the listener's policies to a virtual host of its `port`.
@@ -279,7 +287,7 @@ pub(crate) fn for_stream<'a>(
             (Err(_), "AuthorizationPolicy" | "ClientTrafficPolicy") => {
                 return Err("a policy of the listener or route is invalid; see its status");
             }
-            (Ok(PolicyContent::ClientTraffic(_)), _) => {}
+            (Ok(PolicyContent::ClientTraffic(_)), _) | (_, GlobalTraffic::KIND) => {}
             (
                 Ok(PolicyContent::Authorization {
                     addresses,
@@ -311,7 +319,8 @@ pub(crate) fn for_stream<'a>(
 
 /// Reports the policies of a UDP listener, none of which applies.
 pub(crate) fn report_udp(attached: &[AttachedPolicy], xds_name: &str, report: &mut Diagnostics) {
-    for own in attached {
+    let others = attached.iter();
+    for own in others.filter(|own| own.policy.kind != GlobalTraffic::KIND) {
         report_not_applied(
             &own.policy,
             "does not apply to UDP listeners: select the other listeners in targetRefs",

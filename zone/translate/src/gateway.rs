@@ -21,8 +21,8 @@ use torii_index::GatewayGroupView;
 use torii_ir::{self as ir, Diagnostic, Diagnostics, ResourceRef};
 use torii_resource::kinds;
 
-use crate::edge::{self, needs::PolicyNeeds};
-use crate::gateway_api::{ApiInput, GatewayApiTranslator};
+use crate::edge::{self, health::ProbeClusters, needs::PolicyNeeds};
+use crate::gateway_api::{ApiInput, GatewayApiTranslator, failover};
 use crate::kuma::certificate::CertificateCache;
 use crate::kuma::listener::{self, ListenerPort};
 use crate::kuma::{ineffective, policies};
@@ -58,7 +58,7 @@ pub struct Translation {
 /// The cache never affects the output: after any sequence of views, the result equals that of a new
 /// translator. A view must not contain two routes with the same name and mesh, which the index
 /// guarantees.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct Translator {
     view: Option<Arc<GatewayGroupView>>,
     routing: RoutingCache,
@@ -73,6 +73,7 @@ pub struct Translator {
     proxies: Arc<ProxyTranslator>,
     api: GatewayApiTranslator,
     needs: PolicyNeeds,
+    probes: ProbeClusters,
 }
 
 impl Translator {
@@ -114,6 +115,11 @@ impl Translator {
             view,
             &mut self.routing.clusters,
         );
+        self.probes.update(
+            &self.routing.health_endpoints(),
+            &view.upstreams.zone,
+            &mut self.routing.clusters,
+        );
         secrets.extend(self.needs.secrets.clone());
         self.routing.report(&mut report);
         secrets.extend(self.routing.clusters.trust_bundles());
@@ -123,6 +129,11 @@ impl Translator {
         let all_cas = chains.any(|chain| chain.tls == ir::DownstreamTls::Mesh);
         let bundles = secrets::trust_bundles(view, own_ca, all_cas, &mut report).into_iter();
         secrets.extend(bundles.map(|(name, secret)| (name, Arc::new(secret))));
+        let failover_port =
+            ApiInput::of(view).and_then(|input| self.api.failover_port(input, &mut report));
+        if let Some(port) = &failover_port {
+            failover::add_clients(view, port, &mut secrets);
+        }
         self.secrets = secrets::keep_unchanged(&self.secrets, secrets);
 
         let service: Arc<str> = name::service(&view.tags).unwrap_or_default().into();
@@ -134,6 +145,7 @@ impl Translator {
             service: service.clone(),
             telemetry: GatewayTelemetry::new(view, &listeners),
             listeners,
+            failover_port,
             log: log.cloned(),
             trace: trace.cloned(),
         };
@@ -145,8 +157,10 @@ impl Translator {
             source,
             mesh: mesh.name.clone(),
             zone: view.upstreams.zone.clone(),
+            drain: view.drain.clone(),
             http: http_settings::translate(view),
             listeners: self.proxies.listeners.clone(),
+            failover_port: self.proxies.failover_port.clone(),
             route_tables: self.routing.route_tables(view),
             clusters: self.routing.clusters.clusters.clone(),
             endpoints: self.routing.clusters.endpoints.clone(),
@@ -283,6 +297,7 @@ impl Translator {
 fn can_reuse_cache(previous: &GatewayGroupView, view: &GatewayGroupView) -> bool {
     let api = |view| ApiInput::of(view).map(ApiInput::resource);
     previous.tags == view.tags
+        && previous.drain == view.drain
         && api(previous) == api(view)
         && previous.upstreams.mesh.name == view.upstreams.mesh.name
         && previous.upstreams.zone == view.upstreams.zone

@@ -91,7 +91,7 @@ pub(crate) struct GatewayListeners {
 }
 
 /// The route tables and clusters of a gateway group.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct RoutingCache {
     /// By name, which includes the gateway name and the port.
     tables: BTreeMap<Arc<str>, CachedTable>,
@@ -151,6 +151,12 @@ impl RoutingCache {
             .flat_map(CachedTable::needed_policies)
             .cloned()
             .collect()
+    }
+
+    /// Returns the health endpoints of all virtual hosts.
+    pub(crate) fn health_endpoints(&self) -> Vec<Arc<ir::HealthEndpoint>> {
+        let all = self.tables.values().flat_map(CachedTable::health_endpoints);
+        all.cloned().collect()
     }
 
     /// Copies the cached diagnostics into `report`.

@@ -46,6 +46,8 @@
 ---
 {type: ErrorPagePolicy, name: example.default, spec: {maintenance: {}}}
 ---
+{type: GlobalTrafficPolicy, name: example.default, spec: {targetRefs: [{kind: Gateway, name: example}]}}
+---
 {type: HTTPRouteFilter, name: example.default, spec: {directResponse: {statusCode: 204}}}
 ---
 {type: RateLimitPolicy, name: example.default, spec: {requests: 1, interval: 1m, key: [{header: x-example}]}}

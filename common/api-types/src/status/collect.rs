@@ -34,6 +34,7 @@ impl Status {
         let available = available_services(&self.zones);
         for zone in &self.zones {
             problems.extend(sync_problems(zone, is_local));
+            problems.extend(drain_problem(zone));
             for proxy in &zone.proxies {
                 let is_replaced = proxy.r#type == ReportedProxyType::Sidecar
                     && proxy
@@ -134,6 +135,22 @@ fn sync_problems(zone: &ReportedZone, is_local: bool) -> impl Iterator<Item = Re
         let problem = ReportedProblem::error(code, reason?).in_zone(&zone.name);
         Some(problem.about(&ResourceKey::of::<Zone>("", &zone.name)))
     })
+}
+
+/// Warns that a drained zone has gateways under `kuma-dp`, which cannot ask clients to reconnect.
+fn drain_problem(zone: &ReportedZone) -> Option<ReportedProblem> {
+    zone.drain.as_ref()?;
+    let proxy = zone.proxies.iter().find(|proxy| {
+        proxy.r#type == ReportedProxyType::BuiltinGateway
+            && proxy.agent_version.starts_with("kuma-dp ")
+    })?;
+    let reason = format!(
+        "is drained, but the connections of gateways under kuma-dp, such as {}, stay open: run them with `torii dp run`, or restart them",
+        proxy.id
+    );
+    let problem = ReportedProblem::warning(ProblemCode::ControlPlaneWarning, reason);
+    let key = ResourceKey::of::<Zone>("", &zone.name);
+    Some(problem.in_zone(&zone.name).about(&key))
 }
 
 /// Lists why a proxy does not serve everything. If other proxies replace it (`is_replaced`), losing

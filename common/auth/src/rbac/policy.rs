@@ -17,7 +17,7 @@ use super::{ADMIN, AUTHENTICATED, Identity};
 
 /// The kinds that the shipped role `route-editor` writes. A policy for a gateway also needs the right to
 /// update that gateway.
-const ROUTE_KINDS: [&str; 17] = [
+const ROUTE_KINDS: [&str; 18] = [
     "AuthenticationPolicy",
     "AuthorizationPolicy",
     "BodyLimitPolicy",
@@ -25,6 +25,7 @@ const ROUTE_KINDS: [&str; 17] = [
     "CompressionPolicy",
     "ErrorPagePolicy",
     "GRPCRoute",
+    "GlobalTrafficPolicy",
     "HTTPRoute",
     "HTTPRouteFilter",
     "MeshGatewayRoute",

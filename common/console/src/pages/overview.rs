@@ -1,9 +1,10 @@
 //! Overview: is anything wrong?
 
 use std::cmp::Reverse;
+use std::collections::BTreeSet;
 
 use maud::{Markup, html};
-use torii_api_types::status::{NodeDisk, ProxyState, RaftTiming, Status};
+use torii_api_types::status::{HostnameState, NodeDisk, ProxyState, RaftTiming, Status};
 use torii_api_types::traffic::TrafficReport;
 
 use crate::page::{ConsolePage, PageRequest, PageResult};
@@ -12,6 +13,7 @@ use crate::view::widgets::{self, Tone, badge, card, count, empty, paged, time};
 use crate::{fleet, links, traffic};
 
 const GRID_ZONES: usize = 10;
+const GRID_HOSTNAMES: usize = 10;
 const GRID_GATEWAYS: usize = 4;
 
 pub(super) async fn page(request: PageRequest) -> PageResult {
@@ -36,6 +38,7 @@ pub(super) async fn page(request: PageRequest) -> PageResult {
         (widgets::problems(&request, &Vec::from_iter(&status.problems)))
         (traffic::tiles(&totals, &marks))
         (grid(&request, &status, &by_zone))
+        (hostnames(&request, &status))
         div.columns { (members(&status)) (expirations(&status)) }
     };
     Ok(ConsolePage {
@@ -121,6 +124,46 @@ fn grid(request: &PageRequest, status: &Status, report: &TrafficReport) -> Marku
     let aside =
         html! { a href="/gui/gateways" { (count(all_gateways.len(), "gateway", "gateways")) } };
     card("Gateways by zone", &aside, &table)
+}
+
+/// Renders the health of each hostname in each zone, worst first.
+fn hostnames(request: &PageRequest, status: &Status) -> Markup {
+    let entries = &status.hostnames;
+    let zones: BTreeSet<&str> = entries.iter().map(|entry| &*entry.zone).collect();
+    let mut rows = Vec::from_iter(entries.chunk_by(|left, right| left.hostname == right.hostname));
+    rows.sort_by_key(|row| Reverse(row.iter().map(|entry| entry.state).max()));
+    let (shown, pager) = paged(request, "hostnames", GRID_HOSTNAMES, &rows);
+    let table = html! {
+        table.hostnames {
+            thead { tr { th { "Hostname" } @for zone in &zones { th { a href=(links::zone(zone)) { (zone) } } } } }
+            tbody {
+                @for row in shown {
+                    tr data-hostname=(row[0].hostname) {
+                        th scope="row" { (row[0].hostname) }
+                        @for zone in &zones {
+                            @match row.iter().find(|entry| entry.zone == *zone) {
+                                None => td.muted { "Not served" },
+                                Some(entry) => td {
+                                    (badge(match entry.state {
+                                        HostnameState::Healthy => (Tone::Good, "Healthy"),
+                                        HostnameState::Drained => (Tone::Neutral, "Drained"),
+                                        HostnameState::FailingOver => (Tone::Warn, "Failing over"),
+                                        HostnameState::Unknown => (Tone::Unknown, "Unknown"),
+                                        HostnameState::Unhealthy => (Tone::Bad, "Unhealthy"),
+                                    }))
+                                    @if !entry.failover_zones.is_empty() { " to " (entry.failover_zones.join(", ")) }
+                                    @if !entry.reason.is_empty() { small { (entry.reason) } }
+                                },
+                            }
+                        }
+                    }
+                }
+            }
+        }
+        (pager)
+    };
+    let aside = html! { span.muted { (count(rows.len(), "hostname", "hostnames")) } };
+    html! { @if !rows.is_empty() { (card("Hostnames by zone", &aside, &table)) } }
 }
 
 fn members(status: &Status) -> Markup {

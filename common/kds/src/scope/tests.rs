@@ -152,6 +152,7 @@ fn global_to_zone_filters_renames_and_labels_resources() {
         ),
         ("Config", "", "cp-catalog", &[], None),
         ("Config", "", "torii-address-240.1.2.3", &[], None),
+        ("Config", "", "torii-drain-east", &[], None),
         (
             "GlobalSecret",
             "",

@@ -41,6 +41,7 @@ pub struct TargetReference {
 pub(super) enum TargetScope {
     /// Not ListenerSets, whose owners could otherwise forge the client's address on a shared port.
     Gateways,
+    GlobalTraffic,
     Routes,
     Http,
     All,
@@ -61,6 +62,7 @@ impl TargetScope {
         ];
         match self {
             Self::Gateways => &KINDS[..2],
+            Self::GlobalTraffic => &["Gateway", "MeshGateway", "HTTPRoute"],
             Self::Routes => &KINDS[3..7],
             Self::Http => &KINDS[..7],
             Self::All => &KINDS,
@@ -90,7 +92,8 @@ pub(super) fn check(
 ) {
     let reason = format_args!("must have at most {MAX_TARGETS} entries");
     checker.reject_if(targets.len() > MAX_TARGETS, "targetRefs", reason);
-    let is_missing = targets.is_empty() && scope == TargetScope::Gateways;
+    let is_missing =
+        targets.is_empty() && matches!(scope, TargetScope::Gateways | TargetScope::GlobalTraffic);
     checker.reject_if(
         is_missing,
         "targetRefs",

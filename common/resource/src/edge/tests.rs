@@ -46,6 +46,19 @@ ErrorPagePolicy spec.pages[0].statuses[0] {pages: [{statuses: [200], body: {inli
 ErrorPagePolicy spec.pages[0].contentType {pages: [{statuses: [404], contentType: ';/', body: {inline: a}}]}
 AuthenticationPolicy spec.jwt.providers[0].issuer {jwt: {providers: [{issuer: 'https://a!b.example'}]}}
 ErrorPagePolicy spec.maintenance.exceptSourceIPs[0] {maintenance: {exceptSourceIPs: [office]}}
+GlobalTrafficPolicy spec.targetRefs {}
+GlobalTrafficPolicy spec.targetRefs[0].kind {targetRefs: [{kind: ListenerSet, name: a}]}
+GlobalTrafficPolicy spec.targetRefs[0].sectionName {targetRefs: [{kind: Gateway, name: a, sectionName: b}]}
+GlobalTrafficPolicy spec.health {targetRefs: [{kind: HTTPRoute, name: a}], health: {}, failover: {}}
+GlobalTrafficPolicy spec.failover {targetRefs: [{kind: HTTPRoute, name: a}]}
+GlobalTrafficPolicy spec.failover.port {targetRefs: [{kind: HTTPRoute, name: a}], failover: {port: 1}}
+GlobalTrafficPolicy spec.failover.zones[0].to {targetRefs: [{kind: Gateway, name: a}], failover: {zones: [{from: [a]}]}}
+GlobalTrafficPolicy spec.failover.zones[0].to[0] {targetRefs: [{kind: Gateway, name: a}], failover: {zones: [{from: [a], to: [Any]}]}}
+GlobalTrafficPolicy spec.failover.zones[1].from[0] {targetRefs: [{kind: Gateway, name: a}], failover: {zones: [{from: [a], to: Any}, {from: [a], to: [b]}]}}
+GlobalTrafficPolicy spec.health.path {targetRefs: [{kind: Gateway, name: a}], health: {path: health}}
+GlobalTrafficPolicy spec.health.minHealthyPercent {targetRefs: [{kind: Gateway, name: a}], health: {minHealthyPercent: 0}}
+GlobalTrafficPolicy spec.health.hosts[0].requires {targetRefs: [{kind: Gateway, name: a}], health: {hosts: [{hostname: a}]}}
+GlobalTrafficPolicy spec.health.hosts[1].hostname {targetRefs: [{kind: Gateway, name: a}], health: {hosts: [{hostname: a, requires: [/]}, {hostname: A, requires: [/]}]}}
 RateLimitPolicy spec.requests {interval: 1m}
 RateLimitPolicy spec.interval {requests: 1, interval: 25h}
 RateLimitPolicy spec.key[0] {requests: 1, interval: 1m, key: [{client: true, header: a}]}

@@ -10,6 +10,8 @@ pub const TRUST_BUNDLE_CONFIG: &str = "torii-authorities";
 /// Name prefix of the Configs that each record the owner of one VIP. The address follows the
 /// prefix.
 pub const VIP_CONFIG_PREFIX: &str = "torii-address-";
+/// Name prefix of the Configs that each tell all zones that one is drained. Its name follows.
+pub const DRAIN_CONFIG_PREFIX: &str = "torii-drain-";
 
 /// The `Config` kind.
 #[derive(Clone, Copy, Debug)]

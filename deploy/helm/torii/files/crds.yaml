@@ -3848,6 +3848,259 @@ spec:
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
 metadata:
+  labels:
+    gateway.networking.k8s.io/policy: Inherited
+  name: globaltrafficpolicies.torii.io
+spec:
+  group: torii.io
+  names:
+    categories:
+    - edge
+    kind: GlobalTrafficPolicy
+    listKind: GlobalTrafficPolicyList
+    plural: globaltrafficpolicies
+    singular: globaltrafficpolicy
+  scope: Namespaced
+  versions:
+  - additionalPrinterColumns:
+    - jsonPath: .spec.targetRefs[0].name
+      name: Target
+      type: string
+    - jsonPath: .status..conditions[?(@.type=="Accepted")].status
+      name: Accepted
+      type: string
+    - jsonPath: .status..conditions[?(@.type=="Accepted")].reason
+      name: Reason
+      type: string
+    - jsonPath: .status..conditions[?(@.type=="Programmed")].status
+      name: Programmed
+      type: string
+    - jsonPath: .metadata.creationTimestamp
+      name: Age
+      type: date
+    name: v1alpha1
+    schema:
+      openAPIV3Schema:
+        description: >-
+          Gives each hostname of a gateway a health endpoint for a global load balancer,
+          and lets its Services fail over to other zones.
+        properties:
+          spec:
+            description: >-
+              Gives each hostname of a gateway a health endpoint for a global load balancer,
+              and lets its Services fail over to other zones.
+            properties:
+              failover:
+                description: >-
+                  Where requests go while a Service has no working endpoint in their zone. By
+                  default they fail.
+                properties:
+                  port:
+                    description: >-
+                      The port on which the gateway's proxies accept each other. Defaults to 15443.
+                      Only for a gateway.
+                    type: integer
+                  zones:
+                    description: A zone that no entry has in `from` does not fail over.
+                    items:
+                      description: Where the requests of some zones may go.
+                      properties:
+                        from:
+                          description: The zones that accept the requests. Required.
+                          items:
+                            type: string
+                          type: array
+                        to:
+                          description: A list of zones, the preferred one first, or `Any`. Required.
+                          x-kubernetes-preserve-unknown-fields: true
+                      type: object
+                      x-kubernetes-preserve-unknown-fields: true
+                    type: array
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
+              health:
+                description: The settings of the health endpoint, which every policy of a gateway turns on.
+                properties:
+                  hosts:
+                    description: What each hostname needs. One that is not listed requires the path `/`.
+                    items:
+                      description: What a hostname needs to be healthy.
+                      properties:
+                        hostname:
+                          description: >-
+                            A hostname, or a wildcard such as `*.example.com`. The most specific entry
+                            applies. Required.
+                          type: string
+                        requires:
+                          description: Request paths. The rule that serves a `GET` of each must be healthy. Required.
+                          items:
+                            type: string
+                          type: array
+                      type: object
+                      x-kubernetes-preserve-unknown-fields: true
+                    type: array
+                  minHealthyPercent:
+                    description: >-
+                      The share of a required rule's endpoints in this zone that must be healthy,
+                      from 1 (the default) to 100.
+                    type: integer
+                  path:
+                    description: >-
+                      Its path on every HTTP and HTTPS listener. Defaults to
+                      `/.well-known/torii/health`.
+                    type: string
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
+              targetRefs:
+                description: >-
+                  Whole Gateways or MeshGateways. Or HTTPRoutes, whose policy can only narrow the
+                  gateway's `failover.zones`. Required.
+                items:
+                  description: A gateway or route that a policy applies to.
+                  properties:
+                    group:
+                      description: "`gateway.networking.k8s.io`, or `kuma.io` for Kuma's kinds. By default that of the kind."
+                      type: string
+                    kind:
+                      description: "`Gateway`, `ListenerSet`, `HTTPRoute`, `GRPCRoute`, `TLSRoute` or `TCPRoute` in the policy's namespace, or `MeshGateway`, `MeshGatewayRoute` or `MeshHTTPRoute`. Required."
+                      type: string
+                    mesh:
+                      description: The mesh of a Kuma target. Defaults to `default`.
+                      type: string
+                    name:
+                      description: Name of the target. Required.
+                      type: string
+                    sectionName:
+                      description: >-
+                        Selects the listener or the rule with this name. Only for the kinds of Gateway
+                        API.
+                      type: string
+                    tags:
+                      additionalProperties:
+                        type: string
+                      description: Selects the listeners of a MeshGateway that have these tags.
+                      type: object
+                  type: object
+                  x-kubernetes-preserve-unknown-fields: true
+                type: array
+            type: object
+            x-kubernetes-preserve-unknown-fields: true
+          status:
+            properties:
+              ancestors:
+                description: The conditions for each gateway.
+                items:
+                  properties:
+                    ancestorRef:
+                      description: A Gateway, or a target that leads to none.
+                      properties:
+                        group:
+                          type: string
+                        kind:
+                          type: string
+                        name:
+                          type: string
+                        namespace:
+                          type: string
+                        port:
+                          type: integer
+                        sectionName:
+                          type: string
+                      type: object
+                    conditions:
+                      items:
+                        properties:
+                          lastTransitionTime:
+                            format: date-time
+                            type: string
+                          message:
+                            maxLength: 32768
+                            type: string
+                          observedGeneration:
+                            format: int64
+                            minimum: 0.0
+                            type: integer
+                          reason:
+                            maxLength: 1024
+                            minLength: 1
+                            type: string
+                          status:
+                            enum:
+                            - "True"
+                            - "False"
+                            - Unknown
+                            type: string
+                          type:
+                            maxLength: 316
+                            type: string
+                        required:
+                        - lastTransitionTime
+                        - message
+                        - reason
+                        - status
+                        - type
+                        type: object
+                      type: array
+                      x-kubernetes-list-map-keys:
+                      - type
+                      x-kubernetes-list-type: map
+                    controllerName:
+                      description: The controller that wrote the entry.
+                      type: string
+                  type: object
+                maxItems: 16
+                type: array
+              conditions:
+                description: The conditions while there is no ancestor.
+                items:
+                  properties:
+                    lastTransitionTime:
+                      format: date-time
+                      type: string
+                    message:
+                      maxLength: 32768
+                      type: string
+                    observedGeneration:
+                      format: int64
+                      minimum: 0.0
+                      type: integer
+                    reason:
+                      maxLength: 1024
+                      minLength: 1
+                      type: string
+                    status:
+                      enum:
+                      - "True"
+                      - "False"
+                      - Unknown
+                      type: string
+                    type:
+                      maxLength: 316
+                      type: string
+                  required:
+                  - lastTransitionTime
+                  - message
+                  - reason
+                  - status
+                  - type
+                  type: object
+                type: array
+                x-kubernetes-list-map-keys:
+                - type
+                x-kubernetes-list-type: map
+            type: object
+        required:
+        - spec
+        type: object
+        x-kubernetes-preserve-unknown-fields: true
+    served: true
+    storage: true
+    subresources:
+      status: {}
+---
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata:
   name: healthchecks.kuma.io
 spec:
   group: kuma.io
@@ -16219,6 +16472,25 @@ spec:
           spec:
             description: A zone that has connected to the global control plane.
             properties:
+              drain:
+                description: >-
+                  Moves clients to other zones, while the zone keeps serving the requests that
+                  arrive. Only Torii has this field.
+                nullable: true
+                properties:
+                  closeConnectionsAfter:
+                    description: "Time from the first failing health check until gateways ask clients to reconnect. Set it to at least the balancer's detection time plus the DNS TTL. Defaults to 2m, and is at most 24h. Type: duration."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  force:
+                    description: "Drains the zone even if a hostname then has no healthy zone. Type: boolean."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  reason:
+                    description: "Shown in the status. At most 256 bytes. Type: string."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                x-kubernetes-preserve-unknown-fields: true
               enabled:
                 description: "Whether other zones send traffic to this one. Defaults to true. Type: boolean."
                 nullable: true

@@ -36,6 +36,7 @@ torii.io:
   - compressionpolicies
   - corspolicies
   - errorpagepolicies
+  - globaltrafficpolicies
   - httproutefilters
   - ratelimitpolicies
   - sessionpersistencepolicies

@@ -37,7 +37,7 @@ impl Summary {
             problems.extend(unserved_problem(object, &zones, &answers));
             problems.extend(self.skipped_zone_problems(object, &zones));
             for answer in answers {
-                let status = sum::gateway(&[answer], &[PROGRAMMED]);
+                let status = sum::gateway(&[answer], &[PROGRAMMED], |_| false);
                 gateways.push(GatewayInZone::new(&id.name, answer.zone, &status));
             }
         }

@@ -45,6 +45,10 @@ impl StatusAggregate {
             link,
             position: report.map_or((0, 0), |report| (report.epoch, report.revision)),
             objects: objects.cloned().unwrap_or_default(),
+            // The report on an order of the global control plane may be older than its end.
+            is_drained: report
+                .and_then(|report| report.hostnames.as_ref()?.drain.as_ref())
+                .is_some_and(|drain| drain.local),
         }
     }
 

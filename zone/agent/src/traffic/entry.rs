@@ -1,9 +1,10 @@
 //! Parses the line that Envoy writes for a request or TCP connection, and decides its outcome.
 //!
 //! The zone defines the format in `zone/render/src/traffic_log.rs`. Its fields are separated by tabs:
-//! status, duration, details, port, cluster and route. Envoy writes `-` for a missing value.
+//! status, duration, details, port, cluster and route. A current zone adds the gRPC status and, unless
+//! samples are off, the method, host and path. Envoy writes `-` for a missing value.
 
-use torii_proto::torii::traffic::v1::{FailureCause, Outcome};
+use torii_proto::torii::traffic::v1::{FailureCause, Outcome, RequestSample};
 
 /// Starts of the response code details with which Envoy reports that a backend failed. The status
 /// can be 200, for gRPC and if the response had begun.
@@ -32,8 +33,10 @@ const POLICY_FAILURES: [&str; 3] = ["ext_authz_error", "ext_authz_invalid", "rat
 /// One request or TCP connection.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct TrafficEntry<'a> {
-    /// The last three fields, which are split only once per report.
+    /// The port, cluster and route, which are split only once per report.
     pub(super) series: &'a str,
+    /// The method, host and path, which are also split later. Empty if the line has none.
+    pub(super) sample: &'a str,
     pub(super) outcome: Outcome,
     /// Set for the outcomes `ServerError` and `Failed`.
     pub(super) cause: Option<FailureCause>,
@@ -42,20 +45,35 @@ pub(super) struct TrafficEntry<'a> {
 }
 
 impl<'a> TrafficEntry<'a> {
+    /// Returns whether the request was for a health endpoint.
+    pub(super) fn is_health_check(&self) -> bool {
+        let rest = self.series.strip_suffix(torii_ir::HealthEndpoint::ROUTE);
+        rest.is_some_and(|rest| rest.ends_with('\t'))
+    }
+
     /// Parses a line, including its newline.
     pub(super) fn parse(line: &'a str) -> Option<Self> {
         let mut fields = line.strip_suffix('\n')?.splitn(4, '\t');
         let (status, duration) = (fields.next()?, fields.next()?);
-        let (details, series) = (fields.next()?, fields.next()?);
+        let (details, rest) = (fields.next()?, fields.next()?);
+        let (series, rest) = match rest.match_indices('\t').nth(2) {
+            Some((end, _)) => (&rest[..end], &rest[end + 1..]),
+            None => (rest, ""),
+        };
+        let (grpc_status, sample) = rest.split_once('\t').unwrap_or((rest, ""));
         let (outcome, cause) = if status == "tcp" {
             let cause = tcp_failure(details);
             (cause.map_or(Outcome::Success, |_| Outcome::Failed), cause)
         } else {
-            let outcome = http_outcome(status.parse().ok()?, details, series);
+            let outcome = match http_outcome(status.parse().ok()?, details, series) {
+                Outcome::Success if details == "via_upstream" => grpc_outcome(grpc_status),
+                outcome => outcome,
+            };
             (outcome, http_failure(outcome, details))
         };
         Some(Self {
             series,
+            sample,
             outcome,
             cause,
             duration_us: duration.parse().ok().filter(|_| status != "101"),
@@ -68,6 +86,26 @@ pub(super) fn split_series(series: &str) -> (u32, &str, &str) {
     let mut fields = series.splitn(3, '\t');
     let mut next = || fields.next().filter(|field| *field != "-").unwrap_or("");
     (next().parse().unwrap_or(0), next(), next())
+}
+
+/// Splits [`TrafficEntry::sample`]. A malformed request and a `CONNECT` have no path, and no sample.
+pub(super) fn split_sample(sample: &str) -> Option<RequestSample> {
+    let mut fields = sample.splitn(3, '\t').map(str::to_owned);
+    Some(RequestSample {
+        method: fields.next()?,
+        host: fields.next()?,
+        path: fields.next().filter(|path| path.starts_with('/'))?,
+    })
+}
+
+/// Classifies a backend's response with HTTP status 200. The server errors are those of
+/// OpenTelemetry's conventions for gRPC servers.
+fn grpc_outcome(status: &str) -> Outcome {
+    match status.parse::<u32>() {
+        Ok(0) | Err(_) => Outcome::Success,
+        Ok(2 | 4 | 12..=15) => Outcome::ServerError,
+        Ok(_) => Outcome::ClientError,
+    }
 }
 
 fn http_outcome(status: u16, details: &str, series: &str) -> Outcome {
@@ -199,6 +237,21 @@ mod tests {
             (
                 "0 - downstream_remote_disconnect 80 web r",
                 Outcome::Canceled,
+            ),
+            ("200 9 via_upstream 80 grpc r 0", Outcome::Success),
+            ("200 9 via_upstream 80 grpc r 5", Outcome::ClientError),
+            (
+                "200 9 via_upstream 80 g r 13 POST a /b",
+                Outcome::ServerError,
+            ),
+            ("200 9 via_upstream 80 web r - GET a /b", Outcome::Success),
+            (
+                "404 9 direct_response 80 - login - GET a /",
+                Outcome::NoRoute,
+            ),
+            (
+                "200 - downstream_remote_disconnect 80 g r 2",
+                Outcome::Success,
             ),
             ("tcp - - 5432 db -", Outcome::Success),
             ("tcp - UF,URX 5432 db -", Outcome::Failed),

@@ -14,7 +14,7 @@ use torii_resource::gateway_api::{BackendRef, CorsFilter, NamespacedName, Source
 use torii_resource::json_kind::{GoDuration, IntOrString};
 
 use super::table::CheckedEdgePolicy;
-use super::{PolicyContent, PolicyFailure, ResolvedPolicy};
+use super::{GlobalTraffic, PolicyContent, PolicyFailure, ResolvedPolicy};
 use crate::reference::{ApiFailure, ObjectReader, resolved_refs};
 
 /// The request headers that the HTTP service of a policy always gets. Login proxies need them.
@@ -247,6 +247,9 @@ impl<'b> PolicyReader<'_, 'b> {
             }),
             PolicySpec::ErrorPage(spec) => {
                 PolicyContent::ErrorPages(Arc::new(self.error_pages(&spec)))
+            }
+            PolicySpec::GlobalTraffic(spec) => {
+                PolicyContent::GlobalTraffic(Arc::new(GlobalTraffic::new(*spec, source)))
             }
             PolicySpec::RateLimit(spec) => rate_limit(&spec, source),
             PolicySpec::RouteFilter(spec) => match spec.path_rewrite {

@@ -134,8 +134,10 @@ fn find_policy<'a>(
     backends: &mut RouteBackends<'a, '_>,
 ) -> Result<&'a CheckedEdgePolicy, ApiFailure> {
     let kind = reference.kind.as_deref().and_then(edge::policy_kind);
-    let kind =
-        kind.filter(|kind| reference.group == api::EDGE_GROUP && *kind != "ClientTrafficPolicy");
+    let kind = kind.filter(|kind| {
+        reference.group == api::EDGE_GROUP
+            && !["ClientTrafficPolicy", "GlobalTrafficPolicy"].contains(kind)
+    });
     let kind = kind.ok_or_else(|| {
         ApiFailure::new(
             "InvalidKind",

@@ -20,6 +20,7 @@ impl Index {
         resource: Option<&Resource>,
         affected: &mut AffectedProxies,
     ) {
+        self.put_drain(key, resource, affected);
         if self.hostnames.apply(key, resource) {
             return;
         }
@@ -223,10 +224,18 @@ impl Index {
         affected
             .sidecars
             .extend(self.ingresses.refresh_tunnels(&zone));
+        self.refresh_ingress_routes(affected);
+        result
+    }
+
+    /// Computes the routes into other zones again, and invalidates what depends on the changed ones.
+    pub(super) fn refresh_ingress_routes(&mut self, affected: &mut AffectedProxies) {
         let context = &mut self.context;
-        let routes = self
-            .ingresses
-            .routes(&context.zone, &context.ingress_routes);
+        let routes = self.ingresses.routes(
+            &context.zone,
+            &context.drains.zones,
+            &context.ingress_routes,
+        );
         let before = std::mem::replace(&mut context.ingress_routes, routes);
         let now = &context.ingress_routes;
         if before.address_count != now.address_count {
@@ -274,6 +283,5 @@ impl Index {
         if differs {
             self.invalidate_egresses(affected);
         }
-        result
     }
 }

@@ -12,7 +12,7 @@ use crate::model::{Egress, RemoteService, SecretData};
 use crate::view::MissingSecretPolicy;
 
 /// State outside a mesh that its proxies depend on.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct CrossMeshContext {
     /// The zone name, or empty if there are no zones.
     pub(super) zone: Arc<str>,
@@ -26,6 +26,8 @@ pub(super) struct CrossMeshContext {
     pub(super) cas: BTreeMap<String, Arc<SecretData>>,
     /// How to handle missing secrets.
     pub(super) missing_secrets: MissingSecretPolicy,
+    /// The zones that are drained.
+    pub(super) drains: super::drain::Drains,
     /// The active VIP CIDRs.
     pub(super) vip_cidrs: Arc<ActiveVipCidrs>,
     /// The addresses of the cluster's Services.

@@ -30,7 +30,7 @@ use crate::view::{ApiGatewayView, GatewayGroupView, GatewayView, ListenerView};
 
 type RoutesByName = OrdMap<Arc<str>, Arc<IndexedRoute>>;
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct BoundListener {
     tags: Arc<Tags>,
     routes: BTreeMap<Arc<str>, Arc<IndexedRoute>>,
@@ -40,7 +40,7 @@ struct BoundListener {
 }
 
 /// Gateway proxies that share a configuration, with their MeshGateway, routes and policies.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct GatewayGroup {
     name: Arc<str>,
     tags: Arc<Tags>,
@@ -549,6 +549,7 @@ impl GatewayGroup {
             name: self.name.clone(),
             tags: self.tags.clone(),
             upstreams,
+            drain: context.drains.own(),
             gateway: self.gateway.clone(),
             edge_policies: self.edge_policies.clone(),
             api: self.api_gateway.clone().map(|gateway| {

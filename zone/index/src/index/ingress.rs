@@ -19,7 +19,7 @@ use crate::model::{
 pub(super) type RemoteEndpoints = BTreeMap<String, OrdMap<Arc<str>, Arc<RemoteService>>>;
 
 /// ZoneIngresses by name.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Ingresses {
     by_name: BTreeMap<Arc<str>, Ingress>,
     /// Reverse tunnels of this zone's ingresses.
@@ -27,7 +27,7 @@ pub(super) struct Ingresses {
 }
 
 /// The endpoints reachable through the ingresses of other zones.
-#[derive(Debug, Default, PartialEq)]
+#[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct IngressRoutes {
     pub(super) remotes: RemoteEndpoints,
     /// ExternalServices that are reachable only through the egress of another zone.
@@ -87,17 +87,22 @@ impl Ingresses {
         self.by_name.keys()
     }
 
-    /// Computes the routes from `zone` into other zones. Services that are unchanged from
-    /// `previous` keep their `Arc`.
+    /// Computes the routes from `zone` into the other zones that are not `drained`. Services that are
+    /// unchanged from `previous` keep their `Arc`.
     ///
     /// Ingresses with the same address are replicas, and each reports all instances of its zone.
     /// Only the first that has any services is used.
-    pub(super) fn routes(&self, zone: &str, previous: &IngressRoutes) -> IngressRoutes {
+    pub(super) fn routes(
+        &self,
+        zone: &str,
+        drained: &BTreeSet<Arc<str>>,
+        previous: &IngressRoutes,
+    ) -> IngressRoutes {
         let mut used_addresses = BTreeSet::new();
         let mut address_count = 0;
         let (mut internal, mut external) = (EndpointsByService::new(), EndpointsByService::new());
         for (name, ingress) in self.connected_first() {
-            let remote = !ingress.is_in_zone(zone);
+            let remote = !ingress.is_in_zone(zone) && !drained.contains(&*ingress.zone);
             let reachable = !ingress.advertised_address.is_empty()
                 && ingress.advertised_port > 0
                 && !ingress.services.is_empty();
@@ -127,11 +132,13 @@ impl Ingresses {
                 });
             }
         }
+        let mut by_zone = self.addresses_by_zone(zone);
+        by_zone.retain(|zone, _| !drained.contains(&**zone));
         IngressRoutes {
             remotes: share_unchanged(internal, &previous.remotes),
             external: share_unchanged(external, &previous.external),
             address_count,
-            by_zone: self.addresses_by_zone(zone),
+            by_zone,
         }
     }
 

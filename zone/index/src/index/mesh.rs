@@ -43,7 +43,7 @@ use target_refs::TargetRefState;
 type DecodeResult = Result<(), prost::DecodeError>;
 
 /// The index of one mesh.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct MeshIndex {
     tables: Tables,
     /// Gateway proxies, each with the name of its group.
@@ -227,6 +227,11 @@ impl MeshIndex {
         } else if self.tables.mesh_services.has_externals() {
             self.invalidate_clients(affected);
         }
+    }
+
+    /// Invalidates all gateways after the drain of the zone changed.
+    pub(super) fn drain_changed(&mut self, affected: &mut AffectedProxies) {
+        invalidate_groups(&mut self.groups, |_| true, affected);
     }
 
     /// Invalidates all clients and gateways after resolved host addresses changed.

@@ -96,6 +96,14 @@ fn status() -> JSONSchemaProps {
     ])
 }
 
+/// Returns whether a schema is that of an object that is not a map, or of a value of any type.
+fn takes_any_fields(schema: &JSONSchemaProps) -> bool {
+    match schema.type_.as_deref() {
+        Some(name) => name == "object" && schema.additional_properties.is_none(),
+        None => schema.x_kubernetes_int_or_string.is_none(),
+    }
+}
+
 /// Converts a derived JSON Schema to a structural one, with only types, choices and descriptions.
 fn structural(schema: &Value) -> JSONSchemaProps {
     let list = |keyword: &str| schema[keyword].as_array().into_iter().flatten();
@@ -138,7 +146,7 @@ fn structural(schema: &Value) -> JSONSchemaProps {
     if values.is_object() {
         let values = Box::new(structural(values));
         result.additional_properties = Some(JSONSchemaPropsOrBool::Schema(values));
-    } else if result.type_.as_deref() == Some("object") && result.additional_properties.is_none() {
+    } else if takes_any_fields(&result) {
         result.x_kubernetes_preserve_unknown_fields = Some(true);
     }
     result

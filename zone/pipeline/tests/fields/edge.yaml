@@ -98,6 +98,16 @@ cases:
   - *texts
 - - *texts
   - {type: ErrorPagePolicy, name: a.shop, spec: {targetRefs: *on_gateway, pages: [{statuses: [502], body: {configMapRef: {name: texts, key: a}}}]}}
+- - type: GlobalTrafficPolicy
+    name: a.shop
+    spec:
+      targetRefs:
+      - oneOf:
+        - {group: gateway.networking.k8s.io, kind: Gateway, name: edge}
+        - {kind: MeshGateway, name: edge, mesh: default}
+        - {kind: Gateway, name: edge, sectionName: https}
+        - {kind: MeshGateway, name: edge, tags: {side: a}}
+      health: {path: /healthz, hosts: [{hostname: a.example, requires: [/a]}], minHealthyPercent: 50}
 - - type: HTTPRouteFilter
     name: a.shop
     spec:

@@ -30,6 +30,12 @@
 - kinds: [Zone]
   fields: [enabled]
   read_by: {global/src/zones/ingress_filter.rs: zone.enabled}
+- kinds: [Zone]
+  fields: [drain.reason, drain.closeConnectionsAfter]
+  read_by: {zone/index/src/index/drain.rs: ZoneDrain::of(resource)}
+- kinds: [Zone]
+  fields: [drain.force]
+  read_by: {global/src/admission/zone_drain.rs: drain.force}
 
 # Validation ties these to another field, so no edit of one alone is both accepted and different.
 - kinds: [BackendTLSPolicy]
@@ -77,6 +83,13 @@
 - kinds: [ACMECertificate, ACMEStatus]
   fields: [spec]
   read_by: {zone/gateway-api/src/edge/acme.rs: state.request_id == certificate.spec}
+- kinds: [GlobalTrafficPolicy]
+  fields: [spec.failover]
+  # Only a global Gateway fails over. tests/render/failover.rs changes each field.
+  read_by: {zone/gateway-api/src/resolver/failover.rs: 'policy.failover.as_ref().filter(|_| meta.is_global)'}
+- kinds: [GlobalTrafficPolicy]
+  fields: ['spec.health.hosts[].requires']
+  read_by: {zone/translate/src/edge/health.rs: 'condition(host, paths)'}
 - kinds: [RateLimitPolicy]
   fields: ['spec.key[].client', 'spec.key[].clientAddress']
   read_by: {zone/gateway-api/src/edge/compile.rs: 'part.client_address.then_some(ir::LimitKey::ClientAddress)'}
@@ -84,7 +97,7 @@
   fields: [spec.none]
   describes: The absence of authentication. It has no fields.
 - kinds: [AuthenticationPolicy, AuthorizationPolicy, BodyLimitPolicy, CORSPolicy, ClientTrafficPolicy, CompressionPolicy, ErrorPagePolicy,
-    HTTPRouteFilter, RateLimitPolicy, SessionPersistencePolicy]
+    GlobalTrafficPolicy, HTTPRouteFilter, RateLimitPolicy, SessionPersistencePolicy]
   fields: ['spec.targetRefs[].group']
   describes: The group of `kind`, which is the only value that is accepted.
 - kinds: [HTTPRoute]

@@ -1,16 +1,20 @@
-//! The routes that a virtual host has before those of its users: ACME challenges, and the paths of
-//! logins.
+//! The routes that a virtual host has before those of its users: ACME challenges, the health endpoint,
+//! and the paths of logins.
 
 use torii_ir::edge::Challenge;
-use torii_ir::{self as ir, HttpPolicies, ValueMatch};
+use torii_ir::{self as ir, HealthCondition, HttpPolicies, ValueMatch};
+use torii_proto::envoy::config::core::v3::header_value_option::HeaderAppendAction;
 use torii_proto::envoy::config::core::v3::substitution_format_string::Format;
 use torii_proto::envoy::config::core::v3::{CelExpressionConfig, SubstitutionFormatString};
 use torii_proto::envoy::config::route::v3::route::Action;
+use torii_proto::envoy::config::route::v3::route_action::ClusterSpecifier;
 use torii_proto::envoy::config::route::v3::route_match::PathSpecifier;
-use torii_proto::envoy::config::route::v3::{DirectResponseAction, Route, RouteMatch};
+use torii_proto::envoy::config::route::v3::{
+    DirectResponseAction, HeaderMatcher, Route, RouteAction, RouteMatch,
+};
 use torii_proto::envoy::extensions::formatter::cel::v3::Cel;
 
-use crate::{route_match, slot, wire};
+use crate::{header, route_match, slot, wire};
 
 pub(super) fn for_host(host: &ir::VirtualHost) -> impl Iterator<Item = Route> {
     let challenges = host
@@ -36,15 +40,73 @@ pub(super) fn for_host(host: &ir::VirtualHost) -> impl Iterator<Item = Route> {
                 .collect(),
             ..Route::default()
         });
-    challenges.chain(logins)
+    let health = host.health.iter().flat_map(move |endpoint| {
+        let hostnames = endpoint.by_specificity().into_iter();
+        hostnames.map(move |(name, condition)| health(host, endpoint, name, condition))
+    });
+    challenges.chain(health).chain(logins)
+}
+
+/// Returns the route that has none of the host's policies, for the requests to `path` that are for
+/// the hostname or wildcard `name`.
+fn without_policies(host: &ir::VirtualHost, name: &str, path: PathSpecifier) -> Route {
+    Route {
+        r#match: Some(RouteMatch {
+            path_specifier: Some(path),
+            headers: Vec::from_iter((host.domain != name).then(|| authority(name))),
+            ..RouteMatch::default()
+        }),
+        typed_per_filter_config: slot::configs(&HttpPolicies::none(), &host.policies)
+            .into_iter()
+            .collect(),
+        ..Route::default()
+    }
+}
+
+fn authority(name: &str) -> HeaderMatcher {
+    let pattern = format!("(?i){}(:[0-9]+)?", escape(name).replace('*', ".+"));
+    route_match::header_matcher(":authority", &ValueMatch::Regex(pattern))
+}
+
+fn escape(text: &str) -> String {
+    text.replace('.', "\\.")
+}
+
+fn health(
+    host: &ir::VirtualHost,
+    endpoint: &ir::HealthEndpoint,
+    name: &str,
+    condition: &HealthCondition,
+) -> Route {
+    let path = PathSpecifier::Path(endpoint.path.to_string());
+    let mut route = Route {
+        name: ir::HealthEndpoint::ROUTE.to_owned(),
+        response_headers_to_add: vec![header::option(
+            "cache-control",
+            "no-store",
+            HeaderAppendAction::OverwriteIfExistsOrAdd,
+        )],
+        // The response if the filter does not give one. Envoy adds the headers to a filter's response
+        // only if the route has a cluster, and answers 503 because this one does not exist.
+        action: Some(Action::Route(RouteAction {
+            cluster_specifier: Some(ClusterSpecifier::Cluster(
+                ir::name::UNRESOLVED_CLUSTER.to_owned(),
+            )),
+            ..RouteAction::default()
+        })),
+        ..without_policies(host, name, path)
+    };
+    if let (HealthCondition::Requires(rules), false) = (condition, endpoint.is_drained) {
+        let (filter, config) = slot::health::config(rules, endpoint.min_healthy_percent);
+        route.typed_per_filter_config.insert(filter, config);
+    }
+    route
 }
 
 /// Answers with the token from the path and the account's thumbprint. The token's alphabet keeps the
 /// response free of markup.
 fn challenge(host: &ir::VirtualHost, name: &str, challenge: &Challenge) -> Route {
-    let escape = |text: &str| text.replace('.', "\\.");
     let path = route_match::regex(&format!("{}[A-Za-z0-9_-]+", escape(Challenge::PATH)));
-    let is_for_name = ValueMatch::Regex(format!("(?i){}(:[0-9]+)?", escape(name)));
     let with_split = Cel {
         cel_config: Some(CelExpressionConfig {
             enable_string_functions: true,
@@ -57,14 +119,6 @@ fn challenge(host: &ir::VirtualHost, name: &str, challenge: &Challenge) -> Route
     );
     Route {
         name: "acme-challenge".to_owned(),
-        r#match: Some(RouteMatch {
-            path_specifier: Some(PathSpecifier::SafeRegex(path)),
-            headers: (host.domain != name)
-                .then(|| route_match::header_matcher(":authority", &is_for_name))
-                .into_iter()
-                .collect(),
-            ..RouteMatch::default()
-        }),
         action: Some(Action::DirectResponse(DirectResponseAction {
             status: 200,
             body_format: Some(SubstitutionFormatString {
@@ -74,9 +128,6 @@ fn challenge(host: &ir::VirtualHost, name: &str, challenge: &Challenge) -> Route
             }),
             ..DirectResponseAction::default()
         })),
-        typed_per_filter_config: slot::configs(&HttpPolicies::none(), &host.policies)
-            .into_iter()
-            .collect(),
-        ..Route::default()
+        ..without_policies(host, name, PathSpecifier::SafeRegex(path))
     }
 }

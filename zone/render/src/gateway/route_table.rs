@@ -19,7 +19,7 @@ use crate::resource::XdsResource;
 use crate::wire;
 
 /// The most recently encoded version of one route table.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct EncodedTable {
     table: Option<Arc<ir::RouteTable>>,
     body: Bytes,
@@ -27,10 +27,12 @@ pub(super) struct EncodedTable {
     hosts: BTreeMap<String, EncodedHost>,
     /// Number of references from the routes to each cluster.
     clusters: BTreeMap<Arc<str>, usize>,
+    /// Whether no patch will see the table. It then omits the headers that none of its routes needs.
+    is_final: bool,
 }
 
 /// A virtual host and where it is in the encoded table.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct EncodedHost {
     host: Arc<ir::VirtualHost>,
     /// The encoded `VirtualHost` message.
@@ -40,6 +42,14 @@ struct EncodedHost {
 }
 
 impl EncodedTable {
+    /// Creates a table that no patch will see.
+    pub(super) fn unpatched() -> Self {
+        Self {
+            is_final: true,
+            ..Self::default()
+        }
+    }
+
     /// Encodes a new version of the table. Returns `None` if it is the same `Arc` as the last one.
     pub(super) fn update(
         &mut self,
@@ -48,11 +58,18 @@ impl EncodedTable {
     ) -> Option<XdsResource> {
         match &self.table {
             Some(last) if Arc::ptr_eq(last, table) => return None,
-            Some(last) if last.tags_header != table.tags_header => *self = Self::default(),
+            Some(last) if last.tags_header != table.tags_header => {
+                *self = Self {
+                    is_final: self.is_final,
+                    ..Self::default()
+                };
+            }
             _ => {}
         }
         let mut previous = std::mem::take(&mut self.hosts);
-        let mut body = route::encode_config_head(name, &table.tags_header);
+        let mut routes = table.all_hosts().flat_map(|host| &host.routes);
+        let needs_tags = !self.is_final || routes.any(|route| may_stay_in_mesh(route));
+        let mut body = route::encode_config_head(name, needs_tags.then_some(&*table.tags_header));
         body.reserve(self.body.len());
         let mut hosts = Vec::with_capacity(table.hosts.len());
         for host in table.all_hosts() {
@@ -82,7 +99,10 @@ impl EncodedTable {
         self.hosts = hosts.into_iter().collect();
         self.table = Some(table.clone());
         let resource = XdsResource::from_body(name, self.body.clone());
-        Some(resource.with_clusters(self.clusters.keys().cloned()))
+        let endpoints = table.all_hosts().filter_map(|host| host.health.as_deref());
+        let rules = endpoints.flat_map(ir::HealthEndpoint::rules);
+        let probes = rules.filter_map(|rule| rule.probe.as_ref());
+        Some(resource.with_clusters(self.clusters.keys().chain(probes).cloned()))
     }
 
     /// Encodes a virtual host whose previous version is `old`. Returns the message and its offsets.
@@ -93,15 +113,20 @@ impl EncodedTable {
         tags: &str,
     ) -> (Bytes, Vec<usize>) {
         let retry = host.common_retry.as_deref().map(retry::policy);
+        let is_final = self.is_final;
+        let may_add_retries =
+            |host: &ir::VirtualHost| !is_final || route::has_safe_method_retries(host);
         let context = HostContext {
             tags,
             retry: retry.as_ref(),
             policies: &host.policies,
+            may_add_retries: may_add_retries(host),
         };
         let (old_routes, old_offsets, old_message) = match old {
             Some(old)
                 if old.host.common_retry == host.common_retry
-                    && old.host.policies == host.policies =>
+                    && old.host.policies == host.policies
+                    && may_add_retries(&old.host) == context.may_add_retries =>
             {
                 (
                     &*old.host.routes,
@@ -161,6 +186,12 @@ impl EncodedTable {
             }
         }
     }
+}
+
+/// Returns whether a receiver of a route's requests may need the tags header.
+fn may_stay_in_mesh(route: &ir::Route) -> bool {
+    matches!(&route.rule.action, Action::Forward(forward)
+        if !forward.mirrors.is_empty() || forward.backends.iter().any(|own| !own.target.is_external()))
 }
 
 /// Returns the clusters of a route's backends, mirrors and policies.

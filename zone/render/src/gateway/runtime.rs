@@ -1,5 +1,5 @@
 //! Builds a gateway's only RTDS resource, which holds the connection limits of its listeners
-//! (gateway-xds §2.1).
+//! (gateway-xds §2.1), and tells the agent when to close connections during a drain.
 //!
 //! The resource is sent even if it is empty, because Envoy waits for it at startup
 //! (gateway-xds §0.4).
@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use prost::Message as _;
 
-use torii_ir::Listener;
+use torii_ir::{Drain, Gateway, Listener};
 use torii_proto::envoy::google::protobuf::value::Kind;
 use torii_proto::envoy::service::runtime::v3::Runtime;
 
@@ -20,9 +20,10 @@ const NAME: &str = "gateway.listeners";
 /// Field number of `Runtime.layer`.
 const LAYER: u32 = 2;
 
-/// Builds the runtime layer from the connection limits of the listeners.
-pub(super) fn render(listeners: &[Listener]) -> XdsResource {
-    let limits: BTreeMap<String, u32> = listeners
+/// Builds the runtime layer from the connection limits of the listeners, and the drain.
+pub(super) fn render(gateway: &Gateway) -> XdsResource {
+    let limits: BTreeMap<String, u32> = gateway
+        .listeners
         .iter()
         .filter_map(
             |Listener {
@@ -35,9 +36,14 @@ pub(super) fn render(listeners: &[Listener]) -> XdsResource {
             },
         )
         .collect();
+    let drain = gateway.drain.as_ref().map(|drain| {
+        let time = drain.close_connections_at.to_string();
+        (Drain::RUNTIME_KEY, Kind::StringValue(time))
+    });
     let layer = limits
         .iter()
         .map(|(key, limit)| (key.as_str(), Kind::NumberValue(f64::from(*limit))))
+        .chain(drain)
         .collect();
     let mut body = Runtime {
         name: NAME.to_owned(),

@@ -4,7 +4,8 @@
 use prost::{Message, Name};
 
 use torii_ir::HttpPolicies;
-use torii_proto::envoy::extensions::filters::http::composite::v3::{Composite, CompositePerRoute, ExecuteFilterAction};
+use torii_proto::envoy::config::core::v3 as envoy_core;
+use torii_proto::envoy::extensions::filters::http::composite::v3::{Composite, CompositePerRoute, ExecuteFilterAction, FilterChainConfiguration};
 use torii_proto::envoy::google::protobuf::Any;
 use torii_proto::envoy::r#type::matcher::v3::HttpRequestHeaderMatchInput;
 use torii_proto::envoy::xds::core::v3::TypedExtensionConfig;
@@ -39,6 +40,20 @@ pub(super) const fn filter(
 pub(super) fn always<M: Message + Name>(filter: &M) -> Any {
     per_route(Matcher {
         on_no_match: Some(execute(filter).into()),
+        ..Matcher::default()
+    })
+}
+
+/// Runs `filters` in order for every request.
+pub(super) fn always_all(filters: Vec<envoy_core::TypedExtensionConfig>) -> Any {
+    let execute = ExecuteFilterAction {
+        filter_chain: Some(FilterChainConfiguration {
+            typed_config: filters,
+        }),
+        ..ExecuteFilterAction::default()
+    };
+    per_route(Matcher {
+        on_no_match: Some(action(&execute).into()),
         ..Matcher::default()
     })
 }

@@ -8,18 +8,18 @@ use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use torii_gateway_api::edge::{AttachedPolicy, PolicyContent, ResolvedPolicy};
+use torii_gateway_api::edge::{AttachedPolicy, GlobalTraffic, PolicyContent, ResolvedPolicy};
 use torii_ir::edge::{
     AuthenticationMethod, DirectResponse, ExternalAuthorization, IdentityRule, LimitKey,
     MAX_AUTHORIZATION_SERVICES, SessionPersistence, SharedRateLimit, Underscores,
 };
 use torii_ir::{Diagnostics, HttpPolicies, PathRewrite, Source, Sourced};
-use torii_resource::edge::is_restriction;
+use torii_resource::edge::{ZoneList, is_restriction};
 
 use super::{ListenerEdge, cors, needs, report_not_applied};
 
 /// The effect of some policies.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Combination {
     /// If there are `faults`, it has nothing that needs credentials.
     pub(super) policies: Arc<HttpPolicies>,
@@ -35,7 +35,7 @@ pub(super) struct Combination {
 }
 
 /// A restriction that cannot be enforced.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Fault {
     pub(super) source: Source,
     /// The cause and the fix.
@@ -257,6 +257,12 @@ impl Combination {
                 policies.cors = Some(Arc::new(cors::translate(filter, Some(source.clone()))))
             }
             PolicyContent::ErrorPages(pages) => policies.error_pages = Some(pages.clone()),
+            // It applies to virtual hosts and clusters, and not to the requests of a rule.
+            PolicyContent::GlobalTraffic(policy) => {
+                if let Some(cause) = exceeds_gateway(policy, listener.global_traffic()) {
+                    self.refused.push((own.policy.clone(), cause));
+                }
+            }
             PolicyContent::RateLimit {
                 limit,
                 is_by_client,
@@ -283,6 +289,21 @@ fn rivals(policy: &ResolvedPolicy) -> (&'static str, bool) {
         policy.kind,
         matches!(policy.content, Ok(PolicyContent::Rewrite(_))),
     )
+}
+
+/// Describes the first failover that a route's policy lists and the gateway's does not allow.
+fn exceeds_gateway(own: &GlobalTraffic, gateway: Option<&Arc<GlobalTraffic>>) -> Option<String> {
+    let entries = own.failover.iter().flat_map(|failover| &failover.zones);
+    entries.flat_map(|entry| &entry.from).find_map(|from| {
+        let allowed = gateway.map_or(ZoneList::NONE, |gateway| gateway.zones_from(from));
+        let to = match own.zones_from(from) {
+            ZoneList::Any => (allowed == ZoneList::NONE).then(|| "other zones".to_owned()),
+            ZoneList::Named(zones) => zones.into_iter().find(|zone| !allowed.contains(zone)),
+        }?;
+        Some(format!(
+            "requests do not fail over from {from} to {to}, because no GlobalTrafficPolicy of the Gateway allows it: remove the zone, or ask the Gateway's owner"
+        ))
+    })
 }
 
 fn identity_headers(attached: &[&AttachedPolicy], listener: &ListenerEdge) -> Vec<String> {

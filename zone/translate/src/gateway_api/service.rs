@@ -65,6 +65,7 @@ pub(super) fn cluster(
         None if tls.is_some() => Upstream::Service {
             tls,
             sidecar_tls: None,
+            failover_tls: None,
         },
         None => Upstream::Service {
             tls: None,
@@ -72,6 +73,7 @@ pub(super) fn cluster(
                 Upstream::Mesh { tls, .. } => tls,
                 Upstream::External { .. } | Upstream::Service { .. } => None,
             },
+            failover_tls: None,
         },
     };
     Some(cluster::with_policies(upstreams, spec, upstream, report))
@@ -120,11 +122,14 @@ pub(super) fn endpoints(
     let endpoints = service.endpoints.iter().filter_map(|own| {
         let has_sidecar = own.mesh.as_deref() == Some(&*upstreams.mesh.name);
         let tag = has_sidecar.then_some((ir::Endpoint::SIDECAR_TAG, "true"));
+        let terminating = own
+            .is_terminating
+            .then_some((ir::Endpoint::TERMINATING_TAG, "true"));
         let endpoint = ir::Endpoint {
             host: own.address.to_string(),
             port: own.port,
             weight: 1,
-            tags: tag.into_iter().collect(),
+            tags: tag.into_iter().chain(terminating).collect(),
             source: service.source.clone(),
         };
         validator.check(endpoint, &service.source.field, report)
@@ -148,6 +153,7 @@ pub(super) fn udp_cluster(name: &str) -> ir::Cluster {
     let upstream = Upstream::Service {
         tls: None,
         sidecar_tls: None,
+        failover_tls: None,
     };
     cluster::without_policies(name, ir::Protocol::Udp, upstream)
 }

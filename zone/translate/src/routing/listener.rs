@@ -17,7 +17,7 @@ use crate::policy::fault_injection;
 use crate::upstream::backend::destination_info;
 
 /// What the hosts and routes of a listener depend on. If it changes, all are translated again.
-#[derive(Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq)]
 pub(crate) struct TableListener {
     pub(crate) source: Source,
     pub(crate) port: u32,
@@ -49,7 +49,7 @@ impl RouteVersion {
 }
 
 /// A listener and the routes that its hosts serve.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct CachedListener {
     pub(super) settings: TableListener,
     faults: Vec<ir::FaultInjection>,
@@ -64,7 +64,7 @@ pub(super) struct CachedListener {
     traffic: Arc<ir::TrafficPolicy>,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct CachedRoute {
     /// Keeps the [`RouteVersion`] unique.
     _input: Arc<dyn Any + Send + Sync>,
@@ -105,6 +105,7 @@ impl CachedListener {
             fallback: self.settings.fallback,
             policies: ir::HttpPolicies::none(),
             challenges: BTreeMap::new(),
+            health: None,
             request: ir::HeaderEdits::default(),
         };
         self.settings

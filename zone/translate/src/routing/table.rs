@@ -28,7 +28,7 @@ pub(crate) struct TableBuilder<'a> {
 }
 
 /// The cached route table of one filter chain.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct CachedTable {
     /// By hostname.
     listeners: BTreeMap<Arc<str>, CachedListener>,
@@ -40,7 +40,7 @@ pub(super) struct CachedTable {
 }
 
 /// What a virtual host was built from.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct CachedHost {
     /// The hostname of its listener.
     listener: Arc<str>,
@@ -50,7 +50,7 @@ struct CachedHost {
 }
 
 /// The IR of a table.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 struct HostNodes {
     exact: ir::ExactHosts,
     wildcards: ir::ExactHosts,
@@ -149,6 +149,9 @@ impl TableBuilder<'_> {
         let (settings, has_routes) = (&listener.settings, !node.routes.is_empty());
         node.fallback = settings.fallback.filter(|_| !has_routes);
         node.common_retry = settings.common_retry.clone().filter(|_| has_routes);
+        let is_drained = self.view.drain.is_some();
+        let policy = settings.edge.global_traffic();
+        node.health = policy.map(|own| Arc::new(edge::health::endpoint(own, is_drained, node)));
         let mut found = warnings::find(node, settings.secure, settings.port, self.name, source);
         edge::report_login_conflicts(node, self.name, &mut found);
         table.warnings.set(domain.into(), found);
@@ -191,6 +194,7 @@ impl TableBuilder<'_> {
             fallback: Some(Fallback::Misdirected),
             policies: ir::HttpPolicies::none(),
             challenges: BTreeMap::new(),
+            health: None,
             request: ir::HeaderEdits::default(),
         };
         let nodes = &mut self.table.nodes;
@@ -268,6 +272,17 @@ impl CachedTable {
         for listener in self.listeners.into_values() {
             listener.release_clusters(clusters);
         }
+    }
+
+    /// Returns the health endpoints of all hosts. Without a policy, it looks at none of them.
+    pub(super) fn health_endpoints(&self) -> impl Iterator<Item = &Arc<ir::HealthEndpoint>> {
+        let mut listeners = self.listeners.values();
+        let has_policy = listeners.any(|own| own.settings.edge.global_traffic().is_some());
+        let maps = [&self.nodes.exact, &self.nodes.wildcards].into_iter();
+        let hosts = maps
+            .filter(move |_| has_policy)
+            .flat_map(|all| all.values());
+        hosts.filter_map(|host| host.health.as_ref())
     }
 
     pub(super) fn needed_policies(&self) -> impl Iterator<Item = &AttachedPolicy> {

@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use torii_api_types::explain::{Explanation, RequestOutcome, host_and_port};
+use torii_api_types::plan::PlanEffects;
 use torii_api_types::status::{
     ProblemCategory, ProblemCode, PropagationStatus, ReportedProblem, ReportedProxy,
     ReportedProxyType, ReportedZone, ResourceStatus, Status,
@@ -112,6 +113,10 @@ impl ReportFilter {
                 .resource
                 .as_ref()
                 .is_none_or(|key| self.shows_subject(key, ""))
+        });
+        status.hostnames.retain(|entry| {
+            let mut resources = entry.resources.iter();
+            resources.all(|key| self.shows_stored(key, &entry.zone))
         });
         status.gateways.retain(|gateway| {
             NamespacedName::parse(&gateway.gateway).is_some_and(|name| {
@@ -233,6 +238,21 @@ impl ReportFilter {
             | ReportedProxyType::Ingress
             | ReportedProxyType::Egress => true,
             _ => self.shows(&ResourceKey::of::<Dataplane>(mesh, name), zone),
+        }
+    }
+
+    /// Filters a plan. Only admins get its samples, and they have no filter.
+    pub(crate) fn plan(&self, effects: &mut PlanEffects) {
+        effects.problems.retain_mut(|problem| {
+            self.hide_suggestion(problem);
+            self.shows_problem(problem, &problem.zone)
+        });
+        for effect in &mut effects.gateways {
+            let key = parse_title(&effect.gateway);
+            if !key.is_some_and(|key| effect.zones.iter().all(|zone| self.shows(&key, zone))) {
+                "a gateway that you may not read".clone_into(&mut effect.gateway);
+                effect.drains.fill("(hidden)".to_owned());
+            }
         }
     }
 

@@ -88,7 +88,14 @@ async fn zone_added_after_backup_keeps_its_mesh_keys() {
     fixture.commit(vec![mesh("a"), mesh("b")]).await;
     let zone = |name, enabled| {
         let enabled = Some(enabled);
-        Resource::new::<Zone>("", name, &ZoneSpec { enabled })
+        Resource::new::<Zone>(
+            "",
+            name,
+            &ZoneSpec {
+                enabled,
+                drain: None,
+            },
+        )
     };
     fixture.commit(vec![create(zone("west", false))]).await;
     let before = backup(&fixture);

@@ -12,7 +12,7 @@ const TARGETS: [&str; 6] = [
     "{kind: MeshHTTPRoute, name: r-a}",
 ];
 
-const POLICIES: [(&str, &str); 15] = [
+const POLICIES: [(&str, &str); 17] = [
     (
         "AuthenticationPolicy",
         "apiKey: {secretRef: {name: data}}, overridable: true",
@@ -42,6 +42,11 @@ const POLICIES: [(&str, &str); 15] = [
     (
         "ErrorPagePolicy",
         "pages: [{statuses: [404], body: {configMapRef: {name: data}}}], maintenance: {}",
+    ),
+    ("GlobalTrafficPolicy", "health: {}"),
+    (
+        "GlobalTrafficPolicy",
+        "health: {hosts: [{hostname: '*', requires: [/a, /b]}]}",
     ),
     ("HTTPRouteFilter", "directResponse: {}"),
     ("RateLimitPolicy", "requests: 1, interval: 1s"),

@@ -70,14 +70,19 @@ fn check_form(rows: &[&Row], api: Api, form: Form) -> Vec<String> {
     let served = scenarios
         .iter()
         .filter(|(_, rows)| rows.iter().any(|row| row.sends_requests()));
+    // Before Envoy, whose first health checks would fail otherwise.
+    let apps = scenarios
+        .iter()
+        .map(|(scenario, _)| App::start(network.address(scenario.app_port())));
+    let apps: Vec<_> = apps.collect();
     network.run(merge(served.map(|(scenario, _)| scenario.bootstrap())));
 
     let mut failures = Vec::new();
-    for (scenario, rows) in &scenarios {
+    for ((scenario, rows), app) in scenarios.iter().zip(apps) {
         let gateway = RunningGateway {
             network: &network,
             scenario,
-            app: App::start(network.address(scenario.app_port())),
+            app,
         };
         for row in rows {
             let mut found = gateway.compare(&row.expect);

@@ -9,7 +9,7 @@ use torii_resource::registry::{KINDS, by_name};
 use torii_resource::{Access, Descriptor, Scope};
 
 /// The kinds that the role `route-editor` is meant to write.
-const ROUTE_KINDS: [&str; 17] = [
+const ROUTE_KINDS: [&str; 18] = [
     "AuthenticationPolicy",
     "AuthorizationPolicy",
     "BodyLimitPolicy",
@@ -17,6 +17,7 @@ const ROUTE_KINDS: [&str; 17] = [
     "CompressionPolicy",
     "ErrorPagePolicy",
     "GRPCRoute",
+    "GlobalTrafficPolicy",
     "HTTPRoute",
     "HTTPRouteFilter",
     "MeshGatewayRoute",

@@ -576,6 +576,29 @@ sections:
       - {send: POST $PATH, headers: ['content-length: 1025'], status: 413}
       - {send: GET $PATH, headers: ['accept: text/plain', 'accept-encoding: gzip, br'], status: 200, has: ['content-encoding: br', 'set-cookie: torii-session-']}
       - {send: GET $PATH, headers: ['accept: text/plain', 'accept-encoding: gzip'], status: 200, lacks: [content-encoding]}
+  - name: A GlobalTrafficPolicy's health endpoint answers 200 before any policy, and names no detail.
+    given:
+      resources:
+      - {type: AuthorizationPolicy, on_gateway: {sourceIPs: {allow: [192.0.2.0/24]}}}
+      - {type: GlobalTrafficPolicy, on_gateway: {health: {hosts: [{hostname: '*.test', requires: [/1]}]}}}
+    expect:
+      same_listeners: true
+      requests:
+      - {send: GET $PATH, status: 403}
+      - {send: GET /.well-known/torii/health, status: 200, has: ['cache-control: no-store'], lacks: [x-envoy-]}
+      - {send: 'GET /.well-known/torii/health?a=b', host: A.wildcard.test, status: 200}
+  - name: The health endpoint answers 503 only for a hostname whose required path has no route, or a backend that refuses connections.
+    given:
+      routes: [{backends: [{service: $APP-down}]}]
+      resources:
+      - {type: Dataplane, networking: {address: $IP, inbound: [{port: 9, tags: {kuma.io/service: $APP-down, kuma.io/protocol: http}}]}}
+      - type: GlobalTrafficPolicy
+        on_gateway: {health: {hosts: [{hostname: exact.test, requires: [/1, /own]}, {hostname: b.wildcard.test, requires: [/1]}]}}
+    expect:
+      requests:
+      - {send: GET /.well-known/torii/health, host: exact.test, status: 503, has: ['cache-control: no-store'], lacks: [x-envoy-]}
+      - {send: GET /.well-known/torii/health, host: a.wildcard.test, status: 503, has: ['cache-control: no-store']}
+      - {send: GET /.well-known/torii/health, host: 'B.wildcard.test:80', status: 200}
   - name: An ErrorPagePolicy gives browsers a page, and turns maintenance mode on.
     given:
       routes: [{}]

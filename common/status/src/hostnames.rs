@@ -1,0 +1,101 @@
+//! Derives the table of hostnames by zone from the zones' reports (decision 046).
+
+use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, BTreeSet};
+
+use torii_api_types::status::{
+    ControlPlaneRole, HostnameInZone, HostnameState, ProxyState, ReportedProxy, ReportedZone,
+    ZoneKind,
+};
+
+/// Returns the state of each hostname in each of `zones`, as a control plane of type `role` knows it.
+/// Sorted by hostname and zone.
+pub fn hostname_table(zones: &[ReportedZone], role: ControlPlaneRole) -> Vec<HostnameInZone> {
+    let mut table: BTreeMap<(&str, &str), HostnameInZone> = BTreeMap::new();
+    for zone in zones {
+        let is_current = role == ControlPlaneRole::Zone || zone.connected == Some(true);
+        for gateway in zone.hostnames.iter().flatten() {
+            let mut proxies = zone.proxies.iter();
+            let doubt = if !is_current {
+                Some("the zone is not connected")
+            } else if !proxies
+                .any(|own| has_configuration(own) && gateway.proxies.contains(&own.id))
+            {
+                Some("no proxy of the gateway is known to serve its configuration")
+            } else {
+                None
+            };
+            for reported in &gateway.hostnames {
+                let own = match doubt {
+                    Some(reason) => unknown(reported, zone, reason),
+                    None => reported.clone(),
+                };
+                match table.entry((&reported.hostname, &zone.name)) {
+                    Entry::Vacant(entry) => drop(entry.insert(own)),
+                    Entry::Occupied(mut entry) if entry.get().state < own.state => {
+                        entry.insert(own);
+                    }
+                    Entry::Occupied(_) => {}
+                }
+            }
+        }
+    }
+    let known: BTreeMap<_, _> = table.iter().map(|((name, _), own)| (*name, own)).collect();
+    let silent = zones.iter().filter(|zone| zone.hostnames.is_none());
+    let guessed = silent.flat_map(|zone| {
+        let reason = why_not_drainable(zone).unwrap_or("the zone has not reported its hostnames");
+        let all = known.iter();
+        all.map(move |(name, own)| ((*name, &*zone.name), unknown(own, zone, reason)))
+    });
+    let guessed: Vec<_> = guessed.collect();
+    table.extend(guessed);
+    table.into_values().collect()
+}
+
+/// A proxy that waits for an update still serves the previous one.
+fn has_configuration(proxy: &ReportedProxy) -> bool {
+    let is_updating = proxy.state == ProxyState::Pending && proxy.acknowledged > 0;
+    proxy.is_serving() || is_updating && proxy.reason.is_empty()
+}
+
+fn unknown(reported: &HostnameInZone, zone: &ReportedZone, reason: &str) -> HostnameInZone {
+    HostnameInZone {
+        hostname: reported.hostname.clone(),
+        zone: zone.name.clone(),
+        state: HostnameState::Unknown,
+        failover_zones: Vec::new(),
+        reason: reason.to_owned(),
+        resources: reported.resources.clone(),
+    }
+}
+
+/// Returns why a zone is known to have no health endpoints, and to ignore a drain.
+pub fn why_not_drainable(zone: &ReportedZone) -> Option<&'static str> {
+    match zone.kind {
+        ZoneKind::Kuma => Some("the zone runs Kuma, which has no health endpoints"),
+        ZoneKind::Torii if zone.hostnames.is_none() && !zone.version.is_empty() => {
+            Some("the zone runs a version of Torii without health endpoints")
+        }
+        ZoneKind::Torii | ZoneKind::Unknown => None,
+    }
+}
+
+/// Returns the hostnames of `table` that may be healthy in `zone`, and are not healthy in any of the other
+/// zones that `remain` undrained. Draining a zone in which a hostname already fails takes nothing away.
+pub fn hostnames_only_in<'a>(
+    table: &'a [HostnameInZone],
+    zone: &str,
+    remain: impl Fn(&str) -> bool,
+) -> Vec<&'a str> {
+    let (own, others): (Vec<_>, Vec<_>) = table.iter().partition(|entry| entry.zone == zone);
+    let healthy: BTreeSet<&str> = others
+        .into_iter()
+        .filter(|entry| entry.state == HostnameState::Healthy && remain(&entry.zone))
+        .map(|entry| &*entry.hostname)
+        .collect();
+    own.into_iter()
+        .filter(|entry| matches!(entry.state, HostnameState::Healthy | HostnameState::Unknown))
+        .map(|entry| &*entry.hostname)
+        .filter(|hostname| !healthy.contains(hostname))
+        .collect()
+}

@@ -1,0 +1,75 @@
+use torii_api_types::status::{GatewayHostnames, HostnameInZone, HostnameState};
+
+use super::*;
+use crate::{hostname_table, hostnames_only_in};
+
+fn serving(name: &str, proxy: ProxyState, states: &[HostnameState]) -> ReportedZone {
+    let hostnames = states.iter().map(|state| HostnameInZone {
+        hostname: "shop.example".to_owned(),
+        zone: name.to_owned(),
+        state: *state,
+        ..HostnameInZone::default()
+    });
+    ReportedZone {
+        hostnames: Some(vec![GatewayHostnames {
+            proxies: vec!["default/a".to_owned()],
+            hostnames: hostnames.collect(),
+        }]),
+        ..zone(name, vec![gateway("edge", "a", proxy)])
+    }
+}
+
+fn healthy(name: &str) -> ReportedZone {
+    serving(name, ProxyState::Acknowledged, &[HostnameState::Healthy])
+}
+
+#[test]
+fn hostname_is_healthy_only_with_current_report_and_serving_proxy() {
+    use HostnameState::{Healthy, Unhealthy, Unknown};
+    let disconnected = ReportedZone {
+        connected: Some(false),
+        ..healthy("b")
+    };
+    let zones = [
+        healthy("a"),
+        disconnected.clone(),
+        serving("c", ProxyState::Disconnected, &[Healthy]),
+        serving("d", ProxyState::Rejected, &[Healthy]),
+        serving(
+            "e",
+            ProxyState::Acknowledged,
+            &[Healthy, Unhealthy, Healthy],
+        ),
+        serving("not-deployed", ProxyState::Acknowledged, &[]),
+        kuma_west(),
+    ];
+    let table = hostname_table(&zones, ControlPlaneRole::Global);
+    assert_eq!(
+        Vec::from_iter(table.iter().map(|own| (&*own.zone, own.state))),
+        [
+            ("a", Healthy),
+            ("b", Unknown),
+            ("c", Unknown),
+            ("d", Unknown),
+            ("e", Unhealthy),
+            ("west", Unknown)
+        ]
+    );
+    let local = hostname_table(&[disconnected], ControlPlaneRole::Zone);
+    assert_eq!(local[0].state, Healthy, "a zone needs no global for this");
+}
+
+#[test]
+fn only_healthy_undrained_zone_lets_another_be_drained() {
+    let failing = serving("c", ProxyState::Acknowledged, &[HostnameState::FailingOver]);
+    let table = hostname_table(
+        &[healthy("a"), healthy("b"), failing],
+        ControlPlaneRole::Global,
+    );
+    assert_eq!(hostnames_only_in(&table, "a", |_| true), [""; 0]);
+    assert_eq!(
+        hostnames_only_in(&table, "a", |zone| zone != "b"),
+        ["shop.example"]
+    );
+    assert_eq!(hostnames_only_in(&table, "c", |_| false), [""; 0]);
+}

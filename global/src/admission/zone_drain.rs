@@ -1,0 +1,77 @@
+//! Refuses a drain that would leave a hostname without a healthy zone (decision 046).
+
+use std::collections::BTreeSet;
+
+use prost::Message as _;
+
+use torii_api::resources::system_change;
+use torii_api::{PlannedWrite, Problem};
+use torii_api_types::status::{ControlPlaneRole, HostnameState};
+use torii_proto::kuma::system::v1alpha1::Zone as ZoneSpec;
+use torii_proto::kuma::system::v1alpha1::zone::Drain;
+use torii_resource::kinds::Zone;
+use torii_resource::{Kind as _, ResourceKey};
+use torii_status::{hostname_table, hostnames_only_in, why_not_drainable};
+use torii_store::Change;
+
+use crate::status::gossip::SharedStatus;
+
+const MAX_NAMED_HOSTNAMES: usize = 10;
+
+fn drain_of(spec: &[u8]) -> Option<Drain> {
+    ZoneSpec::decode(spec).ok()?.drain
+}
+
+/// Checks the write of a Zone. Returns the changes that make it fail if another drain commits first.
+pub(super) fn check(
+    write: &PlannedWrite<'_>,
+    status: &SharedStatus,
+) -> Result<Vec<Change>, Problem> {
+    let was_drained = write
+        .stored
+        .is_some_and(|old| drain_of(&old.spec).is_some());
+    let Some(drain) = drain_of(&write.resource.spec).filter(|_| !was_drained) else {
+        return Ok(Vec::new());
+    };
+    let name = write.resource.key.name.as_str();
+    let specs = write.after.list_in(Zone::DESCRIPTOR.name, "");
+    let zones = status.zones(specs.keys().map(|key| key.name.as_str()));
+    let own = zones.iter().find(|zone| zone.name == name);
+    if let Some(cause) = own.and_then(why_not_drainable) {
+        return Err(Problem::conflict(format!(
+            "zone {name} cannot be drained: {cause}. Take its addresses out of DNS, and set `enabled: false` to stop the traffic from other zones"
+        )));
+    }
+    if drain.force {
+        return Ok(Vec::new());
+    }
+    if own.is_none_or(|zone| zone.hostnames.is_none()) {
+        return Err(Problem::conflict(format!(
+            "zone {name} has not reported which hostnames it serves, so one may have no healthy zone left: wait until it is connected, or use --force (drain.force)"
+        )));
+    }
+    let table = hostname_table(&zones, ControlPlaneRole::Global);
+    let remaining: BTreeSet<&str> = specs
+        .iter()
+        .filter(|(_, spec)| drain_of(spec).is_none())
+        .map(|(key, _)| key.name.as_str())
+        .collect();
+    let lost = hostnames_only_in(&table, name, |zone| remaining.contains(zone));
+    if !lost.is_empty() {
+        let mut names = lost[..lost.len().min(MAX_NAMED_HOSTNAMES)].join(", ");
+        if lost.len() > MAX_NAMED_HOSTNAMES {
+            names = format!("{names} and {} more", lost.len() - MAX_NAMED_HOSTNAMES);
+        }
+        return Err(Problem::conflict(format!(
+            "zone {name} was not drained, because {names} would have no healthy zone left: see `torii status`, undrain or repair another zone, or use --force (drain.force)"
+        )));
+    }
+    let healthy = table
+        .iter()
+        .filter(|entry| entry.state == HostnameState::Healthy && entry.zone != name);
+    let relied_on: BTreeSet<&str> = healthy.map(|entry| &*entry.zone).collect();
+    let stored = relied_on
+        .into_iter()
+        .filter_map(|zone| write.after.stored(&ResourceKey::of::<Zone>("", zone)));
+    Ok(stored.map(system_change::assert_unchanged).collect())
+}

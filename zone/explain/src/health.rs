@@ -1,0 +1,66 @@
+//! Explains the answer of a health endpoint (decision 046).
+
+use torii_api_types::explain::{LocalReply, ResponseSource, host_and_port};
+use torii_ir::{self as ir, HealthAnswer, HealthCondition};
+
+use crate::headers::Headers;
+use crate::query;
+
+/// A request to a health endpoint.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct HealthCheck<'a> {
+    endpoint: &'a ir::HealthEndpoint,
+    condition: &'a HealthCondition,
+}
+
+impl<'a> HealthCheck<'a> {
+    /// Returns `None` if the request is not one.
+    pub(crate) fn of(host: &'a ir::VirtualHost, headers: &Headers) -> Option<Self> {
+        let endpoint = host.health.as_deref();
+        let endpoint = endpoint.filter(|own| *own.path == *query::without(&headers.path))?;
+        let name = host_and_port(&headers.authority).0.to_ascii_lowercase();
+        let condition = endpoint.condition(&name)?;
+        Some(Self {
+            endpoint,
+            condition,
+        })
+    }
+
+    /// Returns the answer. `fails` says whether an endpoint of a service is known to fail.
+    pub(crate) fn reply(
+        self,
+        gateway: &ir::Gateway,
+        fails: impl Fn(&str, &ir::Endpoint) -> bool,
+    ) -> LocalReply {
+        let answer = self.endpoint.answer(self.condition, gateway, |name, own| {
+            let cluster = gateway.clusters.get(name);
+            cluster.is_some_and(|cluster| fails(&cluster.service, own))
+        });
+        let (status, cause) = match answer {
+            HealthAnswer::Healthy => {
+                let paths = self.condition.rules().iter().map(|rule| &*rule.path);
+                let paths = Vec::from_iter(paths).join(" and ");
+                (200, format!("this zone can serve {paths}"))
+            }
+            HealthAnswer::Drained => (503, "the zone is drained".to_owned()),
+            HealthAnswer::Unhealthy {
+                reason,
+                failover_zones,
+            } if failover_zones.is_empty() => (503, reason),
+            HealthAnswer::Unhealthy {
+                reason,
+                failover_zones,
+            } => {
+                let zones = failover_zones.join(", ");
+                (503, format!("{reason}; requests fail over to {zones}"))
+            }
+        };
+        let policy = &self.endpoint.source.resource;
+        let reason =
+            format!("the health endpoint of {policy} answers, without any policy: {cause}");
+        LocalReply {
+            by: ResponseSource::Route,
+            ..LocalReply::by_envoy(status, reason)
+        }
+    }
+}

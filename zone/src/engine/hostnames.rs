@@ -1,0 +1,156 @@
+//! Publishes the drain of the zone, and what the health endpoints of its gateways answer (decision 046).
+
+use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use torii_api_types::status::{HostnameState, wire_name};
+use torii_index::ProxyId;
+use torii_ir::{self as ir, Fallback, HealthAnswer};
+use torii_proto::torii::status::v1::{AppliedDrain, GatewayHealth, HostnameHealth, HostnameReport};
+use torii_resource::hostname::specificity;
+
+use super::Engine;
+use crate::health::endpoint_health::traffic_failure;
+
+impl Engine {
+    /// Evaluates the hostnames of all gateways again. Call it after the snapshots are published, so that
+    /// no report has a drain before its proxies are pending.
+    pub(super) fn publish_hostnames(&self) {
+        let status = self.status.borrow().clone();
+        let mut groups: BTreeMap<_, (&ir::Gateway, Vec<&ProxyId>)> = BTreeMap::new();
+        let mut disconnected = BTreeSet::new();
+        for id in status.gateways.keys() {
+            if !self.snapshots.is_connected(id) {
+                disconnected.insert(id.to_string());
+            } else if let Some(view) = self.index.view(id)
+                && let Some(gateway) = self.groups.gateway(&view.group)
+            {
+                let group = groups.entry((&id.mesh, view.group.name.clone()));
+                group.or_insert_with(|| (gateway, Vec::new())).1.push(id);
+            }
+        }
+        let degraded = &self.problems.degraded_services;
+        let current = groups.into_values().filter_map(|(gateway, proxies)| {
+            // A balancer reaches any of the proxies, so the report shows the failures of all.
+            let fails = |cluster: &str, endpoint: &ir::Endpoint| {
+                gateway.clusters.get(cluster).is_some_and(|cluster| {
+                    let mut all = proxies.iter();
+                    all.any(|id| {
+                        traffic_failure(degraded, id, &cluster.service, endpoint).is_some()
+                    })
+                })
+            };
+            let hostnames = hostnames(gateway, fails);
+            (!hostnames.is_empty()).then(|| GatewayHealth {
+                proxies: proxies.iter().map(ToString::to_string).collect(),
+                hostnames,
+            })
+        });
+        let mut gateways: Vec<_> = current.collect();
+        // A gateway that has lost all its proxies stays in the report, which then shows it as unknown.
+        let served: BTreeSet<String> = gateways
+            .iter()
+            .flat_map(|gateway| &gateway.hostnames)
+            .filter(|_| !disconnected.is_empty())
+            .map(|own| own.hostname.clone())
+            .collect();
+        let lost = status.hostnames.gateways.iter().filter(|gateway| {
+            let mut hostnames = gateway.hostnames.iter();
+            gateway.proxies.iter().all(|id| disconnected.contains(id))
+                && !hostnames.any(|own| served.contains(&own.hostname))
+        });
+        gateways.extend(lost.cloned());
+        let report = HostnameReport {
+            drain: self.index.drain().map(|drain| AppliedDrain {
+                reason: drain.reason,
+                global: drain.is_global,
+                local: drain.is_local,
+                since_unix_s: drain.since,
+                close_connections_unix_s: drain.close_connections_at,
+            }),
+            gateways,
+        };
+        if *status.hostnames != report {
+            drop(status);
+            self.status
+                .send_modify(|status| Arc::make_mut(status).hostnames = Arc::new(report));
+        }
+    }
+}
+
+/// Returns the hostnames of each route table that has health endpoints.
+fn hostnames(
+    gateway: &ir::Gateway,
+    fails: impl Fn(&str, &ir::Endpoint) -> bool,
+) -> Vec<HostnameHealth> {
+    let (mut found, mut unrouted) = (Vec::new(), BTreeMap::new());
+    for table in gateway.route_tables.values() {
+        // Either all other hosts have an endpoint or none has, so no host is read without a policy.
+        let hosts = table
+            .all_hosts()
+            .filter(|host| host.fallback != Some(Fallback::Misdirected))
+            .map_while(|host| Some((host, host.health.as_deref()?)));
+        // A listed hostname belongs to the most specific of the hosts that cover it.
+        let mut owners = BTreeMap::new();
+        for (host, endpoint) in hosts {
+            for (name, condition) in &endpoint.hostnames {
+                let owner = (host, endpoint, condition);
+                match owners.entry(name) {
+                    Entry::Vacant(entry) => drop(entry.insert(owner)),
+                    Entry::Occupied(mut entry) => {
+                        if specificity(&host.domain) < specificity(&entry.get().0.domain) {
+                            entry.insert(owner);
+                        }
+                    }
+                }
+            }
+        }
+        for (name, (host, endpoint, condition)) in owners {
+            let answer = endpoint.answer(condition, gateway, &fails);
+            let routes = condition.rules().iter().map(|rule| &rule.route.resource);
+            let mut resources: BTreeSet<_> = routes.collect();
+            if resources.is_empty() {
+                let first = host.routes.first().map(|route| &route.id.resource);
+                resources.insert(first.unwrap_or(&host.source.resource));
+            }
+            let health = HostnameHealth {
+                hostname: name.to_string(),
+                resources: Vec::from_iter(resources.iter().map(|own| wire_name(&own.key()))),
+                ..describe(answer)
+            };
+            if !host.routes.is_empty() {
+                found.push(health);
+            } else if **name != *ir::name::ANY_HOST {
+                unrouted.insert(&**name, health);
+            }
+        }
+    }
+    // A listener without routes for a hostname counts only if no other listener serves it.
+    for served in &found {
+        unrouted.remove(&*served.hostname);
+    }
+    found.extend(unrouted.into_values());
+    found
+}
+
+fn describe(answer: HealthAnswer) -> HostnameHealth {
+    let mut health = HostnameHealth::default();
+    let state = match answer {
+        HealthAnswer::Healthy => HostnameState::Healthy,
+        HealthAnswer::Drained => HostnameState::Drained,
+        HealthAnswer::Unhealthy {
+            reason,
+            failover_zones,
+        } => {
+            (health.reason, health.failover_zones) = (reason, failover_zones);
+            if health.failover_zones.is_empty() {
+                HostnameState::Unhealthy
+            } else {
+                HostnameState::FailingOver
+            }
+        }
+    };
+    state.as_str().clone_into(&mut health.state);
+    health
+}

@@ -1,0 +1,228 @@
+//! Translates the health endpoints of a GlobalTrafficPolicy (decision 046).
+//!
+//! Envoy decides from a *probe cluster* for each required rule, which has only the local endpoints of the
+//! rule's backends. The rule's own clusters would not do: they may have endpoints in other zones, and they
+//! notice a failure only while a balancer still sends them requests.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use torii_gateway_api::edge::GlobalTraffic;
+use torii_ir::name::PROBE_PREFIX;
+use torii_ir::{self as ir, Action, HealthCondition, PathMatch, RequiredRule, Upstream};
+use torii_resource::edge::matches_required_path;
+use torii_resource::hostname::covers;
+
+use crate::routing::{ClusterCache, ClusterParts};
+use crate::upstream::cluster;
+
+const PROBE_INTERVAL: ir::Duration = ir::Duration::from_millis(2_000);
+const PROBE_TIMEOUT: ir::Duration = ir::Duration::from_millis(1_500);
+/// One lost packet must not move the clients of a zone.
+const UNHEALTHY_THRESHOLD: u32 = 2;
+
+/// Returns the health endpoint of a virtual host that has all its routes.
+pub(crate) fn endpoint(
+    policy: &GlobalTraffic,
+    is_drained: bool,
+    host: &ir::VirtualHost,
+) -> ir::HealthEndpoint {
+    let mut listed = policy.required_paths.iter();
+    let covered = listed
+        .clone()
+        .filter(|(name, _)| covers(&host.domain, name));
+    let mut hostnames: BTreeMap<_, _> = covered
+        .map(|(name, paths)| (name.clone(), condition(host, paths)))
+        .collect();
+    hostnames
+        .entry(host.domain.as_str().into())
+        .or_insert_with(
+            || match listed.find(|(name, _)| covers(name, &host.domain)) {
+                Some((_, paths)) => condition(host, paths),
+                None => condition(host, &["/".to_owned()]),
+            },
+        );
+    ir::HealthEndpoint {
+        source: policy.source.clone(),
+        path: policy.health_path.clone(),
+        min_healthy_percent: policy.min_healthy_percent,
+        is_drained,
+        hostnames,
+    }
+}
+
+fn condition(host: &ir::VirtualHost, paths: &[String]) -> HealthCondition {
+    let rules: Result<_, _> = paths.iter().map(|path| required(host, path)).collect();
+    rules.map_or_else(HealthCondition::Unserved, HealthCondition::Requires)
+}
+
+/// Returns the rule that serves a path, or why requests to it fail.
+fn required(host: &ir::VirtualHost, path: &str) -> Result<RequiredRule, String> {
+    let Some(route) = host.routes.iter().find(|own| serves(&own.matcher, path)) else {
+        return Err(format!(
+            "no route serves {path}: add one, or list other paths in spec.health.hosts of the GlobalTrafficPolicy"
+        ));
+    };
+    let fail = |cause: &str| Err(format!("{}, which serves {path}, {cause}", route.id));
+    let clusters: BTreeSet<_> = match &route.rule.action {
+        Action::Forward(forward) => {
+            let weighted = forward.backends.iter().filter(|own| own.weight > 0);
+            let valid = weighted.filter_map(|own| own.target.valid_cluster());
+            let clusters: BTreeSet<_> = valid.cloned().collect();
+            if clusters.is_empty() {
+                return fail("has no valid backend");
+            }
+            clusters
+        }
+        Action::Fail(ir::FailedRule { status, .. }) => return fail(&format!("answers {status}")),
+        Action::Respond(response) if response.status >= 500 => {
+            return fail(&format!("answers {}", response.status));
+        }
+        Action::Redirect(_) | Action::Respond(_) => BTreeSet::new(),
+    };
+    let clusters = Vec::from_iter(clusters);
+    Ok(RequiredRule {
+        path: path.to_owned(),
+        route: route.id.clone(),
+        probe: (!clusters.is_empty())
+            .then(|| format!("{PROBE_PREFIX}{}", clusters.join("+")).into()),
+        clusters,
+    })
+}
+
+/// Returns whether a match takes a `GET` of `path` that has no special headers and no query.
+fn serves(matcher: &ir::HttpMatch, path: &str) -> bool {
+    let headers = matcher.headers.iter().map(|header| &header.value);
+    let mut conditions = headers.chain(matcher.query.iter().map(|query| &query.value));
+    matcher.method.is_none_or(|method| method == "GET")
+        && conditions.all(|value| *value == ir::ValueMatch::Absent)
+        && match &matcher.path {
+            PathMatch::Exact(own) => own == path,
+            PathMatch::Prefix(own) => path
+                .strip_prefix(own.as_str())
+                .is_some_and(|rest| rest.is_empty() || rest.starts_with('/')),
+            PathMatch::Regex(pattern) => matches_required_path(pattern, path),
+        }
+}
+
+/// What a probe cluster was built from: each backend's cluster and endpoints.
+type ProbeInputs = Vec<(Option<Arc<ir::Cluster>>, Option<Arc<ir::Endpoints>>)>;
+
+/// The probe clusters of a gateway.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct ProbeClusters(BTreeMap<Arc<str>, ProbeInputs>);
+
+impl ProbeClusters {
+    /// Updates `clusters` to have the probe clusters of `endpoints`, and no others. The other clusters must
+    /// be up to date.
+    pub(crate) fn update(
+        &mut self,
+        endpoints: &[Arc<ir::HealthEndpoint>],
+        zone: &str,
+        clusters: &mut ClusterCache,
+    ) {
+        let mut previous = std::mem::take(&mut self.0);
+        for rule in endpoints.iter().flat_map(|endpoint| endpoint.rules()) {
+            let Some(name) = rule.probe.as_ref() else {
+                continue;
+            };
+            self.0.entry(name.clone()).or_insert_with(|| {
+                let inputs = rule.clusters.iter().map(|backend| {
+                    let cluster = clusters.clusters.get(backend).cloned();
+                    (cluster, clusters.endpoints.get(backend).cloned())
+                });
+                let inputs: ProbeInputs = inputs.collect();
+                if previous.remove(name).as_ref() != Some(&inputs) {
+                    clusters.set(name.clone(), probe_cluster(name, &inputs, zone));
+                }
+                inputs
+            });
+        }
+        for name in previous.into_keys() {
+            clusters.set(name, ClusterParts::default());
+        }
+    }
+}
+
+fn probe_cluster(name: &str, inputs: &ProbeInputs, zone: &str) -> ClusterParts {
+    let (mut all, mut resolves_ipv6) = (Vec::new(), None);
+    for (cluster, endpoints) in inputs {
+        match cluster.as_ref().map(|cluster| &cluster.upstream) {
+            Some(Upstream::External {
+                endpoints, ipv6, ..
+            }) => {
+                resolves_ipv6 = Some(*ipv6);
+                all.extend(endpoints.iter().map(|external| &external.endpoint));
+            }
+            Some(_) => all.extend(endpoints.iter().flat_map(|own| &own.endpoints)),
+            None => {}
+        }
+    }
+    all.retain(|endpoint| endpoint.counts_for_health(zone));
+    all.sort_unstable();
+    all.dedup_by_key(|endpoint| (endpoint.host.clone(), endpoint.port));
+    let local = all.into_iter().map(|endpoint| ir::Endpoint {
+        weight: 1,
+        tags: torii_resource::CompactMap::default(),
+        ..endpoint.clone()
+    });
+    let (upstream, endpoints) = match resolves_ipv6.filter(|_| local.len() > 0) {
+        Some(ipv6) => {
+            let external = local.map(|endpoint| ir::ExternalEndpoint {
+                endpoint,
+                failover_order: 0,
+                tls: None,
+            });
+            let upstream = Upstream::External {
+                endpoints: external.collect(),
+                ipv6,
+                service_tls: None,
+            };
+            (upstream, None)
+        }
+        None => {
+            let upstream = Upstream::Mesh {
+                tls: None,
+                egress_host: None,
+            };
+            let endpoints = ir::Endpoints {
+                endpoints: local.collect(),
+                ..ir::Endpoints::default()
+            };
+            (upstream, Some(endpoints))
+        }
+    };
+    let check = ir::HealthCheck {
+        probe: Some(connection_probe()),
+        ..ir::HealthCheck::default()
+    };
+    ClusterParts {
+        cluster: Some(ir::Cluster {
+            health_check: Some(Box::new(check)),
+            ..cluster::without_policies(name, ir::Protocol::Tcp, upstream)
+        }),
+        endpoints,
+        ..ClusterParts::default()
+    }
+}
+
+/// Returns the check that an endpoint accepts connections.
+pub(crate) fn connection_probe() -> ir::Probe {
+    ir::Probe {
+        request: ir::ProbeRequest::Tcp {
+            send: None,
+            receive: Vec::new(),
+        },
+        interval: PROBE_INTERVAL,
+        timeout: PROBE_TIMEOUT,
+        unhealthy_threshold: UNHEALTHY_THRESHOLD,
+        healthy_threshold: 1,
+        initial_jitter: None,
+        interval_jitter: None,
+        interval_jitter_percent: 10,
+        no_traffic_interval: Some(PROBE_INTERVAL),
+        event_log_path: None,
+        always_log_failures: false,
+        reuse_connection: None,
+    }
+}
