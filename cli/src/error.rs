@@ -23,7 +23,8 @@ pub enum Exit {
     Usage,
     /// 3: with `--wait`, Envoy rejected the change or the wait timed out; with `status --check`,
     /// there is a problem; with `explain`, the request fails; with `migrate verify`, answers differ;
-    /// with `auth can-i`, the answer is no; with `migrate status --check`, a step remains.
+    /// with `auth can-i`, the answer is no; with `migrate status --check`, a step remains; with
+    /// `test`, a test fails; with `plan`, requests would fail or a zone is unknown.
     NotServed,
     /// 3: with `diff -f`, applying the files would change something; with `migrate compare`, a
     /// difference is blocking.

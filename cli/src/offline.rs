@@ -6,6 +6,7 @@ mod admission;
 mod defaults;
 mod error;
 mod gateway_api;
+mod gateways;
 mod services;
 #[cfg(test)]
 mod tests;
@@ -31,6 +32,7 @@ use torii_translate::policy::telemetry::ProxyHost;
 use torii_translate::{SidecarTranslator, Translator, zone_proxy};
 
 pub use error::{FieldViolation, OfflineError};
+pub(crate) use gateways::Gateways;
 pub(crate) use services::ServiceManifests;
 
 /// The configuration rendered for a proxy.

@@ -217,21 +217,36 @@ impl Explain {
 
     fn request(&self) -> GatewayRequest {
         let mut request = self.request.clone();
-        request.method.clone_from(&self.method);
         request.client_ip = self.client_ip;
-        for (name, value) in &self.headers {
-            // As in curl, a `Host` header overrides the URL's host.
-            if name.eq_ignore_ascii_case("host") {
-                request.authority.clone_from(value);
-            } else {
-                request.headers.push((name.clone(), value.clone()));
-            }
-        }
-        if request.tls && self.sni.is_some() {
-            request.server_name.clone_from(&self.sni);
-        }
-        request
+        complete(
+            request,
+            &self.method,
+            self.headers.clone(),
+            self.sni.as_deref(),
+        )
     }
+}
+
+/// Adds a method, headers and a server name to the request for a URL.
+pub(super) fn complete(
+    mut request: GatewayRequest,
+    method: &str,
+    headers: impl IntoIterator<Item = (String, String)>,
+    sni: Option<&str>,
+) -> GatewayRequest {
+    method.clone_into(&mut request.method);
+    for (name, value) in headers {
+        // As in curl, a `Host` header overrides the URL's host.
+        if name.eq_ignore_ascii_case("host") {
+            request.authority = value;
+        } else {
+            request.headers.push((name, value));
+        }
+    }
+    if request.tls && sni.is_some() {
+        request.server_name = sni.map(str::to_owned);
+    }
+    request
 }
 
 /// Parses `NAME: VALUE`.

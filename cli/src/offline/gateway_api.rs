@@ -3,8 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use torii_api_types::gateway_api::{ApiObjectId, object_problems};
-use torii_api_types::status::ProblemCode;
+use torii_api_types::gateway_api::configuration_problems;
 use torii_index::{Index, ProxyId};
 use torii_ir::{Category, Diagnostic};
 use torii_proto::kuma::mesh::v1alpha1::{self as kuma, dataplane};
@@ -76,19 +75,7 @@ pub(super) fn proxies(resources: &[Arc<Resource>]) -> BTreeMap<NamespacedName, P
 pub(super) fn problems(index: &Index) -> Vec<Diagnostic> {
     let mut found = Vec::new();
     for (key, status) in index.gateway_api_statuses() {
-        let (name, namespace) = key.name.rsplit_once('.').unwrap_or((key.name.as_str(), ""));
-        let id = ApiObjectId {
-            kind: key.kind.as_str().into(),
-            name: NamespacedName::new(namespace, name),
-            global: false,
-        };
-        let mut problems = object_problems("", &id, status);
-        problems.retain(|problem| {
-            !matches!(
-                problem.code,
-                ProblemCode::NoProxies | ProblemCode::NotAcknowledged
-            )
-        });
+        let problems = configuration_problems(key, status);
         found.extend(problems.into_iter().map(|problem| Diagnostic {
             xds_name: "Gateway API".to_owned(),
             resource: (**key).clone(),
@@ -114,13 +101,22 @@ fn proxy(gateway: &NamespacedName, mesh: &str, zone: Option<&str>) -> Resource {
         ("kuma.io/service", service_name(gateway)),
         (GATEWAY_TAG, gateway.to_string()),
     ];
-    let tags = tags
-        .into_iter()
-        .chain(zone.map(|zone| (common::ZONE, zone.to_owned())));
+    let tags = tags.into_iter().map(|(key, value)| (key.to_owned(), value));
+    builtin_proxy(mesh, &gateway.resource_name(), tags, zone)
+}
+
+/// Returns the Dataplane of a builtin gateway with these tags.
+pub(super) fn builtin_proxy(
+    mesh: &str,
+    name: &str,
+    tags: impl Iterator<Item = (String, String)>,
+    zone: Option<&str>,
+) -> Resource {
+    let tags = tags.chain(zone.map(|zone| (common::ZONE.to_owned(), zone.to_owned())));
     let networking = dataplane::Networking {
         address: ADDRESS.to_owned(),
         gateway: Some(dataplane::networking::Gateway {
-            tags: tags.map(|(key, value)| (key.to_owned(), value)).collect(),
+            tags: tags.collect(),
             r#type: dataplane::networking::gateway::GatewayType::Builtin.into(),
         }),
         ..Default::default()
@@ -129,5 +125,5 @@ fn proxy(gateway: &NamespacedName, mesh: &str, zone: Option<&str>) -> Resource {
         networking: Some(networking),
         ..Default::default()
     };
-    Resource::new::<Dataplane>(mesh, &gateway.resource_name(), &spec)
+    Resource::new::<Dataplane>(mesh, name, &spec)
 }

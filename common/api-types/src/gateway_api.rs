@@ -19,7 +19,7 @@ use torii_resource::gateway_api::{
     EDGE_KINDS, GatewayAddress, MESH_GROUP, NamespacedName, SourceMeta,
 };
 
-pub use problems::{object_problems, waiting_problem};
+pub use problems::{configuration_problems, object_problems, waiting_problem};
 pub use report::{ReportedObjects, next_report};
 
 /// Type of the condition in which a zone says whether its proxies have a usable configuration for a

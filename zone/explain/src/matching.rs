@@ -51,6 +51,17 @@ fn check_path(condition: &PathMatch, text_prefix: bool, path: &str) -> Result<()
     Err(format!("the path {} {reason} {expected}", truncated(path)))
 }
 
+/// Returns whether a path without a query meets the route's condition. Any path may match a regular
+/// expression. Unlike [`check`], this allocates nothing.
+pub(crate) fn may_match_path(route: &Route, path: &str) -> bool {
+    match &route.matcher.path {
+        PathMatch::Exact(expected) => path == expected,
+        PathMatch::Prefix(text) if route.text_prefix => path.starts_with(text),
+        PathMatch::Prefix(root) => has_path_prefix(path, root),
+        PathMatch::Regex(_) => true,
+    }
+}
+
 /// Returns whether `path` equals `root` or is a path under it.
 fn has_path_prefix(path: &str, root: &str) -> bool {
     path.strip_prefix(root)

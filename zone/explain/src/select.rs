@@ -96,7 +96,7 @@ pub(crate) fn no_listener(request: &GatewayRequest, step: &TraceStep) -> Request
     RequestOutcome::Closed { reason }
 }
 
-fn uses_tls(listener: &Listener) -> bool {
+pub(crate) fn uses_tls(listener: &Listener) -> bool {
     listener.chains.iter().any(|chain| {
         matches!(
             chain.tls,
@@ -155,6 +155,26 @@ pub(crate) fn host<'m>(authority: &str, table: &'m RouteTable) -> Selected<'m, V
         step,
         value: value.map(|host| &***host),
     }
+}
+
+/// Like [`host`], without the alternatives.
+pub(crate) fn find_host<'m>(authority: &str, table: &'m RouteTable) -> Option<&'m VirtualHost> {
+    let name = host_and_port(authority).0.to_ascii_lowercase();
+    let exact = table.exact_hosts.as_ref().and_then(|own| own.get(&*name));
+    let candidates = exact.into_iter().chain(&table.hosts);
+    let ranked = candidates.filter_map(|host| Some((match_rank(&host.domain, &name)?, host)));
+    ranked
+        .min_by_key(|(rank, _)| *rank)
+        .map(|(_, host)| &**host)
+}
+
+/// Like [`route`], without the alternatives.
+pub(crate) fn find_route<'m>(host: &'m VirtualHost, headers: &Headers) -> Option<&'m Route> {
+    let path = crate::query::without(&headers.path);
+    let mut routes = host.routes.iter().map(|route| &**route);
+    routes.find(|route| {
+        matching::may_match_path(route, path) && matching::check(route, headers).is_ok()
+    })
 }
 
 /// Ranks how specifically a pattern matches a name: an exact match first, then the longest

@@ -65,14 +65,28 @@ pub fn matching_gateways(
 /// # Errors
 /// Returns an error if there is no gateway, or if the request does not single one out.
 pub fn select_gateway(
-    mut found: BTreeMap<String, GatewayView>,
+    found: BTreeMap<String, GatewayView>,
     selector: &GatewaySelector,
     request: &GatewayRequest,
 ) -> Result<GatewayView, GatewaySelectorError> {
+    let translate = |view: &GatewayView| Translator::default().translate(&view.group).gateway;
+    select_translated(found, translate, selector, request)
+}
+
+/// Like [`select_gateway`], for gateways in any form whose IR `translate` returns.
+///
+/// # Errors
+/// Returns an error if there is no gateway, or if the request does not single one out.
+pub fn select_translated<T>(
+    mut found: BTreeMap<String, T>,
+    translate: impl Fn(&T) -> ir::Gateway,
+    selector: &GatewaySelector,
+    request: &GatewayRequest,
+) -> Result<T, GatewaySelectorError> {
     if found.len() > 1 {
         let ranks = found
             .iter()
-            .filter_map(|(name, view)| Some((name.clone(), rank(view, request)?)));
+            .filter_map(|(name, view)| Some((name.clone(), rank(&translate(view), request)?)));
         let ranks: BTreeMap<_, _> = ranks.collect();
         let Some(best) = ranks.values().max() else {
             return Err(GatewaySelectorError::NoListener(
@@ -98,9 +112,7 @@ struct Rank {
 }
 
 /// Returns `None` if the gateway does not accept the connection.
-fn rank(view: &GatewayView, request: &GatewayRequest) -> Option<Rank> {
-    let translation = Translator::default().translate(&view.group);
-    let gateway = &translation.gateway;
+fn rank(gateway: &ir::Gateway, request: &GatewayRequest) -> Option<Rank> {
     let listener = select::listener(request, &gateway.listeners).value?;
     if select::tls_mismatch(request, listener).is_some() {
         return None;
@@ -108,8 +120,9 @@ fn rank(view: &GatewayView, request: &GatewayRequest) -> Option<Rank> {
     let chain = select::chain(request, &listener.chains).value?;
     let (has_routes, hostname) = match &chain.traffic {
         Traffic::Http { route_table } => {
-            let host = select::host(&request.authority, gateway.route_tables.get(route_table)?);
-            host.value.map_or((false, ""), |host| {
+            let host =
+                select::find_host(&request.authority, gateway.route_tables.get(route_table)?);
+            host.map_or((false, ""), |host| {
                 (!host.routes.is_empty(), host.domain.as_str())
             })
         }

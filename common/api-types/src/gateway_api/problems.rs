@@ -1,9 +1,10 @@
 //! Converts the conditions of Gateway API objects to the problems of `torii status`.
 
-use torii_resource::gateway_api::ParentRef;
+use torii_resource::ResourceKey;
 use torii_resource::gateway_api::status::{
     ACCEPTED, ApiCondition, ApiConditionStatus, ISSUED, KEYS_CURRENT, ObjectStatus, PROGRAMMED,
 };
+use torii_resource::gateway_api::{NamespacedName, ParentRef, original_name};
 
 use super::{ApiObjectId, CONFIGURED, is_fault, parent_title, reason};
 use crate::status::{ProblemCode, ReportedProblem, Severity};
@@ -80,6 +81,22 @@ pub fn object_problems(
             &parent.conditions,
         );
     }
+    problems
+}
+
+/// Returns the problems in the resolver's status of the object that a zone stores under `key`,
+/// except those about running proxies.
+pub fn configuration_problems(key: &ResourceKey, status: &ObjectStatus) -> Vec<ReportedProblem> {
+    let original = original_name(key.kind.as_str(), &key.name);
+    let (name, namespace) = original.rsplit_once('.').unwrap_or((original, ""));
+    let id = ApiObjectId {
+        kind: key.kind.as_str().into(),
+        name: NamespacedName::new(namespace, name),
+        global: original != key.name,
+    };
+    let of_proxies = [ProblemCode::NoProxies, ProblemCode::NotAcknowledged];
+    let mut problems = object_problems("", &id, status);
+    problems.retain(|problem| !of_proxies.contains(&problem.code));
     problems
 }
 
