@@ -43,7 +43,7 @@ struct Rank {
     name: Arc<str>,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct Generator {
     rank: Rank,
     selector: HostnameGeneratorSelector,
@@ -75,7 +75,7 @@ pub enum GenerationError {
 
 /// The generated hostnames of all meshes, as seen from one zone. A change of a service costs time
 /// proportional to the number of generators.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct ServiceHostnames {
     generators: BTreeMap<String, Generator>,
     services: BTreeMap<ResourceKey, Resource>,

@@ -14,7 +14,7 @@ use crate::objects::ApiObject;
 use crate::reference::{ApiFailure, ObjectReader, resolved_refs};
 
 /// A BackendTLSPolicy, valid or not.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct CheckedTlsPolicy {
     pub(crate) meta: SourceMeta,
     /// Services, each with the name of the port if the policy applies to only one.
@@ -121,7 +121,7 @@ fn validate(spec: &api::BackendValidation) -> Result<(Vec<String>, Vec<String>),
 }
 
 /// All BackendTLSPolicies.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct TlsPolicyTable {
     by_key: BTreeMap<ResourceKey, CheckedTlsPolicy>,
     by_service: MultiMap<NamespacedName, ResourceKey>,

@@ -27,7 +27,7 @@ pub(crate) struct RouteParent {
 }
 
 /// A Gateway or ListenerSet with its listeners.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct ListenerOwner {
     pub(crate) kind: &'static str,
     pub(crate) meta: SourceMeta,
@@ -96,7 +96,7 @@ impl ListenerOwner {
 }
 
 /// All Gateways with one name, and the ListenerSets that refer to it.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct GatewayListeners {
     pub(crate) gateway: Arc<ApiObject<MeshedGateway>>,
     /// The Gateway that is served, then the ListenerSets in order of precedence, then other

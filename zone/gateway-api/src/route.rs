@@ -16,7 +16,7 @@ use crate::objects::ApiObject;
 use crate::reference::{ApiFailure, ObjectReader};
 
 /// A route of any kind.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct RouteSpec {
     pub(crate) kind: RouteKind,
     pub(crate) parents: Vec<ParentRef>,
@@ -28,7 +28,7 @@ pub(crate) struct RouteSpec {
 }
 
 /// The rules of a route.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) enum RuleSpecs {
     Http(Vec<api::HttpRule>),
     Grpc(Vec<api::GrpcRule>),

@@ -35,7 +35,7 @@ type Clusters = OrdMap<Arc<str>, Arc<ir::Cluster>>;
 
 /// Incrementally translates and renders the shared resources of one gateway group. Unchanged
 /// resources keep their `Arc`.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct GroupRenderer {
     translator: Translator,
     renderer: GatewayRenderer,

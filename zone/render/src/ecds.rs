@@ -28,7 +28,7 @@ pub use sidecar::{split_listener, split_sidecar_listeners};
 
 /// Converts the route configurations of one gateway group to use the ECDS rate limit filters.
 /// Unchanged route configurations are reused between calls.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct EcdsRouteTables {
     rate_limits: Arc<RateLimitFilters>,
     hosts: HostRewriter,

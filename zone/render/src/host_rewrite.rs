@@ -14,7 +14,7 @@ use crate::wire;
 type RewrittenHosts = BTreeMap<Bytes, Option<Vec<u8>>>;
 
 /// Caches the results of one rewrite function, by route configuration and by virtual host.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct HostRewriter {
     /// The route configurations before and after the previous call.
     input: XdsSnapshot,

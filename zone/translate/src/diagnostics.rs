@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use torii_ir::{Diagnostic, Diagnostics};
 
 /// Errors and warnings by the key of their subject. A subject without any costs no memory or time.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct CachedDiagnostics<K>(BTreeMap<K, (Vec<Diagnostic>, Vec<Diagnostic>)>);
 
 impl<K> Default for CachedDiagnostics<K> {

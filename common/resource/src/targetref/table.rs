@@ -9,7 +9,7 @@ use super::{
 use crate::meta::ResourceKey;
 
 /// The targetRef policies of one mesh, of all kinds.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct PolicyTable {
     by_key: BTreeMap<ResourceKey, Arc<TargetRefPolicy>>,
     /// All except shadow policies and `for_routes`.

@@ -138,7 +138,7 @@ impl<'a> ObjectReader<'a> {
 }
 
 /// The challenges that one Gateway answers.
-#[derive(Debug, Default, PartialEq)]
+#[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct GatewayChallenges {
     pub(crate) answered: Challenges,
     /// The certificates that its listeners use, each with why it leaves a challenge unanswered.

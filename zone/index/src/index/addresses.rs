@@ -59,7 +59,7 @@ impl Index {
 }
 
 /// The addresses that the sidecars of one mesh route.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct AddressTable {
     /// The target of the winning claim to each address.
     all: AddressOutbounds,

@@ -34,7 +34,7 @@ pub(super) fn requested_subsets(
 }
 
 /// The exported services of all meshes.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct AvailableServices {
     by_mesh: BTreeMap<String, Arc<ExportedMesh>>,
     stale: BTreeSet<String>,

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use torii_resource::{Resource, ResourceKey};
 
 /// A set of resources. They are shared with the store, so this costs little memory.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct ResourceSet(BTreeSet<ByKey>);
 
 impl ResourceSet {
@@ -36,7 +36,7 @@ impl ResourceSet {
 }
 
 /// A resource that is compared and ordered by its key only.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct ByKey(Arc<Resource>);
 
 impl Borrow<ResourceKey> for ByKey {

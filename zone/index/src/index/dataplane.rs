@@ -6,7 +6,7 @@ use std::sync::Arc;
 use crate::model::{IndexedDataplane, IndexedInbound, PackedSidecar};
 
 /// Dataplanes of one mesh by name.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Dataplanes {
     by_name: BTreeMap<Arc<str>, IndexedDataplane>,
 }

@@ -11,7 +11,7 @@ use crate::index::unmatched::named_service;
 use crate::model::{ExternalServiceView, IndexedExternalService, PolicySet};
 
 /// ExternalServices of one mesh by name, and by service.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct ExternalServices {
     by_name: BTreeMap<Arc<str>, Arc<IndexedExternalService>>,
     by_service: BTreeMap<Arc<str>, BTreeMap<Arc<str>, Arc<IndexedExternalService>>>,

@@ -11,7 +11,7 @@ use crate::model::Gateway;
 use crate::select;
 
 /// MeshGateways of one mesh by name.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Gateways {
     by_name: BTreeMap<Arc<str>, Arc<Gateway>>,
     by_selector: SelectorIndex,

@@ -38,7 +38,7 @@ pub use unresolved::UnresolvedReason;
 type ChangedServices = BTreeMap<String, BTreeSet<Arc<str>>>;
 
 /// The VIP leases, and the hostname targets of the meshes that use VIPs.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct MeshHostnames {
     leases: VipLeases,
     /// Changes since the last refresh.

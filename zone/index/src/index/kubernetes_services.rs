@@ -6,7 +6,7 @@ use std::sync::Arc;
 use torii_resource::kinds::KubernetesService;
 
 /// The KubernetesServices of the zone.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct KubernetesServices {
     pub(super) by_name: BTreeMap<String, KubernetesService>,
     /// Pairs of the service of a port and the name of its KubernetesService.

@@ -35,7 +35,7 @@ fn exact_service(selector: &Tags) -> Option<&str> {
 }
 
 /// Indexes resources by their selectors, to find those that may match a tag set.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct SelectorIndex {
     by_service: BTreeMap<String, Names>,
     wildcard: Names,
@@ -75,7 +75,7 @@ impl SelectorIndex {
 }
 
 /// Indexes items by their tags, to find those that a selector may match.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct TagIndex {
     by_service: BTreeMap<String, Names>,
     all: Names,

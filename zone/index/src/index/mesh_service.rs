@@ -23,7 +23,7 @@ use build::BackendInputs;
 use members::ServiceMembers;
 
 /// The services of one mesh.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct MeshServices {
     by_key: BTreeMap<ResourceKey, IndexedMeshService>,
     members: ServiceMembers,

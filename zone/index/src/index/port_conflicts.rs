@@ -24,7 +24,7 @@ pub struct PortConflict {
 }
 
 /// A gateway proxy was added at an address or removed from it.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct GatewayAddressChange {
     pub(super) address: IpAddr,
     pub(super) group: Arc<str>,
@@ -32,7 +32,7 @@ pub(super) struct GatewayAddressChange {
 }
 
 /// The gateway groups at each address, by mesh and group name.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct GatewaysByAddress {
     /// Number of proxies per address and group.
     by_address: BTreeMap<IpAddr, BTreeMap<(String, Arc<str>), usize>>,

@@ -15,7 +15,7 @@ use crate::protocol::Protocol;
 const MAX_SERVICES: usize = 1_000;
 
 /// The last protocol of each service in a mesh that lost all its instances.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct LastKnownProtocols {
     /// `None` if the protocol was unknown.
     protocols: OrdMap<Arc<str>, Option<Protocol>>,

@@ -9,7 +9,7 @@ use crate::index::lookup::SelectorIndex;
 use crate::model::IndexedRoute;
 
 /// MeshGatewayRoutes of one mesh by name.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Routes {
     by_name: BTreeMap<Arc<str>, Arc<IndexedRoute>>,
     by_selector: SelectorIndex,

@@ -28,7 +28,7 @@ type AddressKey = (Host, u32, Arc<str>, Arc<str>, usize);
 
 /// All inbounds, sorted by service. A single map is used because most services have few inbounds,
 /// so per-service maps would be nearly empty.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 struct InboundsByService(BTreeMap<InboundKey, IndexedInbound>);
 
 impl InboundsByService {
@@ -53,7 +53,7 @@ impl InboundsByService {
 }
 
 /// Services of one mesh by name.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Services {
     /// Services are built lazily, because only the last of many changes in a batch matters.
     by_name: BTreeMap<Arc<str>, OnceLock<Arc<Service>>>,

@@ -26,7 +26,7 @@ use crate::model::{
 use crate::view::UpstreamView;
 
 /// The tables of one mesh.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Tables {
     /// Name of the mesh.
     pub(super) mesh: Arc<str>,

@@ -19,7 +19,7 @@ use crate::upstream::cluster::{self, ClusterSpec};
 use crate::upstream::policies::PolicySource;
 
 /// What the policies of one gateway need.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct PolicyNeeds {
     pub(crate) secrets: BTreeMap<SecretName, Arc<ir::Secret>>,
     pub(crate) agent_users: BTreeSet<Source>,

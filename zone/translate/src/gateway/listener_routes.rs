@@ -10,7 +10,7 @@ use crate::kuma::virtual_hosts::RoutesByHostname;
 use crate::routing::difference;
 
 /// The routes of one listener as of the previous translation.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct ListenerRoutes {
     /// Sorted by name.
     routes: Vec<Arc<IndexedRoute>>,

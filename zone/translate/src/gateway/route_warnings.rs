@@ -13,7 +13,7 @@ use crate::gateway::listener_routes::RouteVersions;
 use crate::kuma::ineffective;
 
 /// The warnings about routes that have no effect, or not the expected one.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct RouteWarnings {
     /// By route name.
     unmatched: CachedDiagnostics<Arc<str>>,

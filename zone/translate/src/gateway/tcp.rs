@@ -9,7 +9,7 @@ use crate::mesh_routes::gateway_routes::GatewayRoutes;
 use crate::routing::{ClusterCache, ClusterLease, ClusterUse};
 
 /// The cluster references held by one group of TCP or TLS listeners.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct CachedTcpRoute {
     leases: Vec<ClusterLease>,
 }

@@ -18,7 +18,7 @@ use crate::policy::{fault_injection, rate_limit, timeout};
 use crate::tls::listener_mismatch;
 
 /// The listeners of a Gateway and their secrets.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct TranslatedPorts {
     pub(super) listeners: Arc<[ir::Listener]>,
     pub(super) secrets: Secrets,

@@ -29,7 +29,7 @@ pub(crate) struct ClusterRef<'a> {
 }
 
 /// The route that a backend is written in.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) enum RouteResource {
     /// A MeshGatewayRoute.
     Legacy(Arc<IndexedRoute>),

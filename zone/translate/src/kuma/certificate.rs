@@ -39,7 +39,7 @@ impl Certificate {
 }
 
 /// Caches parsed certificates so that each is parsed only once.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct CertificateCache {
     entries: BTreeMap<CacheKey, CachedCertificate>,
 }
@@ -52,7 +52,7 @@ enum CacheKey {
     Inline(String, usize, bool),
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct CachedCertificate {
     data: SecretData,
     parsed: Result<Certificate, String>,

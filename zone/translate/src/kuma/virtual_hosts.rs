@@ -24,7 +24,7 @@ use crate::wildcard::best_match;
 type Routes = Vec<Arc<IndexedRoute>>;
 
 /// The HTTP routes of a listener by hostname.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct RoutesByHostname {
     /// By normalized hostname, which is `*` for routes that list none. No list is empty.
     valid: BTreeMap<String, Routes>,

@@ -16,7 +16,7 @@ use crate::mesh_routes::selection::{is_http, selecting, strongest_item};
 use crate::mesh_routes::{gateway_warnings, tcp_route};
 
 /// The routes of all listeners as of the previous translation.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct GatewayRoutes {
     /// In the order of the view's listeners.
     listeners: Vec<ListenerState>,
@@ -24,7 +24,7 @@ pub(crate) struct GatewayRoutes {
     diagnostics: CachedDiagnostics<ResourceKey>,
 }
 
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 struct ListenerState {
     /// `None` unless the listener is a valid HTTP or HTTPS listener.
     http_hostname: Option<String>,

@@ -27,7 +27,7 @@ pub(crate) struct HostRule {
 }
 
 /// The rules of the MeshHTTPRoutes that select a listener.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct ListenerRules {
     /// By hostname and key. Has only the hostnames that overlap the listener's, and no empty map.
     by_hostname: BTreeMap<Arc<str>, BTreeMap<Arc<str>, Arc<HostRule>>>,

@@ -22,7 +22,7 @@ use crate::upstream::cluster::{self, ClusterSpec};
 use crate::upstream::policies::PolicySource;
 
 /// All clusters of a gateway group. All maps are keyed by cluster name.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct ClusterCache {
     leased: BTreeMap<Arc<str>, LeasedCluster>,
     /// Leased clusters that must be translated again or removed.
@@ -85,7 +85,7 @@ impl ClusterParts {
 
 /// A route's reference to a cluster. It must be passed to [`ClusterCache::release`] when the route
 /// is no longer served.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct ClusterLease {
     cluster: Arc<str>,
     usage: ClusterUse,
@@ -100,7 +100,7 @@ impl ClusterLease {
     }
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct LeasedCluster {
     destination: Tags,
     /// Merged tags of the listeners whose routes reference the cluster.

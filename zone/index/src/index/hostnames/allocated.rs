@@ -7,7 +7,7 @@ use crate::index::reachability::Reachability;
 use crate::view::{VipOutbound, VipOutbounds, VipTarget};
 
 /// The hostnames of one mesh that have a VIP.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(in crate::index) struct AllocatedHostnames {
     pub(super) all: VipOutbounds,
     /// Those of `all` that route to service tags.

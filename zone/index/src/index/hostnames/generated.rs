@@ -11,7 +11,7 @@ use crate::ServiceCatalog;
 use crate::view::{VipOutbound, VipTarget};
 
 /// The services of all meshes, identified by the names of their leases.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct GeneratedHostnames {
     pub(super) table: ServiceHostnames,
     /// Two resources share a lease only while a copy is being renamed.

@@ -69,7 +69,7 @@ impl HostnameChanges {
 
 /// Pairs of a collision key and a hostname that differs from it. Most hostnames equal their key and
 /// need no entry.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct HostnameVariants(BTreeSet<(Arc<str>, Arc<str>)>);
 
 impl HostnameVariants {

@@ -15,7 +15,7 @@ use crate::index::{AffectedProxies, split_result};
 use crate::model::{IndexedMeshService, SidecarProxy, outbound_backend};
 
 /// The changes of the current batch that affect more than the endpoints of a service.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct BackendChanges {
     /// The names of the services that were added or removed, or whose labels or ports changed.
     services: BTreeSet<String>,

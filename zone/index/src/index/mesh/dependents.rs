@@ -7,7 +7,7 @@ use crate::index::service_users::set_service_user;
 use crate::model::SidecarProxy;
 
 /// Sidecar names, indexed by the services that they may send to.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct ServiceDependents {
     /// Sidecars by the services in their outbounds or `reachableServices`.
     by_service: BTreeMap<Arc<str>, BTreeSet<Arc<str>>>,

@@ -16,7 +16,7 @@ use crate::index::mesh::members::invalidate_group;
 use crate::index::service_users::set_service_user;
 
 /// The policies of each sidecar, and the changes of the current batch.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct TargetRefState {
     /// Omits the sidecars that no policy selects.
     by_sidecar: BTreeMap<Arc<str>, MatchedPolicies>,

@@ -14,7 +14,7 @@ use crate::index::mesh::set_service_user;
 use crate::model::{IndexedDataplane, PackedSidecar};
 
 /// The Dataplanes of each MeshService, by the names of the resources.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct ServiceMembers {
     by_service: BTreeMap<Arc<str>, Selection>,
     /// Services by a value that their Dataplanes must have: a name, or that of a tag or label. The
@@ -24,7 +24,7 @@ pub(super) struct ServiceMembers {
     has_new_selectors: bool,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct Selection {
     selector: MeshServiceSelector,
     dataplanes: BTreeSet<Arc<str>>,

@@ -22,7 +22,7 @@ use crate::tls::{certified_hosts, route_mismatch};
 use crate::wildcard::covering;
 
 /// The routes of one HTTP or HTTPS listener.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct ListenerRoutes {
     address: ListenerAddress,
     pub(super) policies: Arc<ListenerPolicies>,

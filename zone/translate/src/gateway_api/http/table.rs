@@ -18,7 +18,7 @@ use crate::routing::{TableBuilder, TableListener};
 use crate::wildcard::covering;
 
 /// The hostnames of one filter chain as of the previous translation.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct ChainHosts {
     /// By hostname.
     listeners: BTreeMap<Arc<str>, ListenerRoutes>,
