@@ -196,6 +196,17 @@ pub struct ZoneFlags {
     /// `(other)` [default: 5000]
     #[arg(long, env = "TORII_ZONE_MAX_TRAFFIC_SERIES", value_name = "COUNT")]
     pub max_traffic_series: Option<u16>,
+    /// Keep the method, host and path of some requests in memory for 10 minutes, for `torii plan`
+    /// [default: true]
+    #[arg(
+        long,
+        env = "TORII_ZONE_TRAFFIC_SAMPLES",
+        value_name = "BOOL",
+        num_args = 0..=1,
+        require_equals = true,
+        default_missing_value = "true"
+    )]
+    pub traffic_samples: Option<bool>,
     /// CIDR for this zone's virtual IPs, such as 10.240.0.0/16, if 240.0.0.0/8 is in use or
     /// blocked. Add an IPv6 CIDR, such as fd00:240::/64, to also allocate IPv6 VIPs [default:
     /// 240.0.0.0/8, with the same VIPs in every zone]
@@ -269,6 +280,8 @@ pub struct ZoneConfig {
     pub load_report_interval: Duration,
     /// Maximum number of series of the traffic counters.
     pub max_traffic_series: u16,
+    /// Whether gateways report samples of their requests.
+    pub traffic_samples: bool,
     /// CIDRs from which VIPs are allocated.
     pub vip_cidrs: VipCidrs,
     /// Address of the Kubernetes API server, if the zone runs in a cluster.
@@ -453,6 +466,10 @@ impl ZoneFlags {
                 .max_traffic_series
                 .or(file.max_traffic_series)
                 .unwrap_or(5000),
+            traffic_samples: self
+                .traffic_samples
+                .or(file.traffic_samples)
+                .unwrap_or(true),
             vip_cidrs,
             kubernetes: self.kubernetes.and_then(|address| address.parse().ok()),
             name,

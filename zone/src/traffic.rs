@@ -9,12 +9,13 @@ mod rate_limit_service;
 mod rate_limits;
 mod report;
 mod reporters;
+mod samples;
 mod service;
 mod table;
 mod window;
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use tokio::time::MissedTickBehavior;
 
@@ -26,7 +27,10 @@ use torii_runtime::clock;
 pub(crate) use health::TrafficHealth;
 pub(crate) use rate_limit_service::ProxyRateLimitService;
 use rate_limits::RateLimitTable;
+use samples::SampleTable;
+pub(crate) use samples::{SAMPLE_WINDOW, WeightedSample};
 pub(crate) use service::ProxyTrafficService;
+pub(crate) use table::CountedGateway;
 use table::TrafficTable;
 
 /// The traffic counters of a zone. Clones share the same state.
@@ -35,6 +39,8 @@ pub(crate) struct TrafficCounters {
     zone: Arc<str>,
     table: Arc<Mutex<TrafficTable>>,
     rate_limits: Arc<Mutex<RateLimitTable>>,
+    samples: Arc<Mutex<SampleTable>>,
+    started: Instant,
     /// Has the zone's own report, as of the last step.
     pub(crate) reports: ZoneTrafficReports,
 }
@@ -46,6 +52,8 @@ impl TrafficCounters {
             zone: zone.into(),
             table: Arc::new(Mutex::new(TrafficTable::new(max_series))),
             rate_limits: Arc::default(),
+            samples: Arc::default(),
+            started: Instant::now(),
             reports: ZoneTrafficReports::default(),
         }
     }
@@ -57,6 +65,8 @@ impl TrafficCounters {
         loop {
             steps.tick().await;
             self.rate_limits().expire(Instant::now());
+            self.samples()
+                .expire(self.uptime().as_secs(), &mut rand::rng());
             let report = self.lock().finish_step();
             self.reports.replace(ReceivedTraffic {
                 zone: self.zone.to_string(),
@@ -65,6 +75,21 @@ impl TrafficCounters {
                 report: Some(report),
             });
         }
+    }
+
+    /// Returns how long the zone has been counting.
+    pub(crate) fn uptime(&self) -> Duration {
+        self.started.elapsed()
+    }
+
+    /// Returns the samples of a gateway's recent requests.
+    pub(crate) fn samples_of(&self, gateway: &CountedGateway) -> Vec<WeightedSample> {
+        self.samples().of_gateway(gateway)
+    }
+
+    fn samples(&self) -> MutexGuard<'_, SampleTable> {
+        // Nothing that runs under the lock panics.
+        self.samples.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn rate_limits(&self) -> MutexGuard<'_, RateLimitTable> {

@@ -128,6 +128,8 @@ pub enum Action {
     ReadScopedStatus,
     /// Reading the Envoy configuration or statistics of some proxies. The handler must check each one.
     ReadProxyConfig,
+    /// Reading samples of requests in a plan. Their paths can hold secrets, and belong to all teams.
+    ReadTrafficSamples,
     /// `PUT /torii/gateway-api/deployments`: `torii-kube` reports the addresses of Gateways.
     ReportDeployments,
     /// `GET /config`: the control plane's configuration.
@@ -204,6 +206,7 @@ const fn required_callers(action: Action) -> Callers {
         Action::ReadProxyConfig => {
             with_any(&[Verb::ViewConfigDump, Verb::ViewStats, Verb::ViewClusters])
         }
+        Action::ReadTrafficSamples => Callers::Admins,
         Action::ReportDeployments => Callers::Admins,
         Action::ReadControlPlaneConfig => Callers::AllUsers,
         Action::GenerateUserToken => with_any(&[Verb::GenerateUserToken]),
@@ -289,6 +292,7 @@ impl Action {
             Self::WriteResource(_) => "write resources of this kind",
             Self::ReadStatus => "read reports about all resources",
             Self::ReadScopedStatus => "read status",
+            Self::ReadTrafficSamples => "read samples of requests",
             Self::ReportDeployments => "report the deployments of Gateways",
             Self::ManageTokens => "issue join tokens, revoke tokens or rotate their keys",
             Self::ReadProxyConfig => "read proxy configuration",
@@ -363,6 +367,7 @@ mod tests {
         Action::ReadStatus,
         Action::ReadScopedStatus,
         Action::ReadProxyConfig,
+        Action::ReadTrafficSamples,
         Action::ReportDeployments,
         Action::ManageTokens,
         Action::ReadControlPlaneConfig,

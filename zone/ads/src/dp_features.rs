@@ -9,6 +9,7 @@ use torii_proto::envoy::google::protobuf::Struct;
 use torii_proto::envoy::google::protobuf::value::Kind;
 use torii_render::{
     AdminAddress, AgentTelemetry, CertificateFiles, DataplaneFeatures, DnsMode, PortReuse,
+    TrafficFormat,
 };
 
 use crate::access_log_pipe;
@@ -127,6 +128,10 @@ fn parse_telemetry(metadata: &Struct) -> AgentTelemetry {
             .ok(),
         certificate: files.map(|(chain, key)| CertificateFiles { chain, key }),
         traffic_pipe: path(&["dynamicMetadata", "torii.trafficPipe"]),
+        traffic_format: match text_field(metadata, &["dynamicMetadata", "torii.trafficFormat"]) {
+            "samples" => TrafficFormat::Samples,
+            _ => TrafficFormat::Basic,
+        },
         policy_socket: path(&["dynamicMetadata", "torii.policySocket"]),
     }
 }

@@ -232,6 +232,18 @@ pub enum AdminAddress {
     Socket(Arc<str>),
 }
 
+/// The fields of the line that Envoy writes to the agent for each request.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum TrafficFormat {
+    /// The outcome, duration, port, cluster and route. Older agents can parse only this.
+    #[default]
+    Basic,
+    /// Also the gRPC status.
+    GrpcStatus,
+    /// Also the gRPC status, method, host and path.
+    Samples,
+}
+
 /// The telemetry settings that a data plane agent reports.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct AgentTelemetry {
@@ -243,6 +255,8 @@ pub struct AgentTelemetry {
     pub certificate: Option<CertificateFiles>,
     /// Path of the pipe from which the agent counts a gateway's requests.
     pub traffic_pipe: Option<Arc<str>>,
+    /// What Envoy writes to that pipe.
+    pub traffic_format: TrafficFormat,
     /// Path of the socket on which the agent checks passwords and forwards rate limit requests.
     pub policy_socket: Option<Arc<str>>,
 }
@@ -254,6 +268,7 @@ impl AgentTelemetry {
         host_ip: None,
         certificate: None,
         traffic_pipe: None,
+        traffic_format: TrafficFormat::Basic,
         policy_socket: None,
     };
 }

@@ -2,9 +2,9 @@
 //!
 //! The log depends only on the port and on the agent's pipe, so no change to a resource replaces a
 //! listener because of it. `zone/agent/src/traffic/entry.rs` parses the lines. Agents are upgraded
-//! after their zone, so another format needs another metadata key.
+//! after their zone, so each announces the [`TrafficFormat`] that it can parse.
 
-use torii_ir::{self as ir, AccessLog, LogSink, LogValue};
+use torii_ir::{self as ir, AccessLog, LogSink, LogValue, TrafficFormat};
 
 use crate::policy::access_log;
 use crate::resource::{TypeUrl, XdsSnapshot};
@@ -13,9 +13,23 @@ use crate::resource::{TypeUrl, XdsSnapshot};
 const HTTP_RESULT: &str =
     "%RESPONSE_CODE%\t%COMMON_DURATION(DS_RX_BEG:DS_TX_END:us)%\t%RESPONSE_CODE_DETAILS%";
 const TCP_RESULT: &str = "tcp\t-\t%RESPONSE_FLAGS%";
+const GRPC_STATUS: &str = "\t%GRPC_STATUS_NUMBER%";
+/// The method, host and path before any rewrite, and never the query (decision 048).
+const SAMPLE: &str =
+    "\t%REQ(:METHOD):32%\t%REQ(X-ENVOY-ORIGINAL-HOST?:AUTHORITY):255%\t%PATH(NQ:ORIG_OR_PATH):256%";
 
 /// Makes the rendered `listeners` write one line to `pipe` for each request and TCP connection.
-pub fn add(listeners: &[ir::Listener], pipe: &str, snapshot: &mut XdsSnapshot) {
+pub fn add(
+    listeners: &[ir::Listener],
+    pipe: &str,
+    format: TrafficFormat,
+    snapshot: &mut XdsSnapshot,
+) {
+    let request = match format {
+        TrafficFormat::Basic => "%ROUTE_NAME%".to_owned(),
+        TrafficFormat::GrpcStatus => format!("%ROUTE_NAME%{GRPC_STATUS}"),
+        TrafficFormat::Samples => format!("%ROUTE_NAME%{GRPC_STATUS}{SAMPLE}"),
+    };
     for listener in listeners {
         let log = |result: &str, route: &str| {
             let line = format!(
@@ -32,7 +46,7 @@ pub fn add(listeners: &[ir::Listener], pipe: &str, snapshot: &mut XdsSnapshot) {
                 conditions: Vec::new(),
             }]
         };
-        let (http, tcp) = (log(HTTP_RESULT, "%ROUTE_NAME%"), log(TCP_RESULT, "-"));
+        let (http, tcp) = (log(HTTP_RESULT, &request), log(TCP_RESULT, "-"));
         for name in [listener.name.clone(), listener.quic_name()] {
             let rendered = snapshot.get(TypeUrl::Listener, &name);
             if let Some(logged) =

@@ -13,7 +13,7 @@ use torii_ads::DesiredConfig;
 use torii_auth::Validity;
 use torii_index::ProxyId;
 use torii_pipeline::PerProxyRenderer;
-use torii_render::DataplaneFeatures;
+use torii_render::{DataplaneFeatures, TrafficFormat};
 use torii_resource::{Resource, Revision};
 use torii_store::View;
 
@@ -34,6 +34,8 @@ struct State {
     entries: BTreeMap<ProxyId, CacheEntry>,
     /// Proxies that changed since the inventory last checked.
     changed: BTreeSet<ProxyId>,
+    /// Whether Envoy must not write the method, host and path of requests to its agent.
+    omits_samples: bool,
     /// Notified when an ADS stream closes.
     stream_closed: Arc<Notify>,
 }
@@ -146,6 +148,13 @@ pub(crate) struct SnapshotGuard {
 }
 
 impl SnapshotCache {
+    /// Creates an empty cache. Without `traffic_samples`, it ignores that an agent can take samples.
+    pub(crate) fn new(traffic_samples: bool) -> Self {
+        let cache = Self::default();
+        cache.lock().omits_samples = !traffic_samples;
+        cache
+    }
+
     /// Registers a stream of any type for re-authorization.
     pub(crate) fn authorize_stream(&self, proxy: &AuthenticatedProxy) -> StreamAuthorization {
         self.lock().authorize_stream(self, proxy)
@@ -158,11 +167,14 @@ impl SnapshotCache {
     pub(crate) fn open(
         &self,
         proxy: &AuthenticatedProxy,
-        features: DataplaneFeatures,
+        mut features: DataplaneFeatures,
         instance: &ProxyInstanceId,
     ) -> Result<SnapshotWatch, String> {
         let id = proxy.id().clone();
         let mut state = self.lock();
+        if state.omits_samples && features.telemetry.traffic_format == TrafficFormat::Samples {
+            features.telemetry.traffic_format = TrafficFormat::GrpcStatus;
+        }
         let entry = state
             .entries
             .entry(id.clone())
@@ -311,6 +323,11 @@ impl SnapshotCache {
         let state = self.lock();
         let (stream_id, stream) = state.entries.get(id)?.streams.first_key_value()?;
         Some((*stream_id, stream.features.telemetry.traffic_pipe.is_some()))
+    }
+
+    /// Returns the features of a connected proxy's agent.
+    pub(crate) fn features(&self, id: &ProxyId) -> Option<DataplaneFeatures> {
+        self.lock().entries.get(id).map(CacheEntry::features)
     }
 
     /// Returns the validity period of the token of a proxy's newest ADS stream.

@@ -4,6 +4,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Status, Streaming};
 
 use torii_index::{Index, ProxyId};
+use torii_ir::TrafficFormat;
 use torii_proto::torii::traffic::v1::proxy_traffic_server::{ProxyTraffic, ProxyTrafficServer};
 use torii_proto::torii::traffic::v1::{ProxyTrafficReport, TrafficAck};
 use torii_runtime::blocking_pool;
@@ -19,6 +20,8 @@ use crate::proxies::aux_stream::{AuxResponse, AuxSender, AuxStream};
 
 /// Maximum size of a report, in bytes. An agent sends at most about 10,000 series.
 const MAX_REPORT_BYTES: usize = 8 << 20;
+/// Maximum age of a report whose samples are kept. They count from when they arrive.
+const MAX_SAMPLE_AGE_MS: u64 = 60_000;
 
 /// Adds the reports of authenticated proxies to the counters of their gateways.
 #[derive(Clone, Debug)]
@@ -73,6 +76,17 @@ impl ProxyTrafficService {
             if let Some(current) = served.current().filter(|_| is_recent(&report)) {
                 health.record_requests(&id, current, &report.series);
             }
+            let features = self.admission.snapshots.features(&id);
+            // An Envoy can still write samples from a saved configuration after they were turned off.
+            if report.age_ms <= MAX_SAMPLE_AGE_MS
+                && features
+                    .is_some_and(|own| own.telemetry.traffic_format == TrafficFormat::Samples)
+            {
+                let (now, rng) = (self.counters.uptime().as_secs(), &mut rand::rng());
+                self.counters
+                    .samples()
+                    .record(gateway, &id, &mut report.series, now, rng);
+            }
             self.counters.lock().record(gateway, report);
         }
         Ok(())
@@ -98,14 +112,7 @@ impl ProxyTrafficService {
 /// Looks up the gateway instead of trusting the proxy, so that it cannot count for another.
 pub(super) async fn gateway_of(engine: &EngineHandle, id: &ProxyId) -> Option<CountedGateway> {
     let id = id.clone();
-    let query = move |index: &Index| {
-        let is_kuma = index.view(&id)?.group.gateway.is_some();
-        Some(CountedGateway {
-            kind: if is_kuma { "MeshGateway" } else { "Gateway" },
-            mesh: id.mesh.to_string(),
-            name: index.served_gateway(&id)?.name,
-        })
-    };
+    let query = move |index: &Index| CountedGateway::of(index, &id);
     engine.query(query).await?
 }
 

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use torii_api_types::traffic::{HISTORY_STEPS, OTHER_SERIES, WINDOW_STEPS, add_counts};
+use torii_index::{Index, ProxyId};
 use torii_ir::name::service_of_cluster;
 use torii_proto::torii::traffic::v1::{
     Counts, GatewayTraffic, ProxySeries, ProxyTrafficReport, Series, ZoneTrafficReport,
@@ -17,10 +18,22 @@ const MAX_OTHER_SERIES: usize = 64;
 
 /// The gateway resource that a proxy serves.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct CountedGateway {
+pub(crate) struct CountedGateway {
     pub(super) kind: &'static str,
-    pub(super) mesh: String,
-    pub(super) name: String,
+    pub(crate) mesh: String,
+    pub(crate) name: String,
+}
+
+impl CountedGateway {
+    /// Returns the gateway that a proxy serves.
+    pub(crate) fn of(index: &Index, id: &ProxyId) -> Option<Self> {
+        let is_kuma = index.view(id)?.group.gateway.is_some();
+        Some(Self {
+            kind: if is_kuma { "MeshGateway" } else { "Gateway" },
+            mesh: id.mesh.to_string(),
+            name: index.served_gateway(id)?.name,
+        })
+    }
 }
 
 /// What the requests of a series have in common.

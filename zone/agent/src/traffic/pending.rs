@@ -9,7 +9,7 @@ use tokio::sync::Notify;
 use torii_api_types::traffic::{OTHER_SERIES, count_request};
 use torii_proto::torii::traffic::v1::{ProxySeries, ProxyTrafficReport};
 
-use super::entry::{TrafficEntry, split_series};
+use super::entry::{TrafficEntry, split_sample, split_series};
 
 /// Number of series from which requests are counted only by port, until the next report.
 const MAX_SERIES: usize = 10_000;
@@ -25,7 +25,22 @@ pub(super) struct PendingTraffic {
 struct TrafficBatch {
     since: Instant,
     /// By [`TrafficEntry::series`]. The values get their names when they are taken.
-    series: HashMap<String, ProxySeries>,
+    series: HashMap<String, PendingSeries>,
+}
+
+#[derive(Default)]
+struct PendingSeries {
+    counted: ProxySeries,
+    requests: u64,
+    /// The [`TrafficEntry::sample`] of one of the requests. Each is equally likely.
+    sample: String,
+}
+
+impl std::fmt::Debug for PendingSeries {
+    /// Omits the sample, whose path can hold a secret.
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        self.counted.fmt(f)
+    }
 }
 
 impl PendingTraffic {
@@ -38,7 +53,12 @@ impl PendingTraffic {
                 series: HashMap::new(),
             }
         });
-        let add_to = |series: &mut ProxySeries| {
+        let add_to = |pending: &mut PendingSeries| {
+            pending.requests += 1;
+            if !entry.sample.is_empty() && rand::random_range(0..pending.requests) == 0 {
+                entry.sample.clone_into(&mut pending.sample);
+            }
+            let series = &mut pending.counted;
             count_request(
                 series.counts.get_or_insert_default(),
                 entry.outcome,
@@ -68,13 +88,14 @@ impl PendingTraffic {
     /// Removes and returns the counts, unless there are none.
     pub(super) fn take(&self) -> Option<ProxyTrafficReport> {
         let batch = self.lock().take()?;
-        let series = batch.series.into_iter().map(|(key, counted)| {
+        let series = batch.series.into_iter().map(|(key, pending)| {
             let (port, cluster, route) = split_series(&key);
             ProxySeries {
                 port,
                 route: route.to_owned(),
                 cluster: cluster.to_owned(),
-                ..counted
+                sample: split_sample(&pending.sample),
+                ..pending.counted
             }
         });
         Some(ProxyTrafficReport {
@@ -93,6 +114,29 @@ impl PendingTraffic {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn each_request_of_series_can_be_its_sample() {
+        let pending = PendingTraffic::default();
+        let mut chosen = [0; 4];
+        for _ in 0..2000 {
+            for path in 0..4 {
+                let line = format!("200\t9\tvia_upstream\t80\tweb\tr\t-\tGET\ta\t/{path}\n");
+                pending.count(&TrafficEntry::parse(&line).unwrap());
+            }
+            let [series] = &pending.take().unwrap().series[..] else {
+                panic!("the path is part of the series");
+            };
+            let sample = series.sample.as_ref().unwrap();
+            assert_eq!(
+                [&series.route, &sample.method, &sample.host],
+                ["r", "GET", "a"]
+            );
+            chosen[sample.path[1..].parse::<usize>().unwrap()] += 1;
+        }
+        // Ten standard deviations below the mean.
+        assert!(chosen.iter().all(|count| *count > 300), "{chosen:?}");
+    }
 
     #[test]
     fn requests_beyond_series_limit_are_still_counted() {

@@ -144,8 +144,8 @@ impl PerProxyRenderer {
         &mut self.sidecar
     }
 
-    /// Converts the listeners with many hosts to scoped routes, with one route configuration per
-    /// virtual host. `tables` is the cache of the proxy's group.
+    /// Converts the listeners with many hosts or a large one to scoped routes, with one route
+    /// configuration per virtual host or path prefix. `tables` is the cache of the proxy's group.
     pub fn convert_to_scoped_routes(
         &mut self,
         snapshot: &XdsSnapshot,
@@ -201,7 +201,8 @@ impl CachedProxy {
         let identity = input.identity.clone().or_else(placeholder);
         let mut snapshot = render_listeners(gateway, &proxy);
         if let Some(pipe) = &input.telemetry.traffic_pipe {
-            traffic_log::add(&gateway.listeners, pipe, &mut snapshot);
+            let format = input.telemetry.traffic_format;
+            traffic_log::add(&gateway.listeners, pipe, format, &mut snapshot);
         }
         Self {
             translator: proxies.clone(),

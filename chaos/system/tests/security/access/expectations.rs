@@ -59,6 +59,7 @@ const fn user_access(action: Action) -> Option<bool> {
         | Action::GenerateZoneToken
         | Action::GenerateDataplaneToken
         | Action::ManageTokens
+        | Action::ReadTrafficSamples
         | Action::ReportDeployments
         | Action::AcceptGlobal
         | Action::AcceptZone
