@@ -69,6 +69,9 @@ make test-NAME   run a longer test suite:
   console        drive Chromium through the web console and single sign-on; screenshots go to target/console (needs Node.js)
   clients        run browsers, mail clients, gRPC and nginx against a gateway (installs them)
   edge           the edge policies with Chromium, an OpenID Connect provider, oauth2-proxy and Pebble (needs root; CASE=text)
+  failover       health endpoints, drains and failover in three zones, with PowerDNS, unbound and Chromium
+                 (needs root and apt; CASE=text; MINUTES=10 without the global control plane)
+  rollout        route tests, and plans with the requests of real Envoys in two zones
   telemetry      scrape proxies with Prometheus, receive their OTLP traces and logs, and evaluate the dashboard
                  and the alerts against the demo (installs the tools)
   kuma           run Kuma 2.14.3's programs against Torii (needs root; skipped without TORII_KUMA_BIN=directory)
@@ -98,6 +101,8 @@ make bench-NAME  run one benchmark:
   access         writes and lists under 1,000 role bindings, and pruning among 5,000 routes (BIN_DIR=directory)
   status         apply --wait of one route among 5,000 against one among 10 (BIN_DIR=directory)
   edge           a request with no policy, an address rule and a token, and a route change under a policy (BIN_DIR=directory)
+  failover       failed requests while a Service fails over or a zone is drained, the time to recover, and the cost of the policy
+  rollout        the instructions that samples add to a request, and a plan among 5,000 routes (needs root; BIN_DIR=directory)
   first-run      the start and idle memory of torii run, against Caddy and Traefik (needs root and micromamba; BIN_DIR=directory)
   services       the CPU cost of a new Kubernetes Service, with 100 and with 1,000 Services
   targetref      a changed MeshHTTPRoute among 500, and a policy for one service among 1,000 sidecars
@@ -221,6 +226,7 @@ test-status = $(BUILD) && $(if $(SEED),TORII_STATUS_SEED=$(SEED)) \
 test-status-changes = $(BUILD) && $(if $(SEED),TORII_STATUS_SEED=$(SEED)) \
 	$(CARGO) test --workspace --test status generated_scenarios -- --ignored --nocapture
 test-load = TORII_LOAD_SECONDS=$(or $(TORII_LOAD_SECONDS),60) $(CARGO) test --workspace --test e2e load:: -- --include-ignored --nocapture
+test-rollout = $(CARGO) test --workspace --test e2e rollout:: -- --include-ignored --nocapture
 test-upgrade = CARGO='$(CARGO)' cli/tests/e2e/upgrade/run.sh $(OLD)
 # SHORT=1 is the form for CI: longer lifetimes for a slow host, fewer of them, and no release builds.
 test-unattended = $(if $(SHORT),TORII_UNATTENDED_LIFETIME=150 TORII_UNATTENDED_LIFETIMES=2 TORII_UNATTENDED_RELOADS=3) \
@@ -237,6 +243,9 @@ test-clients = cli/tests/e2e/clients/install.sh && \
 # CASE=EXPRESSION selects tests, as `pytest -k` does. After a failure, the logs are in target/edge.
 test-edge = $(BUILD) && $(if $(MINUTES),TORII_EDGE_MINUTES=$(MINUTES)) $(if $(SEED),TORII_EDGE_SEED=$(SEED)) \
 	chaos/edge/run $(OUT)/debug/torii pytest -k '$(CASE)'
+# After a failure, the logs are in target/edge too.
+test-failover = $(if $(BIN_DIR),,$(BUILD) &&) $(if $(MINUTES),TORII_FAILOVER_MINUTES=$(MINUTES)) \
+	chaos/edge/run $(or $(BIN_DIR),$(OUT)/debug)/torii failover -k '$(CASE)'
 test-console = $(BUILD) && common/console/browser/run test.js $(OUT)/debug/torii
 test-telemetry = cli/tests/e2e/policies/telemetry/install.sh && promtool test rules deploy/alerts/torii.test.yaml && \
 	$(CARGO) test --workspace --test e2e -- --include-ignored --nocapture policies::telemetry:: traffic::prometheus::
@@ -278,6 +287,10 @@ bench-console = $(BUILD_RELEASE) && $(BENCH) -p torii-bench --bench counters && 
 # 02e41c70 is the last commit without edge policies.
 bench-edge = $(call against,02e41c70) && $(if $(BIN_DIR),,$(BUILD_RELEASE) &&) \
 	chaos/edge/run $(or $(BIN_DIR),$(OUT)/release)/torii bench target/bench/edge.json
+bench-failover = $(if $(BIN_DIR),,$(BUILD) &&) \
+	chaos/edge/run $(or $(BIN_DIR),$(OUT)/debug)/torii bench-failover target/bench/failover.json
+bench-rollout = $(if $(BIN_DIR),,$(BUILD_RELEASE) &&) \
+	chaos/edge/run $(or $(BIN_DIR),$(OUT)/release)/torii bench-rollout target/bench/rollout.json
 bench-first-run = $(if $(BIN_DIR),,$(BUILD_RELEASE) &&) \
 	chaos/bench/first-run $(or $(BIN_DIR),$(OUT)/release)/torii target/bench/first-run.json
 bench-xds = $(BUILD_RELEASE) && $(BENCH) -p torii-bench --bench xds

@@ -8,7 +8,8 @@ use torii_client::context::without_empty_variables;
 use crate::commands::{
     api_resources, apply, audit, auth, completions, console, context, create, delete, demo,
     demo_app, describe, diff, dp, edit, exec_child, explain, generate, get, global, inspect,
-    install, login, migrate, run, status, tokens, top, translate, undo, uninstall, version, zone,
+    install, login, migrate, plan, run, status, test, tokens, top, translate, undo, uninstall,
+    version, zone,
 };
 
 const EXAMPLES: &str = "\
@@ -19,6 +20,7 @@ Try it on this host:
 
 Work with a control plane:
   torii diff -f gateway.yaml                 preview the changes in a file
+  torii plan -f gateway.yaml                 show what they would do to the gateways and to recent requests
   torii apply -f gateway.yaml --wait         apply resources and wait until every gateway serves them
   torii get meshgateways                     list stored resources
   torii status                               show each proxy's revision and any problems
@@ -35,6 +37,7 @@ Work offline:
   torii api-resources                        list the kinds; `torii explain meshgateway.conf` shows a kind's fields
   torii translate -f gateway.yaml --proxy default/edge-gateway-1
                                              render a gateway's Envoy configuration from files
+  torii test -f gateway.yaml tests.yaml      check what the gateway does with a list of requests
 
 Start a control plane with one global node and one zone (run each `run` command in its own terminal):
   torii global run
@@ -51,7 +54,8 @@ Exit codes:
   1  error
   2  invalid command line
   3  not served: Envoy rejected the change or --wait timed out, `status --check` found a problem,
-     `explain` found no matching route, or `migrate compare` or `verify` found a difference";
+     `explain` found no matching route, a `test` failed, a `plan` breaks requests or misses a zone,
+     or `migrate compare` or `verify` found a difference";
 
 /// A multi-zone control plane for Envoy gateways.
 ///
@@ -81,6 +85,7 @@ pub(crate) enum Command {
     Describe(describe::Describe),
     Edit(edit::Edit),
     Diff(diff::ShowDiff),
+    Plan(plan::ShowPlan),
     Undo(undo::Undo),
     Delete(delete::Delete),
     Status(status::ShowStatus),
@@ -90,6 +95,7 @@ pub(crate) enum Command {
     ApiResources(api_resources::ApiResources),
     Audit(audit::Audit),
     Translate(translate::Translate),
+    Test(test::RunTests),
     Inspect(inspect::Inspect),
     Migrate(Box<migrate::Migrate>),
     Generate(generate::Generate),

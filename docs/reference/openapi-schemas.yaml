@@ -36,6 +36,42 @@ components:
         kumaCpCompatible:
           type: boolean
           description: Always true.
+    AnswerChange:
+      type: object
+      description: How the answer to a request changes.
+      properties:
+        route:
+          type: string
+          description: >-
+            The route resource that handles the request now, as `KIND NAME`. Empty if there
+            is none.
+          default: ""
+        before:
+          type: string
+          description: The backends or the response now.
+          default: ""
+        after:
+          type: string
+          description: The backends or the response after the change.
+          default: ""
+        differences:
+          type: array
+          items:
+            type: string
+          description: What else differs, such as `path` or `request headers`.
+          default: []
+        dependsOn:
+          type: array
+          items:
+            type: string
+          description: >-
+            What a sample does not show, but decides whether the answer changes, such as
+            `the header x-staff`.
+          default: []
+        breaking:
+          type: boolean
+          description: Whether the request was served and would fail.
+          default: false
     ApiCondition:
       type: object
       description: A Kubernetes condition.
@@ -295,6 +331,11 @@ components:
           items:
             $ref: "#/components/schemas/EndpointTrace"
           description: Address and health of each endpoint.
+        zone:
+          type: string
+          description: >-
+            The zone that would serve a request now, because no local endpoint can. Empty
+            otherwise.
         problem:
           oneOf:
           - $ref: "#/components/schemas/BackendProblem"
@@ -857,6 +898,45 @@ components:
           items:
             $ref: "#/components/schemas/GatewayApiStatusChange"
           description: The objects whose status changed since the previous line.
+    GatewayEffect:
+      type: object
+      description: How the Envoy configuration of a gateway changes.
+      properties:
+        gateway:
+          type: string
+          description: The gateway, as `KIND NAME`.
+          default: ""
+        zones:
+          type: array
+          items:
+            type: string
+          description: The zones in which it changes in this way.
+          default: []
+        changed:
+          type: object
+          description: >-
+            Number of Envoy resources that are added, changed or removed, by type, such as
+            `cluster`.
+          default: {}
+          additionalProperties:
+            type: integer
+            minimum: 0
+          propertyNames:
+            type: string
+        drains:
+          type: array
+          items:
+            type: string
+          description: >-
+            The Envoy listeners that are replaced or removed, which drains their
+            connections.
+          default: []
+        xds:
+          type: array
+          items:
+            $ref: "#/components/schemas/XdsChange"
+          description: The Envoy resources that change. Empty unless requested.
+          default: []
     GatewayInZone:
       type: object
       description: The state of a Gateway in one zone.
@@ -1091,6 +1171,31 @@ components:
           items:
             $ref: "#/components/schemas/HostnamePort"
           description: Targets, sorted by port.
+    HostnameInZone:
+      type: object
+      description: The health of one hostname in one zone.
+      required:
+      - hostname
+      - zone
+      - state
+      properties:
+        hostname:
+          type: string
+          description: A hostname or wildcard of a gateway that has a GlobalTrafficPolicy.
+        zone:
+          type: string
+          description: Name of the zone.
+        state:
+          $ref: "#/components/schemas/HostnameState"
+          description: The worst state on any listener or gateway.
+        failoverZones:
+          type: array
+          items:
+            type: string
+          description: The zones that serve the requests in the state `failingOver`.
+        reason:
+          type: string
+          description: Why the state is not `healthy` or `drained`.
     HostnameList:
       type: object
       description: The hostnames of all meshes.
@@ -1133,6 +1238,17 @@ components:
         crossMesh:
           type: boolean
           description: Whether the provider is a cross-mesh gateway.
+    HostnameState:
+      type: string
+      description: >-
+        What a zone does with the requests to a hostname. The variants are ordered from
+        best to worst.
+      enum:
+      - healthy
+      - drained
+      - failingOver
+      - unknown
+      - unhealthy
     InspectedDestination:
       oneOf:
       - type: object
@@ -2097,6 +2213,65 @@ components:
           items:
             $ref: "#/components/schemas/ApiCondition"
           description: Its conditions.
+    Plan:
+      type: object
+      description: What a change would do. Nothing has been written.
+      required:
+      - resources
+      - effects
+      properties:
+        resources:
+          $ref: "#/components/schemas/AppliedBatch"
+          description: The result of a dry run.
+        effects:
+          $ref: "#/components/schemas/PlanEffects"
+          description: What the zones would do with the change.
+    PlanEffects:
+      type: object
+      description: The effects of a change in one or more zones.
+      properties:
+        zones:
+          type: array
+          items:
+            type: string
+          description: The zones that evaluated the change.
+          default: []
+        gateways:
+          type: array
+          items:
+            $ref: "#/components/schemas/GatewayEffect"
+          description: The gateways whose Envoy configuration changes.
+          default: []
+        problems:
+          type: array
+          items:
+            $ref: "#/components/schemas/ReportedProblem"
+          description: The errors and warnings that the change adds.
+          default: []
+        replay:
+          oneOf:
+          - $ref: "#/components/schemas/Replay"
+            description: How the requests to those gateways change. Absent unless requested.
+          - type: "null"
+          default: null
+        unknown:
+          type: array
+          items:
+            $ref: "#/components/schemas/UnknownEffect"
+          description: The zones and proxies for which the effect is not known.
+          default: []
+        notes:
+          type: array
+          items:
+            type: string
+          description: What else the plan does not cover.
+          default: []
+        tests:
+          type: array
+          items:
+            $ref: "#/components/schemas/SampledRoute"
+          description: A sampled request for each route, with its outcome after the change.
+          default: []
     PolicyAttachment:
       type: object
       description: A part of a sidecar that policies apply to.
@@ -2636,6 +2811,114 @@ components:
             unreachable or cannot write.
           default: null
           minimum: 0
+    Replay:
+      type: object
+      description: |-
+        How the recent requests to the affected gateways would change. Each sample stands for a known
+        number of requests, so the numbers of changed requests are estimates.
+      properties:
+        requests:
+          type: integer
+          format: int64
+          description: Number of HTTP requests in the last ten minutes.
+          default: 0
+          minimum: 0
+        samples:
+          type: integer
+          format: int64
+          description: Number of samples of them.
+          default: 0
+          minimum: 0
+        changed:
+          type: integer
+          format: int64
+          description: Number of requests that would or may get a different answer.
+          default: 0
+          minimum: 0
+        breaking:
+          type: integer
+          format: int64
+          description: Number of requests that were served and would fail.
+          default: 0
+          minimum: 0
+        fewestSamples:
+          type:
+          - integer
+          - "null"
+          format: int64
+          description: |-
+            The fewest samples of a route on a changed host that had more requests than samples. With k
+            samples, a change to less than 3/k of the route's requests can be missed.
+          default: null
+          minimum: 0
+        groups:
+          type: array
+          items:
+            $ref: "#/components/schemas/ReplayGroup"
+          description: "The changed requests: the breaking ones first, then by number. The list has at most 100 entries."
+          default: []
+    ReplayGroup:
+      type: object
+      description: Requests whose answer changes in the same way.
+      properties:
+        requests:
+          type: integer
+          format: int64
+          description: Number of requests.
+          default: 0
+          minimum: 0
+        method:
+          type: string
+          description: Their method, or `*` if they differ.
+          default: ""
+        host:
+          type: string
+          description: Their host, or `*` and the end that they share.
+          default: ""
+        path:
+          type: string
+          description: Their path, or the segments that they share and `*`.
+          default: ""
+        zones:
+          type: array
+          items:
+            type: string
+          description: The zones that received them.
+          default: []
+        change:
+          $ref: "#/components/schemas/AnswerChange"
+          description: How their answer changes.
+          default:
+            route: ""
+            before: ""
+            after: ""
+    ReportedDrain:
+      type: object
+      description: The drain that a zone has applied.
+      required:
+      - reason
+      - global
+      - local
+      - since
+      - closeConnectionsAt
+      properties:
+        reason:
+          type: string
+          description: What the operator gave as the reason. May be empty.
+        global:
+          type: boolean
+          description: Whether it was ordered at the global control plane.
+        local:
+          type: boolean
+          description: Whether it was ordered in the zone, which the global control plane cannot undo.
+        since:
+          type: string
+          format: date-time
+          description: When the zone's health endpoints began to answer 503.
+        closeConnectionsAt:
+          type: string
+          format: date-time
+          description: When its gateways begin to ask clients to reconnect.
     ReportedGateway:
       type: object
       description: The MeshGateway that a builtin gateway serves.
@@ -3002,6 +3285,11 @@ components:
             End of the last connection, in milliseconds since the Unix epoch. 0 if still connected or
             unknown.
           minimum: 0
+        drain:
+          oneOf:
+          - $ref: "#/components/schemas/ReportedDrain"
+            description: The drain that the zone last reported.
+          - type: "null"
     RequestLimits:
       type: object
       description: |-
@@ -3776,6 +4064,46 @@ components:
           items:
             $ref: "#/components/schemas/RouteChoice"
           description: The other matches, in Envoy's matching order.
+    SampledRoute:
+      type: object
+      description: >-
+        A request that a route received, and what the gateway would do with it after
+        the change.
+      required:
+      - mesh
+      - gateway
+      - request
+      - route
+      - rule
+      properties:
+        mesh:
+          type: string
+          description: Mesh of the gateway.
+        gateway:
+          type: string
+          description: Name of the MeshGateway, or `NAME.NAMESPACE` of the Gateway.
+        request:
+          $ref: "#/components/schemas/GatewayRequest"
+          description: The request. Its headers and query are made up from the conditions of the route.
+        route:
+          type: string
+          description: The route resource, as `KIND NAME`.
+        rule:
+          type: integer
+          description: Index of the rule in that resource.
+          minimum: 0
+        backend:
+          type:
+          - string
+          - "null"
+          description: The service that receives the request, if it is forwarded to only one.
+        status:
+          type:
+          - integer
+          - "null"
+          format: int32
+          description: The status, if the gateway responds itself.
+          minimum: 0
     ServedReason:
       type: string
       description: >-
@@ -3946,6 +4274,13 @@ components:
           description: |-
             The Gateways of Gateway API, once for each zone that should serve them. The global control
             plane lists only those that were written there.
+        hostnames:
+          type: array
+          items:
+            $ref: "#/components/schemas/HostnameInZone"
+          description: |-
+            The health of each hostname that has a health endpoint, sorted by hostname and zone. A zone that
+            is known not to serve a hostname has no entry for it.
     StoreConfiguration:
       type: object
       required:
@@ -4237,6 +4572,24 @@ components:
         reason:
           type: string
           description: The cause and how to fix it.
+    UnknownEffect:
+      type: object
+      description: A zone or a proxy for which the effect of a change is not known.
+      properties:
+        zone:
+          type: string
+          description: Name of the zone.
+          default: ""
+        proxy:
+          type: string
+          description: >-
+            The proxy whose requests were not replayed, as `MESH/NAME`. Empty if the whole
+            zone is unknown.
+          default: ""
+        reason:
+          type: string
+          description: The cause and the fix.
+          default: ""
     Unreported:
       type: object
       description: An object that Kuma fills in and Torii leaves empty.
@@ -4438,6 +4791,25 @@ components:
           items:
             type: string
           description: Warnings that did not prevent the write.
+    XdsChange:
+      type: object
+      description: >-
+        An Envoy resource of one proxy before and after the change, with its secrets
+        masked.
+      required:
+      - type
+      - name
+      properties:
+        type:
+          type: string
+          description: The type, such as `cluster`.
+        name:
+          type: string
+          description: The name in Envoy.
+        before:
+          description: Absent if the change adds the resource.
+        after:
+          description: Absent if the change removes the resource.
     ZoneEgressOverview:
       allOf:
       - $ref: "#/components/schemas/ResourceMetadata"
@@ -11131,6 +11503,204 @@ components:
           type: array
           items:
             $ref: "#/components/schemas/GlobalSecret"
+          description: The items of this page.
+        next:
+          type:
+          - string
+          - "null"
+          description: URL of the next page, or null on the last page.
+    GlobalTrafficPolicy:
+      type: object
+      properties:
+        type:
+          type: string
+          enum:
+          - GlobalTrafficPolicy
+          description: The kind of the resource.
+        mesh:
+          readOnly: true
+          description: Ignored.
+        name:
+          type: string
+          minLength: 1
+          description: The name of the resource.
+        labels:
+          type:
+          - object
+          - "null"
+          additionalProperties:
+            type: string
+          description: Labels by which commands and other resources select this one.
+        creationTime:
+          type:
+          - string
+          - "null"
+          format: date-time
+          readOnly: true
+          description: When the resource was created.
+        modificationTime:
+          type:
+          - string
+          - "null"
+          format: date-time
+          readOnly: true
+          description: When the resource last changed.
+        kri:
+          type: string
+          readOnly: true
+          description: Kuma resource identifier.
+        status:
+          readOnly: true
+          description: Ignored.
+        spec:
+          type: object
+          properties:
+            targetRefs:
+              type:
+              - array
+              - "null"
+              items:
+                type: object
+                properties:
+                  group:
+                    type:
+                    - string
+                    - "null"
+                    description: "`gateway.networking.k8s.io`, or `kuma.io` for Kuma's kinds. By default that of the kind."
+                  kind:
+                    type:
+                    - string
+                    - "null"
+                    description: "`Gateway`, `ListenerSet`, `HTTPRoute`, `GRPCRoute`, `TLSRoute` or `TCPRoute` in the policy's namespace, or `MeshGateway`, `MeshGatewayRoute` or `MeshHTTPRoute`. Required."
+                  name:
+                    type:
+                    - string
+                    - "null"
+                    description: Name of the target. Required.
+                  sectionName:
+                    type:
+                    - string
+                    - "null"
+                    description: >-
+                      Selects the listener or the rule with this name. Only for the kinds of Gateway
+                      API.
+                  mesh:
+                    type:
+                    - string
+                    - "null"
+                    description: The mesh of a Kuma target. Defaults to `default`.
+                  tags:
+                    type:
+                    - object
+                    - "null"
+                    additionalProperties:
+                      type: string
+                    description: Selects the listeners of a MeshGateway that have these tags.
+                description: A gateway or route that a policy applies to.
+              description: >-
+                Whole Gateways or MeshGateways. Or HTTPRoutes, whose policy can only narrow the
+                gateway's `failover.zones`. Required.
+            health:
+              type:
+              - object
+              - "null"
+              properties:
+                path:
+                  type:
+                  - string
+                  - "null"
+                  description: >-
+                    Its path on every HTTP and HTTPS listener. Defaults to
+                    `/.well-known/torii/health`.
+                hosts:
+                  type:
+                  - array
+                  - "null"
+                  items:
+                    type: object
+                    properties:
+                      hostname:
+                        type:
+                        - string
+                        - "null"
+                        description: >-
+                          A hostname, or a wildcard such as `*.example.com`. The most specific entry
+                          applies. Required.
+                      requires:
+                        type:
+                        - array
+                        - "null"
+                        items:
+                          type: string
+                        description: Request paths. The rule that serves a `GET` of each must be healthy. Required.
+                    description: What a hostname needs to be healthy.
+                  description: What each hostname needs. One that is not listed requires the path `/`.
+                minHealthyPercent:
+                  type:
+                  - integer
+                  - "null"
+                  minimum: 0
+                  description: >-
+                    The share of a required rule's endpoints in this zone that must be healthy,
+                    from 1 (the default) to 100.
+              description: The settings of the health endpoint, which every policy of a gateway turns on.
+            failover:
+              type:
+              - object
+              - "null"
+              properties:
+                zones:
+                  type:
+                  - array
+                  - "null"
+                  items:
+                    type: object
+                    properties:
+                      from:
+                        type:
+                        - array
+                        - "null"
+                        items:
+                          type: string
+                        description: The zones that accept the requests. Required.
+                      to:
+                        description: A list of zones, the preferred one first, or `Any`. Required.
+                    description: Where the requests of some zones may go.
+                  description: A zone that no entry has in `from` does not fail over.
+                port:
+                  type:
+                  - integer
+                  - "null"
+                  minimum: 0
+                  description: >-
+                    The port on which the gateway's proxies accept each other. Defaults to 15443.
+                    Only for a gateway.
+              description: >-
+                Where requests go while a Service has no working endpoint in their zone. By
+                default they fail.
+          description: >-
+            Gives each hostname of a gateway a health endpoint for a global load balancer,
+            and lets its Services fail over to other zones.
+      additionalProperties: false
+      required:
+      - type
+      - name
+      - spec
+    GlobalTrafficPolicyList:
+      type: object
+      description: One page of a list.
+      required:
+      - total
+      - items
+      properties:
+        total:
+          type: integer
+          description: Number of matches on all pages.
+          minimum: 0
+        items:
+          type: array
+          items:
+            $ref: "#/components/schemas/GlobalTrafficPolicy"
           description: The items of this page.
         next:
           type:
@@ -27700,6 +28270,36 @@ components:
           - boolean
           - "null"
           description: Whether other zones send traffic to this one. Defaults to true.
+        drain:
+          type:
+          - object
+          - "null"
+          properties:
+            reason:
+              type:
+              - string
+              - "null"
+              description: Shown in the status. At most 256 bytes.
+            closeConnectionsAfter:
+              type:
+              - string
+              - "null"
+              pattern: ^[-+]?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))+)$
+              description: >-
+                Time from the first failing health check until gateways ask clients to
+                reconnect. Set it to at least the balancer's detection time plus the DNS TTL. Defaults to
+                2m, and is at most 24h.
+            force:
+              type:
+              - boolean
+              - "null"
+              description: Drains the zone even if a hostname then has no healthy zone.
+          additionalProperties: false
+          patternProperties:
+            ^(close_connections_after)$: {}
+          description: >-
+            Moves clients to other zones, while the zone keeps serving the requests that
+            arrive. Only Torii has this field.
       additionalProperties: false
       description: A zone that has connected to the global control plane.
       required:
@@ -27734,6 +28334,36 @@ components:
           - boolean
           - "null"
           description: Whether other zones send traffic to this one. Defaults to true.
+        drain:
+          type:
+          - object
+          - "null"
+          properties:
+            reason:
+              type:
+              - string
+              - "null"
+              description: Shown in the status. At most 256 bytes.
+            closeConnectionsAfter:
+              type:
+              - string
+              - "null"
+              pattern: ^[-+]?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))+)$
+              description: >-
+                Time from the first failing health check until gateways ask clients to
+                reconnect. Set it to at least the balancer's detection time plus the DNS TTL. Defaults to
+                2m, and is at most 24h.
+            force:
+              type:
+              - boolean
+              - "null"
+              description: Drains the zone even if a hostname then has no healthy zone.
+          additionalProperties: false
+          patternProperties:
+            ^(close_connections_after)$: {}
+          description: >-
+            Moves clients to other zones, while the zone keeps serving the requests that
+            arrive. Only Torii has this field.
       additionalProperties: false
       description: A zone that has connected to the global control plane.
     ZoneEgress:
@@ -28191,6 +28821,7 @@ components:
       - $ref: "#/components/schemas/Gateway"
       - $ref: "#/components/schemas/GatewayClass"
       - $ref: "#/components/schemas/GlobalSecret"
+      - $ref: "#/components/schemas/GlobalTrafficPolicy"
       - $ref: "#/components/schemas/HTTPRoute"
       - $ref: "#/components/schemas/HTTPRouteFilter"
       - $ref: "#/components/schemas/HealthCheck"

@@ -3993,6 +3993,188 @@ paths:
           $ref: "#/components/responses/Unavailable"
         "504":
           $ref: "#/components/responses/OutcomeUnknown"
+  /globaltrafficpolicies:
+    get:
+      tags:
+      - GlobalTrafficPolicy
+      summary: Lists GlobalTrafficPolicy resources.
+      operationId: listGlobalTrafficPolicy
+      parameters:
+      - $ref: "#/components/parameters/consistency"
+      - $ref: "#/components/parameters/revision"
+      - $ref: "#/components/parameters/size"
+      - $ref: "#/components/parameters/offset"
+      - $ref: "#/components/parameters/name"
+      - $ref: "#/components/parameters/filter"
+      - $ref: "#/components/parameters/labelSelector"
+      responses:
+        "200":
+          description: One page of resources.
+          headers:
+            X-Torii-Revision:
+              $ref: "#/components/headers/X-Torii-Revision"
+          content:
+            application/json:
+              schema:
+                $ref: openapi-schemas.yaml#/components/schemas/GlobalTrafficPolicyList
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "406":
+          $ref: "#/components/responses/NotAcceptable"
+        "410":
+          $ref: "#/components/responses/Gone"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+  "/globaltrafficpolicies/{name}":
+    get:
+      tags:
+      - GlobalTrafficPolicy
+      summary: Returns one GlobalTrafficPolicy.
+      operationId: getGlobalTrafficPolicy
+      parameters:
+      - $ref: "#/components/parameters/nameInPath"
+      - $ref: "#/components/parameters/consistency"
+      - $ref: "#/components/parameters/revision"
+      - $ref: "#/components/parameters/format"
+      responses:
+        "200":
+          description: The resource.
+          headers:
+            ETag:
+              $ref: "#/components/headers/ETag"
+            X-Torii-Revision:
+              $ref: "#/components/headers/X-Torii-Revision"
+          content:
+            application/json:
+              schema:
+                oneOf:
+                - $ref: openapi-schemas.yaml#/components/schemas/GlobalTrafficPolicy
+                - $ref: openapi-schemas.yaml#/components/schemas/KubernetesObject
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "406":
+          $ref: "#/components/responses/NotAcceptable"
+        "410":
+          $ref: "#/components/responses/Gone"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+    put:
+      tags:
+      - GlobalTrafficPolicy
+      summary: Creates or replaces one GlobalTrafficPolicy.
+      operationId: putGlobalTrafficPolicy
+      parameters:
+      - $ref: "#/components/parameters/nameInPath"
+      - $ref: "#/components/parameters/If-Match"
+      - $ref: "#/components/parameters/If-None-Match"
+      - $ref: "#/components/parameters/Idempotency-Key"
+      - $ref: "#/components/parameters/Prefer"
+      requestBody:
+        content:
+          application/json:
+            schema:
+              $ref: openapi-schemas.yaml#/components/schemas/GlobalTrafficPolicy
+        required: true
+      responses:
+        "200":
+          description: The resource was replaced, or is unchanged.
+          headers:
+            ETag:
+              $ref: "#/components/headers/ETag"
+            X-Torii-Revision:
+              $ref: "#/components/headers/X-Torii-Revision"
+          content:
+            application/json:
+              schema:
+                $ref: openapi-schemas.yaml#/components/schemas/WriteResponse
+        "201":
+          description: The resource was created.
+          headers:
+            ETag:
+              $ref: "#/components/headers/ETag"
+            X-Torii-Revision:
+              $ref: "#/components/headers/X-Torii-Revision"
+          content:
+            application/json:
+              schema:
+                $ref: openapi-schemas.yaml#/components/schemas/WriteResponse
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "405":
+          $ref: "#/components/responses/ReadOnly"
+        "406":
+          $ref: "#/components/responses/NotAcceptable"
+        "409":
+          $ref: "#/components/responses/Conflict"
+        "412":
+          $ref: "#/components/responses/PreconditionFailed"
+        "413":
+          $ref: "#/components/responses/ContentTooLarge"
+        "415":
+          $ref: "#/components/responses/UnsupportedMediaType"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+        "504":
+          $ref: "#/components/responses/OutcomeUnknown"
+    delete:
+      tags:
+      - GlobalTrafficPolicy
+      summary: Deletes one GlobalTrafficPolicy.
+      operationId: deleteGlobalTrafficPolicy
+      parameters:
+      - $ref: "#/components/parameters/nameInPath"
+      - $ref: "#/components/parameters/If-Match"
+      - $ref: "#/components/parameters/If-None-Match"
+      - $ref: "#/components/parameters/Idempotency-Key"
+      - $ref: "#/components/parameters/Prefer"
+      responses:
+        "200":
+          description: The resource was deleted.
+          headers:
+            X-Torii-Revision:
+              $ref: "#/components/headers/X-Torii-Revision"
+          content:
+            application/json:
+              schema:
+                $ref: openapi-schemas.yaml#/components/schemas/WriteResponse
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "405":
+          $ref: "#/components/responses/ReadOnly"
+        "406":
+          $ref: "#/components/responses/NotAcceptable"
+        "409":
+          $ref: "#/components/responses/Conflict"
+        "412":
+          $ref: "#/components/responses/PreconditionFailed"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+        "504":
+          $ref: "#/components/responses/OutcomeUnknown"
   /grpcroutes:
     get:
       tags:
@@ -16847,6 +17029,93 @@ paths:
           $ref: "#/components/responses/Forbidden"
         "503":
           $ref: "#/components/responses/Unavailable"
+  /torii/plan:
+    post:
+      tags:
+      - Changes
+      summary: Shows what applying resources would do to the gateways, and writes nothing.
+      description: |-
+        The body and the owner are those of `PUT /torii/resources`. The caller must be allowed to write the
+        resources, or to read everything but secrets.
+      operationId: planResources
+      parameters:
+      - name: replay
+        in: query
+        description: Evaluates samples of the requests of the last ten minutes. Only for admins.
+        required: false
+        schema:
+          type: boolean
+      - name: tests
+        in: query
+        description: Returns a sampled request for each route. Only for admins.
+        required: false
+        schema:
+          type: boolean
+      - name: xds
+        in: query
+        description: Returns the Envoy resources that change. Requires the access `VIEW_CONFIG_DUMP`.
+        required: false
+        schema:
+          type: boolean
+      - name: owner
+        in: query
+        description: |-
+          Sets the label `torii.io/owner` of every document. The request fails if a resource belongs to
+          another owner.
+        required: false
+        schema:
+          type: string
+          pattern: ^[A-Za-z0-9]([A-Za-z0-9_.-]{0,61}[A-Za-z0-9])?$
+      - name: prune
+        in: query
+        description: |-
+          Deletes the owner's other resources in the same revision, except Meshes, Zones and
+          credentials. Requires `owner`.
+        required: false
+        schema:
+          type: boolean
+      - name: takeOver
+        in: query
+        description: Takes over resources that belong to another owner. Requires `owner`.
+        required: false
+        schema:
+          type: boolean
+      requestBody:
+        content:
+          application/json:
+            schema:
+              type: object
+          application/yaml:
+            schema:
+              type: string
+        required: true
+      responses:
+        "200":
+          description: The plan.
+          content:
+            application/json:
+              schema:
+                $ref: openapi-schemas.yaml#/components/schemas/Plan
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "405":
+          $ref: "#/components/responses/ReadOnly"
+        "409":
+          $ref: "#/components/responses/Conflict"
+        "413":
+          $ref: "#/components/responses/ContentTooLarge"
+        "415":
+          $ref: "#/components/responses/UnsupportedMediaType"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+        "504":
+          $ref: "#/components/responses/OutcomeUnknown"
   "/torii/propagation/{revision}":
     get:
       tags:

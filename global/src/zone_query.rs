@@ -4,6 +4,7 @@ mod connection;
 mod explain;
 mod key_users;
 mod peer;
+mod plan;
 mod select_zone;
 mod streams;
 
@@ -31,6 +32,8 @@ pub(crate) use streams::{ZoneQueryStream, ZoneQueryStreams};
 /// How long to wait for a zone's response. Dumping an Envoy configuration with thousands of routes
 /// takes seconds.
 const QUERY_TIMEOUT: Duration = Duration::from_secs(15);
+/// Maximum number of zones that one request queries at a time.
+const MAX_CONCURRENT_ZONES: usize = 16;
 /// How long after a disconnect a query still waits for the zone.
 const RECONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 /// Maximum size of a forwarded response, in bytes: the limit for a zone's response plus the

@@ -57,7 +57,7 @@ use ingest::PendingFenceState;
 use liveness::{Liveness, SilenceLimits};
 use standby_fallback::FailedAttempts;
 
-pub(crate) use ingest::accept_global;
+pub(crate) use ingest::{accept_global, plan_upsert};
 
 /// Initial and maximum delay between connection attempts.
 const RECONNECT_BACKOFF: (Duration, Duration) =

@@ -43,6 +43,7 @@ use torii_telemetry::metrics::{Metrics, MetricsError};
 use torii_transparent_proxy::HostInfo;
 
 use crate::api::access::ZoneAccess;
+use crate::api::plan::ZonePlanner;
 use crate::api::proxy_query::ProxyQueryHandler;
 use crate::api::routes::{self, ZoneRouteState};
 use crate::config::ZoneConfig;
@@ -73,6 +74,7 @@ use crate::proxies::name_conflicts::NameConflicts;
 use crate::proxies::token_exchange::TokenExchange;
 use crate::proxies::token_renewal::ProxyTokenService;
 use crate::reconcilers::deregistration::DeregistrationReconciler;
+use crate::reconcilers::failover_ports::FailoverPortReconciler;
 use crate::reconcilers::mesh_services::MeshServiceReconciler;
 use crate::reconcilers::vips::ZoneVipReconciler;
 use crate::reconcilers::zone_ingress::ZoneIngressReconciler;
@@ -238,6 +240,7 @@ pub async fn run(
     let route_state =
         components.route_state(&identity, certificates, api_certificate.clone(), &shutdown);
     let evaluator = StatusEvaluator::new(Arc::<ZoneRouteState>::clone(&route_state));
+    let planner = torii_api::Planner::new(route_state.queries.planner.clone());
     let zone_routes = || {
         let insight_source = InsightSource(Arc::<ZoneRouteState>::clone(&route_state));
         let routes =
@@ -245,6 +248,7 @@ pub async fn run(
         routes
             .with_extension(Arc::clone(&route_state))
             .with_extension(evaluator.clone())
+            .with_extension(planner.clone())
             .with_extension(insight_source)
     };
     let api = components
@@ -308,7 +312,7 @@ impl Components {
         tasks: &Tasks,
         readiness: &Readiness,
     ) -> Self {
-        let snapshots = SnapshotCache::default();
+        let snapshots = SnapshotCache::new(config.traffic_samples);
         let certificates = ProxyCertificates::new(clock::now);
         let endpoint_health = EndpointHealthTracker::new(config.load_report_interval);
         let (engine, handle) = Engine::new(
@@ -371,8 +375,23 @@ impl Components {
         let gateway_api =
             GatewayApiStatus::new(store.clone(), handle.clone(), snapshot_cache, proxies);
         tasks.spawn_loop("Gateway API status", gateway_api.clone().run());
+        let failover_ports = FailoverPortReconciler {
+            zone: config.name.clone(),
+            resolved: handle.resolved_statuses(),
+            statuses: gateway_api.published(),
+        };
+        let failover_ports = failover_ports.run(store.clone(), reconcile_status.clone());
+        tasks.spawn_loop("reconciler failover-ports", failover_ports);
         let server_info = Arc::new(ServerInfo::for_current_process(&config.name));
+        let traffic = TrafficCounters::new(&config.name, config.max_traffic_series.into());
         let queries = ProxyQueryHandler {
+            planner: ZonePlanner::new(
+                &config.name,
+                store.clone(),
+                handle.clone(),
+                snapshots.clone(),
+                traffic.clone(),
+            ),
             zone: config.name.as_str().into(),
             status_table: status_table.clone(),
             engine: handle.clone(),
@@ -394,7 +413,6 @@ impl Components {
             awaits_import: config.kuma_certificate.is_some(),
             ..KdsClientStatus::default()
         };
-        let traffic = TrafficCounters::new(&config.name, config.max_traffic_series.into());
         tasks.spawn_loop("traffic counters", traffic.clone().run());
         let health = handle.traffic_health.clone();
         tasks.spawn_loop(

@@ -86,6 +86,16 @@ impl BatchArgs {
         Ok(manifests)
     }
 
+    pub(super) fn options(&self, dry_run: bool) -> ApplyOptions {
+        ApplyOptions {
+            dry_run,
+            skip_references: false,
+            owner: self.owner.clone(),
+            prune: self.prune,
+            take_over: self.take_over,
+        }
+    }
+
     /// Applies the files, or previews that, and prints the control plane's warnings.
     ///
     /// # Errors
@@ -97,13 +107,7 @@ impl BatchArgs {
         dry_run: bool,
         terminal: Terminal,
     ) -> Result<BatchResponse, Failure> {
-        let options = ApplyOptions {
-            dry_run,
-            skip_references: false,
-            owner: self.owner.clone(),
-            prune: self.prune,
-            take_over: self.take_over,
-        };
+        let options = self.options(dry_run);
         let locate = |number, field: &str| manifests.locate(number, field);
         let body = manifests.body.clone();
         let mut response = client.apply_with(body, &options, locate).await?;

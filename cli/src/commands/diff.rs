@@ -90,7 +90,7 @@ impl ShowDiff {
 }
 
 /// The contents cannot tell, because they may differ only in a key that the caller cannot read.
-fn is_change(outcome: &DocumentOutcome) -> bool {
+pub(super) fn is_change(outcome: &DocumentOutcome) -> bool {
     outcome.outcome != Outcome::Unchanged
 }
 
@@ -125,7 +125,7 @@ pub(super) fn print_diff(
 }
 
 /// Returns the diff of one resource, or an empty string if it is unchanged.
-fn render_diff(outcome: &DocumentOutcome, color: bool) -> Result<String, Failure> {
+pub(super) fn render_diff(outcome: &DocumentOutcome, color: bool) -> Result<String, Failure> {
     if !is_change(outcome) {
         return Ok(String::new());
     }
@@ -141,7 +141,12 @@ fn render_diff(outcome: &DocumentOutcome, color: bool) -> Result<String, Failure
         state.as_ref().map_or(Ok(String::new()), to_yaml)
     };
     let (before, after) = (document(&masked[0])?, document(&masked[1])?);
-    let lines = TextDiff::from_lines(&before, &after);
+    Ok(text + &changed_lines(&before, &after, color))
+}
+
+/// Returns the lines that differ between two texts, with their context.
+pub(super) fn changed_lines(before: &str, after: &str, color: bool) -> String {
+    let (lines, mut text) = (TextDiff::from_lines(before, after), String::new());
     for (number, group) in lines.grouped_ops(CONTEXT_LINES).iter().enumerate() {
         if number > 0 {
             text.push_str("  …\n");
@@ -158,7 +163,7 @@ fn render_diff(outcome: &DocumentOutcome, color: bool) -> Result<String, Failure
             text.push('\n');
         }
     }
-    Ok(text)
+    text
 }
 
 /// Redacts private keys and secret data so that they do not appear on screens or in CI logs.

@@ -23,6 +23,7 @@ pub mod maintenance;
 pub mod members;
 pub mod messages;
 pub mod parameters;
+pub mod plan;
 pub mod problem;
 pub mod proxy_config;
 pub mod resources;

@@ -25,6 +25,7 @@ pub use authn::authz::reports::ReportFilter;
 pub use authn::reauth::{ReauthError, wait_until_invalid};
 pub use authn::request::AuthenticatedRequest;
 pub use login::{OidcConfigError, OidcProviders};
+pub use resources::batch::change_plan::{PlanSource, Planner, ProposedChange};
 pub use resources::batch::{AppliedBatch, AppliedDocument};
 pub use resources::cascade::orphan_deletes;
 pub use resources::owner_label::bulk_delete_exemption;

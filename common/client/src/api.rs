@@ -42,21 +42,22 @@ pub struct ApplyOptions {
 }
 
 impl ApplyOptions {
-    fn path(&self) -> String {
+    /// Returns `path` with these options and the flags in `more` as its query.
+    pub(super) fn path(&self, path: &str, more: &[(&str, bool)]) -> String {
         let flags = [
             ("dryRun", self.dry_run),
             ("skipReferences", self.skip_references),
             ("prune", self.prune),
             ("takeOver", self.take_over),
         ];
-        let flags = flags.into_iter().filter(|(_, is_set)| *is_set);
+        let flags = flags.iter().chain(more).filter(|(_, is_set)| *is_set);
         let owner = self
             .owner
             .iter()
             .map(|owner| format!("owner={}", owner.as_str()));
         let query = Vec::from_iter(owner.chain(flags.map(|(name, _)| format!("{name}=true"))));
         let separator = if query.is_empty() { "" } else { "?" };
-        format!("/torii/resources{separator}{}", query.join("&"))
+        format!("{path}{separator}{}", query.join("&"))
     }
 }
 
@@ -143,7 +144,7 @@ impl RestClient {
         let request = HttpRequest {
             body: Bytes::from(text),
             content_type: "application/yaml",
-            ..HttpRequest::new(Method::PUT, options.path())
+            ..HttpRequest::new(Method::PUT, options.path("/torii/resources", &[]))
         };
         decode_batch(&self.request_with_locations(&request, locate).await?)
     }
@@ -470,16 +471,18 @@ fn collection_path(kind: &Descriptor, mesh: Option<&str>) -> String {
 
 /// Decodes the response to a batch request.
 fn decode_batch(response: &RestResponse) -> Result<BatchResponse, ClientError> {
-    let applied: AppliedBatch = response.decode()?;
-    Ok(BatchResponse {
-        revision: applied.revision.0,
-        outcomes: applied
-            .documents
-            .into_iter()
-            .map(to_document_outcome)
-            .collect(),
-        warnings: applied.warnings,
-    })
+    response.decode::<AppliedBatch>().map(BatchResponse::from)
+}
+
+impl From<AppliedBatch> for BatchResponse {
+    fn from(applied: AppliedBatch) -> Self {
+        let documents = applied.documents.into_iter();
+        Self {
+            revision: applied.revision.0,
+            outcomes: documents.map(to_document_outcome).collect(),
+            warnings: applied.warnings,
+        }
+    }
 }
 
 fn to_document_outcome(document: AppliedDocument) -> DocumentOutcome {

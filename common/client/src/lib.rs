@@ -17,6 +17,7 @@ mod login;
 mod maintenance;
 mod members;
 mod nodes;
+mod plan;
 mod problem;
 mod propagation;
 mod proxy;

@@ -17,10 +17,7 @@ use torii_api_types::status::{ReportedProxyType, ReportedZone, ZoneKind};
 use torii_proto::torii::status::v1::query::Subject;
 
 use super::select_zone::{ERROR_TITLE, new_query};
-use super::{QUERY_TIMEOUT, ZoneQueryRouter, bad_gateway};
-
-/// Maximum number of zones that one request queries at a time.
-const MAX_CONCURRENT_ZONES: usize = 16;
+use super::{MAX_CONCURRENT_ZONES, QUERY_TIMEOUT, ZoneQueryRouter, bad_gateway};
 
 /// The answer of each zone, by name.
 type Answers = BTreeMap<String, Result<Explanation, Problem>>;

@@ -214,7 +214,7 @@ fn lock<T>(cached: &Mutex<T>) -> MutexGuard<'_, T> {
     cached.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-fn checkpoint(cluster_id: &str, epoch: u64, revision: Revision) -> Checkpoint {
+pub(super) fn checkpoint(cluster_id: &str, epoch: u64, revision: Revision) -> Checkpoint {
     Checkpoint {
         cluster_id: cluster_id.to_owned(),
         epoch,
@@ -237,7 +237,7 @@ fn public_key(private: &[u8]) -> Option<Vec<u8>> {
     key.public_pem().ok().map(String::into_bytes)
 }
 
-fn encode_batch(scope: &SyncScope, batch: &Batch) -> ChangesByKind {
+pub(super) fn encode_batch(scope: &SyncScope, batch: &Batch) -> ChangesByKind {
     let changes = batch.changes.iter();
     let mut kinds =
         scope.changes(changes.map(|change| (change.before.as_deref(), change.after.as_ref())));

@@ -1,6 +1,6 @@
 //! Matches regular expressions as Envoy does: against the entire string, byte by byte.
 
-use regex::bytes::RegexBuilder;
+use regex::bytes::{Regex, RegexBuilder};
 
 use torii_resource::re2;
 
@@ -13,12 +13,15 @@ const SIZE_LIMIT: usize = 64 << 20;
 /// Returns an error if the pattern does not compile. Admission rejects the patterns that Envoy
 /// cannot compile.
 pub(crate) fn matches(pattern: &str, text: &str) -> Result<bool, String> {
-    let anchored = re2::to_anchored_regex(pattern)?;
-    let compiled = RegexBuilder::new(&anchored)
+    Ok(compile(pattern)?.is_match(re2::latin1(text).as_bytes()))
+}
+
+/// Compiles a pattern for texts that have passed [`re2::latin1`].
+pub(crate) fn compile(pattern: &str) -> Result<Regex, String> {
+    RegexBuilder::new(&re2::to_anchored_regex(pattern)?)
         .size_limit(SIZE_LIMIT)
         .build()
-        .map_err(|error| error.to_string())?;
-    Ok(compiled.is_match(re2::latin1(text).as_bytes()))
+        .map_err(|error| error.to_string())
 }
 
 #[cfg(test)]

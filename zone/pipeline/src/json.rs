@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use torii_proto::descriptor::{self, DescriptorError};
-use torii_render::{TypeUrl, XdsSnapshot, slot};
+use torii_render::{TypeUrl, XdsResource, XdsSnapshot, slot};
 use torii_resource::redact;
 
 pub use torii_resource::redact::RedactionMode;
@@ -52,16 +52,29 @@ impl ConfigDocument {
     ) -> Result<Self, DescriptorError> {
         let mut document = Self::default();
         for (type_url, resource) in snapshot.iter() {
-            let mut json = descriptor::to_json(type_url.as_str(), &resource.body)?;
-            if redaction == RedactionMode::Masked {
-                redact::mask_envoy_message(type_url.as_str(), &mut json);
-            }
-            normalize_whole_numbers(&mut json);
+            let json = Self::resource(type_url, resource, redaction)?;
             document
                 .of_type_mut(type_url)
                 .insert(resource.name.clone(), json);
         }
         Ok(document)
+    }
+
+    /// Converts one resource, as [`Self::from_snapshot`] does.
+    ///
+    /// # Errors
+    /// Returns an error if it contains a message type that this build has no descriptor for.
+    pub fn resource(
+        type_url: TypeUrl,
+        resource: &XdsResource,
+        redaction: RedactionMode,
+    ) -> Result<Value, DescriptorError> {
+        let mut json = descriptor::to_json(type_url.as_str(), &resource.body)?;
+        if redaction == RedactionMode::Masked {
+            redact::mask_envoy_message(type_url.as_str(), &mut json);
+        }
+        normalize_whole_numbers(&mut json);
+        Ok(json)
     }
 
     /// Moves the content of each [slot] into its listeners, so that the document needs no ECDS.
@@ -147,7 +160,6 @@ mod tests {
     use torii_resource::redact::{MASK, MASK_BASE64};
 
     use super::*;
-    use torii_render::XdsResource;
 
     fn certificate() -> XdsSnapshot {
         let inline = |text: &str| {

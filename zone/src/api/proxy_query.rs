@@ -14,6 +14,7 @@ use torii_proto::torii::status::v1::{AdminPage, AdminRequest, ConfigForm};
 use torii_resource::ResourceKey;
 
 use crate::api::access::ZoneAccess;
+use crate::api::plan::ZonePlanner;
 use crate::engine;
 use crate::engine::snapshot_cache::SnapshotCache;
 use crate::health::endpoint_health::EndpointHealthTracker;
@@ -29,6 +30,7 @@ pub(crate) struct ProxyQueryHandler {
     pub(crate) snapshots: SnapshotCache,
     pub(crate) endpoint_health: EndpointHealthTracker,
     pub(crate) admin_streams: AdminStreams,
+    pub(crate) planner: ZonePlanner,
     pub(crate) access: Arc<ZoneAccess>,
 }
 
@@ -66,6 +68,7 @@ impl ProxyQuerySource for ProxyQueryHandler {
                 let live = self.live_response(&proxy, target.request.unwrap_or_default());
                 live.await?.ok_or_else(|| self.no_admin_stream(&proxy))
             }
+            Subject::Plan(query) => Ok(Json(self.planner.answer(query).await?).into_response()),
             Subject::Routes(target) => self.route_list(target).await,
             Subject::KeyUsers(key) => {
                 let key = ResourceKey::new(&key.kind, &key.mesh, &key.name);

@@ -8,7 +8,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 use torii_index::{GatewayGroupView, HostAddresses, Index, ProxyId};
 use torii_resource::ResourceKey;
 
-use super::{EngineProgress, EngineStatus, IdleCheckpoint};
+use super::{Candidate, EngineProgress, EngineStatus, IdleCheckpoint};
 use crate::gateway_api::ResolvedStatuses;
 use crate::traffic::TrafficHealth;
 
@@ -40,6 +40,8 @@ pub(super) enum EngineRequest {
     RefreshProblems,
     /// Runs a read-only query on the index.
     Query(IndexQuery),
+    /// Asks for a clone of the index and the renderers.
+    Candidate(oneshot::Sender<Box<Candidate>>),
     /// Asks for the group of a builtin gateway.
     Gateway(ProxyId, oneshot::Sender<Option<TranslatedGroup>>),
 }
@@ -116,6 +118,13 @@ impl EngineHandle {
         let (tx, rx) = oneshot::channel();
         self.requests.send(EngineRequest::Gateway(id, tx)).ok()?;
         rx.await.ok()?
+    }
+
+    /// Returns a candidate that has no changes yet, or `None` during shutdown.
+    pub(crate) async fn candidate(&self) -> Option<Box<Candidate>> {
+        let (tx, rx) = oneshot::channel();
+        self.requests.send(EngineRequest::Candidate(tx)).ok()?;
+        rx.await.ok()
     }
 
     /// Returns a receiver for the engine's progress.

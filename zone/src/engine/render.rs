@@ -19,14 +19,15 @@ const MAX_INLINE_GATEWAYS: usize = 4;
 /// Identifies a gateway group by mesh and group name.
 type GroupKey = (Arc<str>, Arc<str>);
 
-/// Cached rendering state of the gateway groups that have connected members.
-#[derive(Debug, Default)]
+/// Cached rendering state of the gateway groups that have connected members. A clone shares the
+/// state of each group until either side renders it.
+#[derive(Clone, Debug, Default)]
 pub(super) struct GroupRenderers {
-    groups: BTreeMap<GroupKey, GroupState>,
+    groups: BTreeMap<GroupKey, Arc<GroupState>>,
 }
 
 /// Cached rendering state of one gateway group.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct GroupState {
     renderer: GroupRenderer,
     ecds_routes: EcdsRouteTables,
@@ -91,9 +92,22 @@ impl GroupRenderers {
         } else {
             run_on_blocking_pool(jobs).await
         };
+        self.keep_states(results)
+    }
+
+    /// Renders gateways on this thread.
+    pub(super) fn render_inline(&mut self, jobs: Vec<GatewayJob>) -> Vec<RenderedProxy> {
+        let results = self.group_jobs(jobs).into_iter().map(GroupJob::run);
+        self.keep_states(results.collect())
+    }
+
+    fn keep_states(
+        &mut self,
+        results: Vec<(GroupKey, GroupState, Vec<RenderedProxy>)>,
+    ) -> Vec<RenderedProxy> {
         let mut all = Vec::new();
         for (key, state, proxies) in results {
-            self.groups.insert(key, state);
+            self.groups.insert(key, Arc::new(state));
             all.extend(proxies);
         }
         all
@@ -134,7 +148,7 @@ impl GroupRenderers {
             );
             let group = by_group.entry(key).or_insert_with_key(|key| GroupJob {
                 key: key.clone(),
-                state: self.groups.remove(key).unwrap_or_default(),
+                state: Arc::unwrap_or_clone(self.groups.remove(key).unwrap_or_default()),
                 group_view: job.group_view,
                 members: Vec::new(),
             });

@@ -183,7 +183,7 @@ fn recovered_proxies(view: &View, transaction: &Transaction) -> Vec<ProxyId> {
 }
 
 /// Returns a resource's key in the store, and the change needed to store it, if any.
-fn plan_upsert(
+pub(crate) fn plan_upsert(
     view: &View,
     resource: &Resource,
 ) -> Result<(ResourceKey, Option<Change>), &'static str> {

@@ -11,17 +11,30 @@ use crate::transparent_proxy::rerun_in_namespace;
 use crate::with_envoy;
 
 const TRANSPARENT_PROXY_PAGE: &str = "docs/guides/traffic/transparent-proxy.md";
+const GLOBAL_TRAFFIC_PAGE: &str = "docs/guides/traffic/global-traffic.md";
+const ROUTE_TESTS_PAGE: &str = "docs/guides/operations/route-tests.md";
 const KUMA_TUTORIAL: &str = "docs/tutorials/kuma.md";
 
-/// A guide that has this link starts with the commands of that section.
-const EXAMPLE_GATEWAY_LINK: &str = "setup.md#start-the-example-gateway";
+/// A guide that has one of these links starts with the commands of that page and section.
+const SETUPS: [(&str, &str, &str); 2] = [
+    (
+        "setup.md#start-the-example-gateway",
+        "docs/guides/setup.md",
+        "Start the example Gateway",
+    ),
+    (
+        "global-traffic.md#serve-a-gateway-in-two-zones",
+        GLOBAL_TRAFFIC_PAGE,
+        "Serve a Gateway in two zones",
+    ),
+];
 
 /// Defines a test for each `name: page, deployment;` entry.
 macro_rules! guides {
     ($($name:ident: $page:literal, $deployment:ident;)*) => {
         /// The guides that have a test.
         pub(super) const PAGES: &[&str] =
-            &[TRANSPARENT_PROXY_PAGE, KUMA_TUTORIAL, $(concat!("docs/guides/", $page)),*];
+            &[TRANSPARENT_PROXY_PAGE, GLOBAL_TRAFFIC_PAGE, KUMA_TUTORIAL, ROUTE_TESTS_PAGE, $(concat!("docs/guides/", $page)),*];
 
         $(
             #[tokio::test(flavor = "multi_thread")]
@@ -43,8 +56,10 @@ guides! {
     backup_and_restore: "operations/backup-and-restore.md", full_demo;
     cli: "operations/cli.md", one_zone;
     deploy_from_git: "operations/deploy-from-git.md", one_zone;
+    drain_a_zone: "operations/drain-a-zone.md", two_zones;
     global_nodes: "operations/global-nodes.md", full_demo;
     openapi: "operations/openapi.md", one_zone;
+    plan: "operations/plan.md", one_zone;
     proxies: "operations/proxies.md", one_zone;
     quorum_loss: "operations/quorum-loss.md", full_demo;
     undo: "operations/undo.md", one_zone;
@@ -61,6 +76,7 @@ guides! {
     cross_mesh: "traffic/cross-mesh.md", one_zone;
     delegated_gateway: "traffic/delegated-gateway.md", one_zone;
     external_services: "traffic/external-services.md", one_zone;
+    failover: "traffic/failover.md", two_zones;
     health_checks: "traffic/health-checks.md", one_zone;
     http_routing: "traffic/http-routing.md", one_zone;
     load_balancer: "traffic/load-balancer.md", one_zone;
@@ -79,6 +95,20 @@ guides! {
 #[ignore = "needs Envoy, curl"]
 async fn kuma_tutorial() {
     run_guide(KUMA_TUTORIAL, two_zones(with_envoy())).await;
+}
+
+/// This guide runs PowerDNS with the configuration in deploy/examples/global-traffic.
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Envoy, curl, PowerDNS"]
+async fn global_traffic() {
+    run_guide(GLOBAL_TRAFFIC_PAGE, two_zones(with_envoy())).await;
+}
+
+/// This guide needs no deployment. It uses deploy/examples/route-tests.
+#[tokio::test(flavor = "multi_thread")]
+async fn route_tests() {
+    let mut runner = ExampleRunner::without_deployment(std::path::Path::new("envoy"));
+    runner.run_page(ROUTE_TESTS_PAGE).await;
 }
 
 /// The guides of the edge policies start with deploy/examples/gateway-api, and use the files in
@@ -126,10 +156,10 @@ async fn run_guide(page: &str, options: LocalOptions) {
         runner.install_fake_sudo();
     }
     let text = std::fs::read_to_string(repository_root().join(page)).unwrap();
-    if text.contains(EXAMPLE_GATEWAY_LINK) {
-        runner
-            .run_section("docs/guides/setup.md", "Start the example Gateway")
-            .await;
+    for (link, setup, title) in SETUPS {
+        if text.contains(link) {
+            runner.run_section(setup, title).await;
+        }
     }
     runner.run_page(page).await;
     stop_deployment(deployment, runner).await;

@@ -103,6 +103,9 @@ def make_valid(case):
         case "applyResources":
             case.query = {"dryRun": "true"}
             body = copy_of("meshtraces", "batch")
+        case "planResources":
+            case.query = {"replay": "true"}
+            body = copy_of("meshtraces", "batch")
         case "previewDelete":
             body = [{"kind": "Mesh", "mesh": "", "name": "default"}]
         case "listChanges":

@@ -20,11 +20,12 @@ use torii_auth::{AccessVerb, Action, PermissionDenied, Permissions, Target};
 use torii_proto::torii::status::v1::query::Subject;
 use torii_proto::torii::status::v1::{AdminPage, AdminRequest};
 use torii_proto::torii::status::v1::{ConfigForm, ConfigQuery, RoutesQuery};
-use torii_resource::Kind as _;
 use torii_resource::kinds::{ZoneEgress, ZoneIngress};
+use torii_resource::{Access, Kind as _};
 use utoipa_axum::routes;
 
 use crate::authn::request::AuthenticatedRequest;
+use crate::resources::batch::change_plan;
 use crate::server::json;
 use crate::server::path::UrlPath;
 use crate::server::problem::Problem;
@@ -67,12 +68,16 @@ impl fmt::Debug for ProxyQueries {
     }
 }
 
-/// Returns the routes. Their handlers require a [`ProxyQueries`] extension.
+/// Returns the routes. Their handlers require the extensions [`ProxyQueries`] and
+/// [`Planner`](crate::Planner).
 pub fn routes() -> Routes {
     const READ: Action = Action::ReadProxyConfig;
     Routes::new()
         .route(Action::ReadScopedStatus, || {
             routes!(explain_gateway_request)
+        })
+        .route(Action::ReadResource(Access::Open), || {
+            routes!(change_plan::plan)
         })
         .route(READ, || routes!(explain_client_request))
         .route(READ, || routes!(config_by_name))

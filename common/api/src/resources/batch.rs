@@ -2,6 +2,8 @@
 //! `?dryRun=true`, reports the outcome without writing. With `?owner=NAME&prune=true`, also deletes
 //! what that owner applied earlier and the batch lacks.
 
+pub(crate) mod change_plan;
+
 use std::collections::BTreeSet;
 
 use axum::response::Response;
@@ -48,8 +50,13 @@ const TITLE: &str = "Could not process the resources";
     ),
 )]
 pub(crate) async fn apply(request: AuthenticatedRequest) -> Result<Response, RequestRejection> {
+    let batch = parse(&request).await?;
+    Ok(execute(&request, batch).await?)
+}
+
+async fn parse(request: &AuthenticatedRequest) -> Result<ParsedBatch, RequestRejection> {
     http_errors::require_yaml_or_json(&request.headers)?;
-    let owner = parse_owner(&request)?;
+    let owner = parse_owner(request)?;
     let batch = decode::parse_on_blocking_pool(&request.body, |body| {
         decode::decode_documents(body).map(|entries| ParsedBatch::from_documents(entries, owner))
     })
@@ -57,7 +64,7 @@ pub(crate) async fn apply(request: AuthenticatedRequest) -> Result<Response, Req
     if batch.intents.is_empty() && batch.violations.is_empty() {
         return Err(Problem::bad_request("request body contains no documents").into());
     }
-    Ok(execute(&request, batch).await?)
+    Ok(batch)
 }
 
 /// Applies a batch, or reports its outcome if the request is a dry run.
@@ -68,26 +75,7 @@ pub(crate) async fn execute(
     let is_dry_run = parse_flag(request, "dryRun")?;
     let skips_references = parse_flag(request, "skipReferences")?;
     let before = request.api.store.view();
-    batch
-        .warnings
-        .extend(probe_warnings(request, &batch.intents));
-    batch
-        .warnings
-        .extend(default_permission_warnings(request, &batch.intents));
-    batch.warnings.extend(authz::write::warnings(
-        &request.api.store.view(),
-        &batch.intents,
-    ));
-    for intent in &batch.intents {
-        let warning = match &intent.op {
-            WriteOp::Put(written) => {
-                key_usage::replacement_warning(&request.api, written, &batch.intents).await
-            }
-            WriteOp::Delete(key) => key_usage::check_delete(request, key).await?,
-        };
-        let warning = warning.map(|warning| format!("{}: {warning}", intent.key()));
-        batch.warnings.extend(warning);
-    }
+    batch.add_intent_warnings(request).await?;
     let result = if is_dry_run || !batch.violations.is_empty() {
         let owner = batch.owner.as_ref();
         let results = write::dry_run(&request.api, &request.principal, &batch.intents, owner).await;
@@ -104,7 +92,10 @@ pub(crate) async fn execute(
                 batch.warnings.extend(warnings);
             }
         }
-        results.map(|results| dry_run_response(request, &batch, results))
+        results.map(|results| {
+            let documents = dry_run_documents(request, &batch, results);
+            respond(&batch, request.api.store.view().revision(), documents)
+        })
     } else {
         let idempotency_key = idempotency_key(request)?;
         let written = write::commit_all(
@@ -225,11 +216,11 @@ fn commit_response(
     respond(batch, revision, documents.collect())
 }
 
-fn dry_run_response(
+fn dry_run_documents(
     request: &AuthenticatedRequest,
     batch: &ParsedBatch,
     results: Vec<DryRunResult>,
-) -> Response {
+) -> Vec<AppliedDocument> {
     let permissions = request.permissions();
     let redaction = authz::redaction_mode(&permissions);
     // A caller may be allowed to write a secret without reading it.
@@ -246,11 +237,7 @@ fn dry_run_response(
         );
         AppliedDocument::new(index, &result.key, result.outcome).with_contents(before, after)
     });
-    respond(
-        batch,
-        request.api.store.view().revision(),
-        documents.collect(),
-    )
+    documents.collect()
 }
 
 fn respond(batch: &ParsedBatch, revision: Revision, documents: Vec<AppliedDocument>) -> Response {
@@ -379,6 +366,23 @@ impl ParsedBatch {
         }
         truncate_list(&mut warnings, |omitted| format!("and {omitted} more"));
         self.warnings.extend(warnings);
+    }
+
+    async fn add_intent_warnings(&mut self, request: &AuthenticatedRequest) -> Result<(), Problem> {
+        let (intents, warnings) = (&self.intents, &mut self.warnings);
+        warnings.extend(probe_warnings(request, intents));
+        warnings.extend(default_permission_warnings(request, intents));
+        warnings.extend(authz::write::warnings(&request.api.store.view(), intents));
+        for intent in intents {
+            let warning = match &intent.op {
+                WriteOp::Put(written) => {
+                    key_usage::replacement_warning(&request.api, written, intents).await
+                }
+                WriteOp::Delete(key) => key_usage::check_delete(request, key).await?,
+            };
+            warnings.extend(warning.map(|warning| format!("{}: {warning}", intent.key())));
+        }
+        Ok(())
     }
 
     async fn add_gateway_warnings(

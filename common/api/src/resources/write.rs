@@ -298,6 +298,36 @@ pub(crate) async fn dry_run(
     intents: &[WriteIntent],
     owner: Option<&BatchOwner>,
 ) -> Result<Vec<DryRunResult>, BatchError> {
+    Ok(admit(api, principal, intents, owner).await?.results())
+}
+
+/// A batch that has passed admission, and that is not committed.
+pub(crate) struct AdmittedBatch {
+    pub(crate) view: View,
+    pub(crate) proposal: Proposal,
+    /// Whether the caller may commit it, and not only read it.
+    pub(crate) can_write: bool,
+    /// Number of intents, including the pruned resources.
+    requested: usize,
+}
+
+impl AdmittedBatch {
+    pub(crate) fn results(&self) -> Vec<DryRunResult> {
+        // A proposal starts with the requested changes, in order.
+        let requested = self.proposal.changes.iter().take(self.requested).cloned();
+        requested
+            .map(|change| dry_run_result(&self.view, change))
+            .collect()
+    }
+}
+
+/// Authorizes and plans a dry run.
+pub(crate) async fn admit(
+    api: &Api,
+    principal: &Principal,
+    intents: &[WriteIntent],
+    owner: Option<&BatchOwner>,
+) -> Result<AdmittedBatch, BatchError> {
     let view = api.store.linearizable().await.map_err(read_error)?;
     let intents = &*with_pruned(api, principal, &view, intents, owner)?;
     let policy = api.access.at(&view);
@@ -310,11 +340,12 @@ pub(crate) async fn dry_run(
         input.author = Author::Reader;
     }
     let proposal = plan(input, intents).map_err(BatchError::Intents)?;
-    // A proposal starts with the requested changes, in order.
-    let requested = proposal.changes.into_iter().take(intents.len());
-    Ok(requested
-        .map(|change| dry_run_result(&view, change))
-        .collect())
+    Ok(AdmittedBatch {
+        requested: intents.len(),
+        view,
+        proposal,
+        can_write,
+    })
 }
 
 fn dry_run_result(view: &View, change: Change) -> DryRunResult {

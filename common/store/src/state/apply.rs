@@ -7,16 +7,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use jiff::SignedDuration;
+use jiff::{SignedDuration, Timestamp};
 use torii_core::{Resource, ResourceKey, Revision, Stamp};
 
 use crate::error::Error;
-use crate::state::State;
 use crate::state::audit::{AuditEntry, AuditRecord};
 use crate::state::command::{
     AdminOperation, Change, Committed, KeyPrecondition, LogCommand, Op, Outcome, Proposal, Task,
 };
 use crate::state::digest::Digest;
+use crate::state::{State, View};
 use crate::watch::{Batch, ResourceChange};
 
 mod restore;
@@ -86,6 +86,31 @@ pub(crate) fn apply(state: &mut State, command: &LogCommand) -> Result<AppliedCo
             state.staged.take_if(|staged| staged.restore == *restore);
             Ok(applied_command(state, Effect::None))
         }
+    }
+}
+
+impl View {
+    /// Returns the view and the batch that committing `proposal` at `time` would produce, or `None`
+    /// if it changes no resource. The store does not change.
+    ///
+    /// # Errors
+    /// Fails as the commit would, for example if a precondition does not hold.
+    pub fn preview(
+        &self,
+        proposal: Proposal,
+        time: Timestamp,
+    ) -> Result<Option<(Self, Batch)>, Error> {
+        let command = LogCommand {
+            time,
+            node: 0,
+            task: Task::Propose(proposal),
+            idempotency_key: None,
+        };
+        let mut state = self.state().clone();
+        Ok(match apply(&mut state, &command)?.effect {
+            Effect::Batch(batch) => Some((Self::new(state), *batch)),
+            _ => None,
+        })
     }
 }
 

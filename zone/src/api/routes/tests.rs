@@ -49,6 +49,13 @@ impl Fixture {
                 snapshots: admission.snapshots.clone(),
                 endpoint_health: zone.endpoint_health.clone(),
                 admin_streams: crate::proxies::admin_stream::AdminStreams::default(),
+                planner: crate::api::plan::ZonePlanner::new(
+                    "east",
+                    zone.store.clone(),
+                    admission.engine.clone(),
+                    admission.snapshots.clone(),
+                    crate::traffic::TrafficCounters::new("east", 10),
+                ),
                 access: Arc::default(),
             },
             store: zone.store.clone(),

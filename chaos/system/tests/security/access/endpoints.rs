@@ -377,6 +377,12 @@ pub(crate) const ROUTES: &[(ServedBy, Method, &str, Action)] = &[
     (
         ServedBy::Both,
         Method::POST,
+        "/torii/plan",
+        Action::ReadResource(Access::Open),
+    ),
+    (
+        ServedBy::Both,
+        Method::POST,
         "/torii/delete-preview",
         Action::ReadResource(Access::Open),
     ),

@@ -1,0 +1,159 @@
+//! `POST /torii/plan`: admits a batch as a dry run does, and asks the zones what it would do
+//! (decision 048).
+
+use std::fmt;
+use std::sync::Arc;
+
+use axum::Extension;
+use axum::response::Response;
+use futures::future::BoxFuture;
+use http::StatusCode;
+use tokio::sync::Semaphore;
+use torii_api_types::parameters::OwnerParameters;
+use torii_api_types::plan::{Plan, PlanEffects, PlanParameters};
+use torii_auth::{AccessVerb, Action, Target};
+use torii_runtime::clock;
+use torii_store::{Batch, View};
+
+use super::{AppliedBatch, dry_run_documents, parse, parse_flag, truncate_list};
+use crate::authn::authz::reports::ReportFilter;
+use crate::authn::request::AuthenticatedRequest;
+use crate::resources::write::{self, BatchError};
+use crate::resources::{edge_policies, kuma_zones};
+use crate::server::http_errors::RequestRejection;
+use crate::server::json;
+use crate::server::problem::Problem;
+
+/// Maximum number of plans that a node works on at a time. Others wait.
+const MAX_CONCURRENT_PLANS: usize = 2;
+
+/// A change that has passed admission, and that is not stored.
+#[derive(Clone, Debug)]
+pub struct ProposedChange {
+    /// The store now.
+    pub before: View,
+    /// The store after the change, and the change. `None` if nothing changes.
+    pub after: Option<(View, Batch)>,
+    /// Whether the caller may write the change. If not, it must not send a zone any resource that
+    /// the caller has not supplied.
+    pub can_write: bool,
+}
+
+/// Finds the effects of a change in the zones that this control plane reaches.
+pub trait PlanSource: Send + Sync + 'static {
+    /// Lists a zone that cannot evaluate the change as unknown.
+    fn effects(
+        &self,
+        change: ProposedChange,
+        parameters: PlanParameters,
+    ) -> BoxFuture<'_, Result<PlanEffects, Problem>>;
+}
+
+/// The request extension that the handler of plans requires.
+#[derive(Clone)]
+pub struct Planner {
+    source: Arc<dyn PlanSource>,
+    permits: Arc<Semaphore>,
+}
+
+impl Planner {
+    /// Sends all plans to `source`.
+    pub fn new(source: impl PlanSource) -> Self {
+        Self {
+            source: Arc::new(source),
+            permits: Arc::new(Semaphore::new(MAX_CONCURRENT_PLANS)),
+        }
+    }
+}
+
+impl fmt::Debug for Planner {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Planner")
+    }
+}
+
+/// Shows what applying resources would do to the gateways, and writes nothing.
+///
+/// The body and the owner are those of `PUT /torii/resources`. The caller must be allowed to write the
+/// resources, or to read everything but secrets.
+#[utoipa::path(
+    post, path = "/torii/plan", operation_id = "planResources", tag = "Changes",
+    params(PlanParameters, OwnerParameters),
+    request_body(content((String = "application/yaml"), (Object = "application/json"))),
+    responses(
+        (status = 200, description = "The plan.", body = Plan),
+        (status = 404), (status = 405), (status = 409), (status = 415),
+    ),
+)]
+pub(crate) async fn plan(
+    Extension(planner): Extension<Planner>,
+    request: AuthenticatedRequest,
+) -> Result<Response, RequestRejection> {
+    let parameters = authorized_parameters(&request)?;
+    let mut batch = parse(&request).await?;
+    let _permit = planner.permits.acquire().await;
+    batch.add_intent_warnings(&request).await?;
+    let owner = batch.owner.as_ref();
+    let admitted = write::admit(&request.api, &request.principal, &batch.intents, owner).await;
+    let admitted = match admitted {
+        Ok(admitted) if batch.violations.is_empty() => admitted,
+        Ok(_) => return Err(batch.into_problem(Vec::new()).into()),
+        Err(BatchError::Intents(errors)) => return Err(batch.into_problem(errors).into()),
+        Err(BatchError::Batch(problem)) => return Err(problem.into()),
+    };
+    let permissions = request.permissions();
+    // A writer could learn as much by writing. A reader could refer to what is hidden from them.
+    if !admitted.can_write && (parameters.xds || !permissions.can_read_everything()) {
+        let hint = "requires permission to write it or, without the Envoy configuration, a rule that allows access READ without limits";
+        return Err(Problem::from(permissions.denied("plan this change", hint)).into());
+    }
+
+    let (results, before) = (admitted.results(), admitted.view);
+    let outcomes = results.iter().map(|result| (&result.key, result.outcome));
+    batch.add_outcomes(&request, &before, outcomes);
+    // The other warnings of a dry run read the whole store. The zones report their causes.
+    let mut warnings = kuma_zones::warnings(&request, &batch.intents).await;
+    let of_policies = edge_policies::warnings(&request, &before, &batch.intents, true);
+    warnings.extend(of_policies);
+    truncate_list(&mut warnings, |omitted| format!("and {omitted} more"));
+    batch.warnings.extend(warnings);
+    let resources = AppliedBatch {
+        revision: before.revision(),
+        documents: dry_run_documents(&request, &batch, results),
+        warnings: batch.warnings,
+    };
+
+    let after = before.preview(admitted.proposal, clock::now());
+    let after = after.map_err(|error| Problem::bad_request(error.to_string()))?;
+    let latest = after.as_ref().map_or(&before, |(view, _)| view);
+    let filter = ReportFilter::new(permissions, latest.clone());
+    let change = ProposedChange {
+        before,
+        after,
+        can_write: admitted.can_write,
+    };
+    let mut effects = planner.source.effects(change, parameters).await?;
+    if let Some(filter) = filter {
+        filter.plan(&mut effects);
+    }
+    Ok(json::response(StatusCode::OK, &Plan { resources, effects }))
+}
+
+fn authorized_parameters(request: &AuthenticatedRequest) -> Result<PlanParameters, Problem> {
+    let parameters = PlanParameters {
+        replay: parse_flag(request, "replay")?,
+        tests: parse_flag(request, "tests")?,
+        xds: parse_flag(request, "xds")?,
+    };
+    if parameters.replay || parameters.tests {
+        request.require(Action::ReadTrafficSamples)?;
+    }
+    if parameters.xds {
+        let mut target = Target::other();
+        target.mesh = Some("*");
+        let action = "see the Envoy configuration in a plan";
+        let permissions = request.permissions();
+        permissions.require(AccessVerb::ViewConfigDump, &target, action)?;
+    }
+    Ok(parameters)
+}

@@ -1,0 +1,108 @@
+//! Asks every zone what a change would do, and combines the answers (decision 048).
+
+use std::sync::Arc;
+
+use futures::future::{BoxFuture, join_all};
+use prost::Message as _;
+use serde_json::Value;
+use tokio::sync::Semaphore;
+use tokio::time::{Instant, timeout_at};
+
+use torii_api::{PlanSource, Problem, ProposedChange};
+use torii_api_types::plan::{PlanEffects, PlanParameters, UnknownEffect};
+use torii_api_types::status::{ReportedZone, ZoneKind};
+use torii_proto::torii::status::v1::PlanQuery;
+use torii_proto::torii::status::v1::query::Subject;
+use torii_runtime::blocking_pool;
+
+use super::select_zone::new_query;
+use super::{MAX_CONCURRENT_ZONES, QUERY_TIMEOUT, ZoneQueryRouter};
+use crate::zones::{ZonePreview, preview};
+
+/// Maximum size of a query in bytes. A zone closes its query stream on a message above 4 MiB.
+const MAX_QUERY_BYTES: usize = (4 << 20) - 1024;
+
+impl PlanSource for ZoneQueryRouter {
+    fn effects(
+        &self,
+        change: ProposedChange,
+        parameters: PlanParameters,
+    ) -> BoxFuture<'_, Result<PlanEffects, Problem>> {
+        Box::pin(async move { Ok(self.plan_in_all_zones(change, parameters).await) })
+    }
+}
+
+impl ZoneQueryRouter {
+    /// Queries all zones within one [`QUERY_TIMEOUT`].
+    async fn plan_in_all_zones(
+        &self,
+        change: ProposedChange,
+        parameters: PlanParameters,
+    ) -> PlanEffects {
+        let (change, permits) = (&Arc::new(change), &Semaphore::new(MAX_CONCURRENT_ZONES));
+        let deadline = Instant::now() + QUERY_TIMEOUT;
+        let queries = self.zones().into_iter().map(|zone| async move {
+            let _permit = permits.acquire().await;
+            let answer = timeout_at(deadline, self.plan_in(&zone, change.clone(), parameters));
+            let timed_out = |_| Err("it did not answer in time".to_owned());
+            let answer = answer.await.unwrap_or_else(timed_out);
+            answer.unwrap_or_else(|reason| PlanEffects {
+                unknown: vec![UnknownEffect {
+                    zone: zone.name,
+                    proxy: String::new(),
+                    reason,
+                }],
+                ..PlanEffects::default()
+            })
+        });
+        let mut all = PlanEffects::default();
+        for effects in join_all(queries).await {
+            all.merge(effects);
+        }
+        all
+    }
+
+    /// Returns the effects in one zone, or why they are unknown.
+    async fn plan_in(
+        &self,
+        zone: &ReportedZone,
+        change: Arc<ProposedChange>,
+        parameters: PlanParameters,
+    ) -> Result<PlanEffects, String> {
+        let zone = self.after_reconnect(zone).await;
+        if zone.connected != Some(true) {
+            return Err("it is not connected to the global control plane".to_owned());
+        }
+        if zone.kind != ZoneKind::Torii {
+            return Err("it runs Kuma, which cannot evaluate a plan".to_owned());
+        }
+        let (name, can_write) = (zone.name.clone(), change.can_write);
+        let filter = move || match &change.after {
+            Some((after, batch)) => preview(&name, &change.before, after, batch),
+            None => ZonePreview::default(),
+        };
+        let received = blocking_pool::run(blocking_pool::MAX_INLINE_BYTES + 1, filter).await;
+        let received = received.map_err(|error| error.to_string())?;
+        if received.has_stored_resources && !can_write {
+            return Err("the change sends it stored resources that it does not have, such as a Secret, which requires permission to write the change".to_owned());
+        }
+        let query = PlanQuery {
+            changes: received.changes,
+            replay: parameters.replay,
+            tests: parameters.tests,
+            xds: parameters.xds,
+        };
+        if query.encoded_len() > MAX_QUERY_BYTES {
+            return Err("it would receive more than 4 MiB; plan the change in parts".to_owned());
+        }
+        let result = self.query_zone(&zone, new_query(Subject::Plan(query)));
+        let result = result.await.map_err(|problem| problem.detail)?;
+        let invalid = |_| "its answer is invalid".to_owned();
+        if result.status == 200 {
+            return serde_json::from_slice(&result.body).map_err(invalid);
+        }
+        // An older zone explains that it does not know the query.
+        let error: Value = serde_json::from_slice(&result.body).map_err(invalid)?;
+        Err(error["detail"].as_str().unwrap_or_default().to_owned())
+    }
+}

@@ -1,0 +1,155 @@
+use torii_index::{Index, ProxyId};
+use torii_translate::Translator;
+
+use super::*;
+use crate::tests::resource;
+
+const BASE: [&str; 4] = [
+    "{type: Dataplane, name: gw, networking: {address: 127.0.0.1, gateway: {type: BUILTIN, tags: {kuma.io/service: gw}}}}",
+    "{type: Dataplane, name: app, networking: {address: 127.0.1.1, inbound: [\
+        {port: 80, tags: {kuma.io/service: blue}}, {port: 81, tags: {kuma.io/service: green}}]}}",
+    "{type: MeshGateway, name: edge, selectors: [{match: {kuma.io/service: gw}}], conf: {listeners: [{port: 80, protocol: HTTP}]}}",
+    "{type: MeshGatewayRoute, name: other, selectors: [{match: {kuma.io/service: gw}}], conf: {http: {rules: [\
+        {matches: [{path: {match: REGEX, value: '/other/[0-9]+'}}], backends: [{destination: {kuma.io/service: green}}]}]}}}",
+];
+
+/// Returns a route from rules of the form `PREFIX SERVICE [HEADER=VALUE]`.
+fn route(rules: &[&str]) -> String {
+    let rules = rules.iter().map(|rule| {
+        let words = Vec::from_iter(rule.split([' ', '=']));
+        let header = match words[2..] {
+            [name, value] => format!("{{match: EXACT, name: {name}, value: {value}}}"),
+            _ => String::new(),
+        };
+        format!(
+            "{{matches: [{{path: {{match: PREFIX, value: {}}}, headers: [{header}]}}], backends: [{{destination: {{kuma.io/service: {}}}}}]}}",
+            words[0], words[1]
+        )
+    });
+    format!(
+        "{{type: MeshGatewayRoute, name: shop, selectors: [{{match: {{kuma.io/service: gw}}}}], conf: {{http: {{rules: [{}]}}}}}}",
+        Vec::from_iter(rules).join(", ")
+    )
+}
+
+/// Replays a request for `/a/1` that matched rule `rule` of `before`, after `change` is applied.
+fn replayed(before: &str, rule: usize, change: &str) -> String {
+    let (mut index, mut translator) = (Index::new(""), Translator::default());
+    let id = ProxyId {
+        mesh: "default".to_owned(),
+        name: "gw".to_owned(),
+    };
+    let mut translate = |documents: &[&str]| {
+        let resources = documents.iter().map(|text| resource(text));
+        index.apply(resources.map(|own| (own.key.clone(), Some(own))));
+        translator
+            .translate(&index.view(&id).unwrap().group)
+            .gateway
+    };
+    translate(&BASE);
+    let (before, after) = (translate(&[before]), translate(&[change]));
+    let name = format!("MeshGatewayRoute/default/shop/rule/{rule}/match/0");
+    let sample = Sample {
+        port: 80,
+        route: &name,
+        method: "GET",
+        host: "shop.example.com",
+        path: "/a/1",
+        requests: 7,
+    };
+    let result = replay(&before, &after, &[sample]);
+    let lines = result.groups.iter().map(|group| {
+        let change = &group.change;
+        let breaking = if change.breaking { "breaking" } else { "" };
+        let (differences, depends_on) = (change.differences.join("+"), change.depends_on.join("+"));
+        let mut parts = vec![&*change.after, &differences, &depends_on, breaking];
+        parts.retain(|part| !part.is_empty());
+        parts.join("; ")
+    });
+    lines.collect()
+}
+
+#[test]
+fn conditions_of_matched_route_hold_and_others_are_open() {
+    let plain = &["/a blue"][..];
+    let split = &["/a green x=on", "/a blue"][..];
+    for (before, rule, after, expected) in [
+        (plain, 0, &["/b green", "/a blue"][..], ""),
+        (plain, 0, &["/a green"], "green"),
+        (plain, 0, &["/b blue"], "404 (no route); breaking"),
+        (plain, 0, &["/a gone"], "gone (fails with 503); breaking"),
+        (&["/a gone"], 0, &["/b blue"], "404 (no route)"),
+        (plain, 0, split, "green; the header x"),
+        (plain, 0, &["/a blue x=on", "/a blue"], ""),
+        (
+            plain,
+            0,
+            &["/a blue x=on"],
+            "404 (no route); the header x; breaking",
+        ),
+        (split, 0, &["/b blue", "/a green x=on", "/a blue"], ""),
+        (split, 1, &["/b blue", "/a green x=on", "/a blue"], ""),
+        (split, 0, plain, "blue"),
+        (split, 1, plain, ""),
+        (split, 0, &["/a green x=off", "/a blue"], "blue"),
+        (
+            split,
+            1,
+            &["/a green x=off", "/a blue"],
+            "green; the header x",
+        ),
+        (split, 0, &["/a green x=on"], ""),
+    ] {
+        let actual = replayed(&route(before), rule, &route(after));
+        assert_eq!(actual, expected, "rule {rule} of {before:?} to {after:?}");
+    }
+}
+
+#[test]
+fn change_outside_match_is_found() {
+    let before = route(&["/a blue"]);
+    let filtered =
+        |filter: &str| before.replace("backends:", &format!("filters: [{filter}], backends:"));
+    let policy = |kind: &str, conf: &str| {
+        format!(
+            "{{type: {kind}, name: p, sources: [{{match: {{kuma.io/service: gw}}}}], destinations: [{{match: {{kuma.io/service: '*'}}}}], conf: {conf}}}"
+        )
+    };
+    for (change, expected) in [
+        (
+            filtered("{rewrite: {replacePrefixMatch: /b}}"),
+            "blue; path",
+        ),
+        (
+            filtered("{requestHeader: {remove: [x]}}"),
+            "blue; request headers",
+        ),
+        (
+            policy("Timeout", "{http: {requestTimeout: 1s}}"),
+            "blue; request timeout",
+        ),
+        (
+            policy("CircuitBreaker", "{thresholds: {maxConnections: 1}}"),
+            "blue; backend settings",
+        ),
+        (
+            BASE[1].replace("blue", "red"),
+            "blue (fails with 503); breaking",
+        ),
+        (BASE[1].replace("127.0.1.1", "127.0.1.2"), ""),
+        (
+            BASE[2].replace("port: 80", "port: 81"),
+            "connection closed; breaking",
+        ),
+        (
+            BASE[2].replace("HTTP}", "HTTP, hostname: a.com}"),
+            "404 (no route); breaking",
+        ),
+        (
+            BASE[2].replace("HTTP}", "HTTP, hostname: shop.example.com}"),
+            "",
+        ),
+    ] {
+        assert_eq!(replayed(&before, 0, &change), expected, "{change}");
+    }
+}

@@ -1,0 +1,162 @@
+//! Serves `torii plan`: what a change would do to the gateways of this zone (decision 048).
+//!
+//! The change is applied to a [`Candidate`](crate::engine::Candidate), which is dropped afterward.
+//! Nothing is stored, and no proxy gets anything.
+
+mod effects;
+mod problems;
+
+use std::sync::Arc;
+
+use futures::future::BoxFuture;
+use prost::Message as _;
+use tokio::sync::Semaphore;
+
+use torii_api::resources::system_change;
+use torii_api::{PlanSource, Problem, ProposedChange};
+use torii_api_types::plan::{PlanEffects, PlanParameters};
+use torii_kds::WireKey;
+use torii_kds::scope::SyncOrigin;
+use torii_proto::kuma::mesh::v1alpha1::KumaResource;
+use torii_proto::torii::status::v1::{PlanQuery, PlannedChange};
+use torii_resource::format::any::from_kuma_resource;
+use torii_resource::{KindName, Resource, Stamp};
+use torii_runtime::{blocking_pool, clock};
+use torii_store::{Batch, Change, Proposal, Store, View};
+
+use crate::engine::snapshot_cache::SnapshotCache;
+use crate::engine::{EngineHandle, last_known_good};
+use crate::kds_client::plan_upsert;
+use crate::storage::replica;
+use crate::traffic::TrafficCounters;
+
+const TITLE: &str = "Could not plan the change";
+
+/// Evaluates plans, one at a time, because each holds a clone of the index. Cheap to clone.
+#[derive(Clone, Debug)]
+pub(crate) struct ZonePlanner {
+    zone: Arc<str>,
+    store: Store,
+    engine: EngineHandle,
+    snapshots: SnapshotCache,
+    traffic: TrafficCounters,
+    permit: Arc<Semaphore>,
+}
+
+impl ZonePlanner {
+    pub(crate) fn new(
+        zone: &str,
+        store: Store,
+        engine: EngineHandle,
+        snapshots: SnapshotCache,
+        traffic: TrafficCounters,
+    ) -> Self {
+        Self {
+            zone: zone.into(),
+            store,
+            engine,
+            snapshots,
+            traffic,
+            permit: Arc::new(Semaphore::new(1)),
+        }
+    }
+
+    /// Evaluates changes from the global control plane, as the zone would import them.
+    ///
+    /// # Errors
+    /// Returns 400 if the zone would not accept one of them.
+    pub(crate) async fn answer(&self, query: PlanQuery) -> Result<PlanEffects, Problem> {
+        let parameters = PlanParameters {
+            replay: query.replay,
+            tests: query.tests,
+            xds: query.xds,
+        };
+        let view = self.store.view();
+        let changes = query.changes.into_iter();
+        let changes = changes.filter_map(|change| import(&view, change).transpose());
+        let changes = changes.collect::<Result<Vec<_>, _>>();
+        let batch = preview(&view, changes.map_err(Problem::bad_request)?)?;
+        self.evaluate(&view, batch, parameters).await
+    }
+
+    async fn evaluate(
+        &self,
+        view: &View,
+        batch: Option<Batch>,
+        parameters: PlanParameters,
+    ) -> Result<PlanEffects, Problem> {
+        let permit = self.permit.clone().acquire_owned().await;
+        // The changes are relative to the store, which the engine may be behind.
+        let (mut progress, revision) = (self.engine.progress(), view.revision());
+        let caught_up = progress.wait_for(|own| own.local_revision >= revision);
+        if caught_up.await.is_err() {
+            return Err(Problem::internal(TITLE));
+        }
+        let candidate = self.engine.candidate().await;
+        let candidate = candidate.ok_or_else(|| Problem::internal(TITLE))?;
+        let planner = self.clone();
+        let evaluate = move || {
+            let _permit = permit;
+            planner.compare(*candidate, batch.as_ref(), parameters)
+        };
+        blocking_pool::run(blocking_pool::MAX_INLINE_BYTES + 1, evaluate).await?
+    }
+}
+
+/// Plans the changes that are written to the zone itself.
+impl PlanSource for ZonePlanner {
+    fn effects(
+        &self,
+        change: ProposedChange,
+        parameters: PlanParameters,
+    ) -> BoxFuture<'_, Result<PlanEffects, Problem>> {
+        Box::pin(async move {
+            let batch = change.after.map(|(_, mut batch)| {
+                // Admission leaves these out for a caller who may only read.
+                let changes = batch.changes.iter().filter_map(|own| match &own.after {
+                    Some(after) => Some(system_change::assert_unchanged(after)),
+                    None => own.before.as_deref().map(system_change::remove),
+                });
+                let changes = Vec::from_iter(changes);
+                let kept = last_known_good::metadata_updates(&change.before, &changes);
+                batch.metadata.extend(kept);
+                batch
+            });
+            self.evaluate(&change.before, batch, parameters).await
+        })
+    }
+}
+
+/// Returns the write that KDS would make for a change, if any.
+fn import(view: &View, change: PlannedChange) -> Result<Option<Change>, String> {
+    let name = change.resource.unwrap_or_default();
+    let wire_key = WireKey::new(&name.mesh, &name.name);
+    let key = SyncOrigin::Global.stored_key(&KindName::new(&name.kind), &wire_key);
+    if change.body.is_empty() {
+        let stored = view.get(&key).filter(|own| replica::is_from_global(own));
+        return Ok(stored.map(|stored| system_change::remove(stored)));
+    }
+    let rejected = |reason: &dyn std::fmt::Display| format!("it would reject {key}: {reason}");
+    let body = KumaResource::decode(&*change.body).map_err(|error| rejected(&error))?;
+    let received = from_kuma_resource(&name.kind, body).map_err(|error| rejected(&error))?;
+    let resource = Resource {
+        key: received.key,
+        labels: received.labels,
+        spec: received.spec,
+        created: received.created.unwrap_or_default(),
+        modified: Stamp::default(),
+    };
+    let planned = plan_upsert(view, &resource).map_err(|reason| rejected(&reason))?;
+    Ok(planned.1)
+}
+
+fn preview(view: &View, changes: Vec<Change>) -> Result<Option<Batch>, Problem> {
+    let proposal = Proposal {
+        metadata: last_known_good::metadata_updates(view, &changes),
+        changes,
+        ..Proposal::default()
+    };
+    let previewed = view.preview(proposal, clock::now());
+    let previewed = previewed.map_err(|error| Problem::bad_request(error.to_string()))?;
+    Ok(previewed.map(|(_, batch)| batch))
+}

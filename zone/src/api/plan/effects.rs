@@ -1,0 +1,278 @@
+//! Renders the gateways that a batch affects before and after it, and compares the results.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use serde_json::Value;
+
+use torii_api::Problem;
+use torii_api_types::plan::{
+    GatewayEffect, PlanEffects, PlanParameters, Replay, UnknownEffect, XdsChange,
+};
+use torii_api_types::status::{ProblemCode, original_key};
+use torii_index::{GatewayView, ProxyId};
+use torii_ir::{self as ir, AgentTelemetry, TrafficFormat};
+use torii_pipeline::{ConfigDocument, PerProxyInput, PerProxyRenderer, RedactionMode};
+use torii_render::{TypeUrl, XdsSnapshot};
+use torii_resource::redact::MASK;
+use torii_store::Batch;
+
+use super::problems::VersionProblems;
+use super::{TITLE, ZonePlanner};
+use crate::engine::Candidate;
+use crate::traffic::{CountedGateway, SAMPLE_WINDOW, WeightedSample};
+
+/// The proxies that share a group before the change and after it.
+#[derive(Default)]
+struct ProxyGroup {
+    proxies: Vec<ProxyId>,
+    /// The gateway that they serve now.
+    counted: Option<CountedGateway>,
+    /// Before and after the change. Empty if the proxies are not builtin gateways then.
+    versions: [Version; 2],
+}
+
+/// What one proxy of a group serves.
+#[derive(Default)]
+struct Version {
+    gateway: ir::Gateway,
+    snapshot: XdsSnapshot,
+}
+
+impl ZonePlanner {
+    /// Applies `batch` to the candidate, and returns what changes. This blocks.
+    pub(super) fn compare(
+        &self,
+        mut candidate: Candidate,
+        batch: Option<&Batch>,
+        parameters: PlanParameters,
+    ) -> Result<PlanEffects, Problem> {
+        let is_connected = |id: &ProxyId| self.snapshots.is_connected(id);
+        // Which proxies are affected is known only when the index has changed.
+        let index = candidate.index();
+        let current = index.proxies().filter_map(|id| {
+            let state = (index.view(id)?, CountedGateway::of(index, id));
+            Some((id.clone(), state))
+        });
+        let current = BTreeMap::from_iter(current);
+        let before = VersionProblems::of_index(index, is_connected);
+        let affected = batch.map(|own| candidate.apply(own)).unwrap_or_default();
+        let after = VersionProblems::of_index(candidate.index(), is_connected);
+        let mut problems = [before, after];
+
+        let mut selected = BTreeSet::from_iter(affected.proxies.iter().chain(&affected.removed));
+        selected.extend(current.keys().filter(|_| parameters.tests));
+        let mut members = BTreeMap::<_, Vec<_>>::new();
+        for id in selected {
+            let old = current.get(id).map(|(view, _)| view.clone());
+            let views = [old, candidate.index().view(id)];
+            let names = views
+                .each_ref()
+                .map(|view| view.as_ref().map(|view| view.group.name.clone()));
+            if names != [None, None] {
+                let group = members.entry((&id.mesh, names)).or_default();
+                group.push((id, views));
+            }
+        }
+
+        let mut effects = PlanEffects {
+            zones: vec![self.zone.to_string()],
+            replay: parameters.replay.then(Replay::default),
+            ..PlanEffects::default()
+        };
+        let mut sampled = BTreeSet::new();
+        for mut members in members.into_values() {
+            // The first stands for the others. Only a connected one has reported its settings.
+            members.sort_by_key(|(id, _)| !is_connected(id));
+            let Some((id, views)) = members.first() else {
+                continue;
+            };
+            let mut group = ProxyGroup {
+                proxies: members.iter().map(|(id, _)| (*id).clone()).collect(),
+                counted: current.get(*id).and_then(|(_, counted)| counted.clone()),
+                ..ProxyGroup::default()
+            };
+            let mut renderer = PerProxyRenderer::default();
+            let outputs = group.versions.iter_mut().zip(&mut problems);
+            for (view, (version, problems)) in views.iter().zip(outputs) {
+                let Some(view) = view else { continue };
+                let (gateway, rendered) = candidate.render(view, self.input(view), &mut renderer);
+                problems.add_rendered(id, &rendered);
+                (version.gateway, version.snapshot) = (gateway, rendered.resources);
+            }
+            let mut samples = Vec::new();
+            if let Some(counted) = &group.counted
+                && (parameters.replay || parameters.tests)
+            {
+                // The requests of proxies that are gone count for one group of their gateway.
+                let is_first = sampled.insert(counted.clone());
+                samples = self.traffic.samples_of(counted);
+                samples.retain(|sample| {
+                    let proxy = &*sample.chosen.proxy;
+                    group.proxies.contains(proxy) || is_first && !current.contains_key(proxy)
+                });
+            }
+            effects.merge(self.group_effects(&group, &samples, parameters)?);
+        }
+        effects.problems = problems[1].added_since(&problems[0], &self.zone);
+        if affected.sidecars.iter().any(|id| !id.is_zone_proxy()) {
+            let note = "Sidecars may get new configuration. Their requests are not replayed.";
+            effects.notes.push(note.to_owned());
+        }
+        Ok(effects)
+    }
+
+    /// Returns the settings of a proxy's agent, or those of `torii dp run` if it is not connected.
+    fn input(&self, view: &GatewayView) -> PerProxyInput {
+        let assumed = PerProxyInput::new(view.proxy.clone());
+        match self.snapshots.features(&view.proxy.id) {
+            Some(features) => PerProxyInput {
+                log_pipe: features.log_pipe,
+                extra_addresses: features.extra_listen_addresses,
+                system_ca: features.system_ca,
+                telemetry: features.telemetry,
+                ..assumed
+            },
+            None => PerProxyInput {
+                log_pipe: Some(Arc::from("access-log.pipe")),
+                telemetry: AgentTelemetry {
+                    policy_socket: Some(Arc::from("policy.sock")),
+                    ..AgentTelemetry::ASSUMED
+                },
+                ..assumed
+            },
+        }
+    }
+
+    fn group_effects(
+        &self,
+        group: &ProxyGroup,
+        samples: &[WeightedSample],
+        parameters: PlanParameters,
+    ) -> Result<PlanEffects, Problem> {
+        let [before, after] = &group.versions;
+        let samples = Vec::from_iter(samples.iter().map(WeightedSample::for_replay));
+        let mut effects = PlanEffects::default();
+        if let Some(own) = group.counted.as_ref().filter(|_| parameters.tests) {
+            effects.tests =
+                torii_explain::sampled_routes(&after.gateway, &own.mesh, &own.name, &samples);
+        }
+        let mut effect = compare_snapshots(&before.snapshot, &after.snapshot, parameters.xds)?;
+        if effect.changed.is_empty() {
+            return Ok(effects);
+        }
+        let mut sources = after.gateway.source.iter().chain(&before.gateway.source);
+        let key = sources.next().map(|source| source.resource.key());
+        let key = key.or_else(|| group.proxies.first().map(ProxyId::key));
+        effect.gateway = key.map_or_else(String::new, |key| original_key(&key).to_string());
+        effect.zones.push(self.zone.to_string());
+        if parameters.replay {
+            let replay = torii_explain::replay(&before.gateway, &after.gateway, &samples);
+            effects.replay = Some(replay);
+            let unknown = group.proxies.iter().filter_map(|id| {
+                Some(UnknownEffect {
+                    zone: self.zone.to_string(),
+                    proxy: id.to_string(),
+                    reason: self.why_unsampled(id)?.to_owned(),
+                })
+            });
+            effects.unknown = unknown.collect();
+            effects.notes = self.replay_notes(&effect.gateway, [&before.gateway, &after.gateway]);
+        }
+        effects.gateways.push(effect);
+        Ok(effects)
+    }
+
+    fn why_unsampled(&self, id: &ProxyId) -> Option<&'static str> {
+        let Some(features) = self.snapshots.features(id) else {
+            return Some("it is not connected");
+        };
+        let (name, problems) = (id.to_string(), self.engine.traffic_health.problems());
+        let codes = [ProblemCode::TrafficNotCounted, ProblemCode::ReportInvalid];
+        let is_silent = problems.iter().any(|problem| {
+            problem.proxy == name && codes.iter().any(|code| problem.code == code.as_str())
+        });
+        match features.telemetry.traffic_format {
+            _ if features.telemetry.traffic_pipe.is_none() => Some(
+                "it has no traffic counters; run it with `torii dp run`, without --traffic-counters=false",
+            ),
+            TrafficFormat::Basic => Some("its agent is too old for samples; upgrade it"),
+            TrafficFormat::GrpcStatus => Some("its zone runs with --traffic-samples=false"),
+            TrafficFormat::Samples => is_silent.then_some("its traffic reports do not arrive"),
+        }
+    }
+
+    /// Returns what the replay of a gateway does not cover.
+    fn replay_notes(&self, title: &str, versions: [&ir::Gateway; 2]) -> Vec<String> {
+        let mut notes = Vec::new();
+        let sampled = self.traffic.uptime();
+        if sampled < SAMPLE_WINDOW {
+            let (zone, seconds) = (&self.zone, sampled.as_secs());
+            notes.push(format!(
+                "Zone {zone} started {seconds} s ago, and has no samples from before."
+            ));
+        }
+        let mut chains = versions[0].listeners.iter().flat_map(|own| &own.chains);
+        if chains.any(|own| matches!(own.traffic, ir::Traffic::Tcp(_) | ir::Traffic::Udp(_))) {
+            notes.push(format!(
+                "The TCP, TLS and UDP routes of {title} are not replayed."
+            ));
+        }
+        if versions.iter().any(|own| own.all_patches().count() > 0) {
+            notes.push(format!("The replay ignores the patches of {title}."));
+        }
+        notes
+    }
+}
+
+/// Returns the changed resources of a proxy, with their contents if `with_xds` is set.
+fn compare_snapshots(
+    before: &XdsSnapshot,
+    after: &XdsSnapshot,
+    with_xds: bool,
+) -> Result<GatewayEffect, Problem> {
+    let mut effect = GatewayEffect::default();
+    for type_url in TypeUrl::ALL {
+        let noun = match type_url {
+            TypeUrl::Cluster => "cluster",
+            TypeUrl::Endpoint => "endpoint list",
+            TypeUrl::Listener => "listener",
+            TypeUrl::Route => "route configuration",
+            TypeUrl::Secret => "secret",
+            TypeUrl::Runtime => "runtime layer",
+            TypeUrl::ScopedRoute => "route scope",
+            TypeUrl::ExtensionConfig => "filter configuration",
+        };
+        for name in after.changed_since(type_url, before) {
+            *effect.changed.entry(noun.to_owned()).or_default() += 1;
+            if type_url == TypeUrl::Listener && before.get(type_url, name).is_some() {
+                effect.drains.push(name.to_string());
+            }
+            if with_xds {
+                effect.xds.push(XdsChange {
+                    r#type: noun.to_owned(),
+                    name: name.to_string(),
+                    before: to_json(before, type_url, name)?,
+                    after: to_json(after, type_url, name)?,
+                });
+            }
+        }
+    }
+    Ok(effect)
+}
+
+fn to_json(
+    snapshot: &XdsSnapshot,
+    type_url: TypeUrl,
+    name: &str,
+) -> Result<Option<Value>, Problem> {
+    let json = snapshot.get(type_url, name).map(|resource| match type_url {
+        // Even a certificate is the content of a Secret.
+        TypeUrl::Secret => Ok(MASK.into()),
+        _ => ConfigDocument::resource(type_url, resource, RedactionMode::Masked),
+    });
+    json.transpose().map_err(|error| {
+        tracing::error!(%error, "failed to serialize Envoy configuration as JSON");
+        Problem::internal(TITLE)
+    })
+}
