@@ -19,6 +19,7 @@
 mod ack;
 mod error_detail;
 mod new_listeners;
+mod path_tables;
 mod pending;
 mod plan;
 mod progress;

@@ -13,6 +13,7 @@ pub mod permission;
 mod policies;
 pub mod rate_limit;
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use torii_ir as ir;
@@ -62,12 +63,19 @@ pub struct FilterKind {
 }
 
 /// The requests that a filter acts on.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug)]
 enum Activation {
     /// The filter runs for all requests. Their route or virtual host decides what it does, if anything.
     Always,
-    /// The listener disables it until a route configures it, so other requests do not pay for it.
-    DisabledByDefault,
+    /// The listener disables it until a route configures it, so other requests do not pay for it. The
+    /// function builds the listener's filter, which does nothing by itself.
+    DisabledByDefault(fn() -> HttpFilter),
+}
+
+impl FilterKind {
+    fn is_disabled_by_default(&self) -> bool {
+        matches!(self.activation, Activation::DisabledByDefault(_))
+    }
 }
 
 fn find(name: &str) -> Option<&'static FilterKind> {
@@ -125,8 +133,34 @@ pub(crate) fn is_builtin(name: &str) -> bool {
 /// Returns whether a route's configuration of a filter works although the filter is enabled for every
 /// request. Only a request's first route can disable one.
 pub(crate) fn is_configured_by_routes(name: &str, config: &Any) -> bool {
-    find(name).is_some_and(|kind| {
-        kind.activation != Activation::Always || *config != filter_config::disabled()
+    find(name)
+        .is_some_and(|kind| kind.is_disabled_by_default() || *config != filter_config::disabled())
+}
+
+/// Returns the names of the filters that run only if a route or its virtual host configures them.
+pub(crate) fn disabled_by_default() -> impl Iterator<Item = String> {
+    let kinds = FILTERS.iter().filter(|kind| kind.is_disabled_by_default());
+    let names = kinds.map(|kind| kind.name.to_owned());
+    names.chain(rate_limit::ecds_filter_names())
+}
+
+/// Returns those of the filters that are [`disabled_by_default`] which `configs` enable.
+pub(crate) fn enabled_by<'a>(
+    configs: impl IntoIterator<Item = (&'a String, &'a Any)>,
+) -> impl Iterator<Item = String> {
+    let enabled = configs.into_iter().filter(|(name, config)| {
+        find(name).is_some_and(FilterKind::is_disabled_by_default)
+            && **config != filter_config::disabled()
+    });
+    let names = BTreeSet::from_iter(enabled.map(|(name, _)| name.clone()));
+    names.into_iter()
+}
+
+/// Returns whether a patch has made a filter that is disabled by default act on all routes.
+pub(crate) fn is_configured_by_patch(filter: &HttpFilter) -> bool {
+    FILTERS.iter().any(|kind| {
+        matches!(kind.activation, Activation::DisabledByDefault(idle)
+            if kind.name == filter.name && idle().config_type != filter.config_type)
     })
 }
 
@@ -136,7 +170,7 @@ pub(crate) fn is_configured_by_routes(name: &str, config: &Any) -> bool {
 /// change the route afterward, or a patch can configure a filter for all routes.
 pub fn enable_for_all_routes(filters: &mut [HttpFilter]) {
     for filter in filters {
-        if find(&filter.name).is_some_and(|kind| kind.activation == Activation::DisabledByDefault) {
+        if find(&filter.name).is_some_and(FilterKind::is_disabled_by_default) {
             filter.disabled = false;
         }
     }

@@ -25,6 +25,7 @@ pub mod mesh;
 pub mod policy;
 mod resource;
 pub mod route_match;
+mod route_summary;
 mod route_tree;
 mod scoped_routes;
 pub mod slot;
@@ -35,7 +36,7 @@ pub mod unsent;
 mod warming;
 pub mod wire;
 
-pub use torii_ir::{AdminAddress, AgentTelemetry, CertificateFiles};
+pub use torii_ir::{AdminAddress, AgentTelemetry, CertificateFiles, TrafficFormat};
 
 pub use dp_features::{
     DEFAULT_SYSTEM_CA, DNS_TABLE_ROUTE_CONFIG, DataplaneFeatures, DnsMode, PortReuse,
@@ -45,6 +46,6 @@ pub use fallback::{for_error_detail, without_logs};
 pub use gateway::{GatewayRenderer, render_listeners};
 pub use resource::{Rendered, TypeUrl, XdsMessage, XdsResource, XdsResourceVersion, XdsSnapshot};
 pub use route_tree::RouteTrees;
-pub use scoped_routes::{ScopedListeners, ScopedRouteTables, without_unused_scopes};
+pub use scoped_routes::{PathSplit, ScopedListeners, ScopedRouteTables, without_unused_scopes};
 pub use tls::identity::ProxyIdentity;
 pub use warming::backend_wait;

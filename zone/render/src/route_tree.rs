@@ -7,13 +7,14 @@
 //!
 //! The conversion runs last, on the output of the renderer and of ProxyTemplates.
 
-mod leaves;
-mod path_key;
+pub(crate) mod leaves;
+pub(crate) mod path_key;
+
+use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use prost::Message as _;
 
-use torii_proto::envoy::config::route::v3::Route;
 use torii_proto::envoy::google::protobuf::Any;
 use torii_proto::envoy::r#type::matcher::v3::HttpRequestHeaderMatchInput;
 use torii_proto::envoy::xds::core::v3::TypedExtensionConfig;
@@ -22,11 +23,9 @@ use torii_proto::envoy::xds::r#type::matcher::v3::matcher::{MatcherTree, OnMatch
 
 use crate::gateway::route::{self, ROUTES};
 use crate::host_rewrite::HostRewriter;
-use crate::resource::{XdsResource, XdsSnapshot};
-use crate::{filters, wire};
-
-use leaves::TreeRoute;
-use path_key::PathKey;
+use crate::resource::{TypeUrl, XdsResource, XdsSnapshot};
+use crate::route_summary::RouteSummary;
+use crate::wire;
 
 /// Number of Envoy routes from which a virtual host becomes a tree.
 const MIN_ROUTES: usize = 100;
@@ -44,13 +43,28 @@ const ENTRIES_FIELD: u32 = 1;
 
 /// Converts the large virtual hosts of one gateway group to matcher trees. Unchanged results are
 /// reused between calls.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct RouteTrees(HostRewriter);
 
 impl RouteTrees {
     /// Returns `snapshot` with a matcher tree in place of each long route list.
     pub fn convert(&mut self, snapshot: &XdsSnapshot) -> XdsSnapshot {
-        self.0.rewrite(snapshot, allows_trees, convert_host)
+        // The whole form of a scoped table serves only connections that drain, and converting it would
+        // take longer than all the rest of a change.
+        let listeners = || snapshot.of_type(TypeUrl::Listener);
+        let unscoped = listeners().filter_map(|listener| listener.unscoped.as_ref());
+        let mut unused = BTreeSet::from_iter(unscoped.flat_map(|listener| &listener.routes));
+        for used in listeners().flat_map(|listener| &listener.routes) {
+            unused.remove(used);
+        }
+        let mut input = snapshot.clone();
+        let unused = unused.iter().map(|name| input.remove(TypeUrl::Route, name));
+        let unused = Vec::from_iter(unused.flatten());
+        let mut output = self.0.rewrite(&input, allows_trees, convert_host);
+        for table in unused {
+            output.insert(TypeUrl::Route, table);
+        }
+        output
     }
 }
 
@@ -70,15 +84,11 @@ fn convert_host(host: &Bytes) -> Option<Vec<u8>> {
     if routes.len() < MIN_ROUTES || others.iter().any(|field| field.tag == MATCHER_FIELD) {
         return None;
     }
-    let decoded = routes.iter().map(|field| {
-        let route = Route::decode(field.content.clone()).ok()?;
-        Some(TreeRoute {
-            key: PathKey::new(route.r#match.as_ref()?),
-            can_copy: is_stateless(&route),
-        })
-    });
+    let decoded = routes
+        .iter()
+        .map(|field| RouteSummary::decode(&*field.content).ok()?.tree_route());
     let decoded: Vec<_> = decoded.collect::<Option<_>>()?;
-    let mut leaves = leaves::partition(&decoded);
+    let mut leaves = leaves::partition(&decoded, leaves::MIN_OWN_ROUTES);
     if leaves.len() < 2 {
         return None;
     }
@@ -104,14 +114,6 @@ fn convert_host(host: &Bytes) -> Option<Vec<u8>> {
     let mut output = others.concat();
     wire::append(&mut output, MATCHER_FIELD, &matcher);
     Some(output)
-}
-
-/// Returns whether copies of a route behave like one route.
-fn is_stateless(route: &Route) -> bool {
-    route
-        .typed_per_filter_config
-        .iter()
-        .all(|(name, config)| filters::is_stateless(name, config))
 }
 
 /// Encodes an `OnMatch` whose action is the list of these encoded routes.

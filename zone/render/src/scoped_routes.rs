@@ -12,15 +12,22 @@
 //!
 //! The split runs on the output of the renderer and of ProxyTemplates. For the Gateway API, the
 //! renderer produces only the split form, and its listeners always use it.
+//!
+//! A host with very many routes is split further, by path prefix (decision 044).
 
 mod listener;
+mod path_index;
+mod paths;
 mod table;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use crate::gateway::route;
 use crate::resource::{TypeUrl, XdsResource, XdsSnapshot};
 
+pub use paths::PathSplit;
+use paths::PathTables;
 use table::SplitRouteTable;
 pub(crate) use table::{insert_common, insert_host, remove_part};
 
@@ -29,6 +36,8 @@ pub(crate) use table::{insert_common, insert_host, remove_part};
 const SCOPE_KEY_HEADER: &str = "x-torii-table";
 /// Name of the filter that repeats the lookup if no scope has the host as the client wrote it.
 const FALLBACK_FILTER: &str = "host-table";
+/// Name of the filter that selects a part of a large host, and of the routes that lead to it.
+const PATH_FILTER: &str = "path-table";
 /// Host part of the scope key of the common route configuration.
 const ANY_HOST: &str = "*";
 
@@ -47,7 +56,7 @@ fn is_rendered_split(snapshot: &XdsSnapshot, table: &str) -> bool {
 
 /// Splits the route configurations of one gateway group. Unchanged results are reused between
 /// calls.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct ScopedRouteTables {
     /// The route configurations of the previous call.
     input: XdsSnapshot,
@@ -55,6 +64,8 @@ pub struct ScopedRouteTables {
     output: XdsSnapshot,
     /// Split state by route configuration name.
     split_tables: BTreeMap<Arc<str>, SplitRouteTable>,
+    limits: PathSplit,
+    paths: PathTables,
 }
 
 /// The scoped listeners of one proxy, by name.
@@ -70,8 +81,16 @@ struct ScopedListener {
 }
 
 impl ScopedRouteTables {
-    /// Returns `snapshot` with the split forms added, and with the listeners for many hosts
-    /// converted to use them.
+    /// Creates tables that split hosts by path from other sizes than the default ones.
+    pub fn new(limits: PathSplit) -> Self {
+        Self {
+            limits,
+            ..Self::default()
+        }
+    }
+
+    /// Returns `snapshot` with the split forms added, and with the listeners for many hosts or
+    /// a large one converted to use them.
     pub fn convert(
         &mut self,
         snapshot: &XdsSnapshot,
@@ -79,8 +98,9 @@ impl ScopedRouteTables {
     ) -> XdsSnapshot {
         self.update(snapshot);
         let mut output = snapshot.clone();
-        output.copy_type_from(TypeUrl::Route, &self.output);
-        output.copy_type_from(TypeUrl::ScopedRoute, &self.output);
+        let tables = self.paths.convert(&self.output, self.limits);
+        output.copy_type_from(TypeUrl::Route, tables);
+        output.copy_type_from(TypeUrl::ScopedRoute, tables);
         let mut previous = std::mem::take(&mut listeners.0);
         for input in snapshot.of_type(TypeUrl::Listener) {
             let is_preferred = |name: &&Arc<str>| {
@@ -128,11 +148,9 @@ impl ScopedRouteTables {
             changed(TypeUrl::Route).filter_map(|name| snapshot.get(TypeUrl::Route, name))
         {
             self.output.insert(TypeUrl::Route, resource.clone());
-            // This suffix marks a table that serves any host, and the common part of a split one.
-            let whole = resource.name.strip_suffix(":*");
-            if whole.is_some_and(|whole| !is_rendered_split(snapshot, whole)) {
+            if self.needs_split_form(resource) {
                 let split = self.split_tables.entry(resource.shared_name()).or_default();
-                split.update(resource, &mut self.output);
+                split.update(resource, self.limits, &mut self.output);
             }
         }
         // Scopes from the renderer or a ProxyTemplate.
@@ -142,6 +160,16 @@ impl ScopedRouteTables {
         }
         self.input.copy_type_from(TypeUrl::Route, snapshot);
         self.input.copy_type_from(TypeUrl::ScopedRoute, snapshot);
+    }
+
+    /// Returns whether a route configuration needs a split form. Once it has one, it keeps it for the
+    /// connections that drain.
+    fn needs_split_form(&self, resource: &XdsResource) -> bool {
+        let head = route::decode_config_head(&resource.body);
+        !head.is_some_and(|head| table::is_part(&head))
+            && (table::serves_any_host(&resource.name)
+                || self.split_tables.contains_key(resource.name.as_str())
+                || table::has_host_with(&resource.body, self.limits.host_routes / 2))
     }
 }
 

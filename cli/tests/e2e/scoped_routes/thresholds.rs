@@ -138,3 +138,88 @@ async fn requests_succeed_while_gateway_crosses_thresholds() {
     }
     Arc::into_inner(deployment).unwrap().stop().await;
 }
+
+/// Returns a route for the prefixes `/api/N` that need a header that no request has.
+fn canaries(name: &str, numbers: std::ops::Range<usize>) -> String {
+    let matches = numbers.map(|n| {
+        format!("{{path: {{match: PREFIX, value: /api/{n}}}, headers: [{{name: x-canary, match: PRESENT}}]}}")
+    });
+    shop_route(name, &Vec::from_iter(matches).join(", "))
+}
+
+/// Waits until Envoy has or lacks a table for a path prefix of [`HOST`].
+async fn wait_for_table(deployment: &LocalDeployment, prefix: &str, expected: bool) {
+    let path = "/config_dump?resource=dynamic_scoped_route_configs";
+    wait_until(
+        &format!("{prefix} has a table: {expected}"),
+        DEADLINE,
+        || async {
+            let dump = deployment.envoy_admin("east", path).await;
+            let dump = dump.map_err(|error| error.to_string())?;
+            let has_table = dump.contains(&format!("#{HOST}#{prefix}#"));
+            (has_table == expected).then_some(()).ok_or(dump)
+        },
+    )
+    .await
+    .unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Envoy"]
+async fn requests_succeed_while_host_is_split_by_path() {
+    let options = with_envoy().nodes(1).zones(&["east"]);
+    let deployment = Arc::new(LocalDeployment::start(options).await.unwrap());
+    let apply = async |yaml: &str| drop(deployment.apply_and_wait(yaml).await.unwrap());
+    let delete = async |name: &str| {
+        let command = ["delete", "meshgatewayroute", name, "--wait=60s"];
+        deployment.torii(&command, "").await.unwrap();
+    };
+    delete("edge-gateway-route").await;
+    let resources = [
+        GATEWAY.to_owned(),
+        canaries("half", 0..500),
+        shop_route("api", "{path: {match: PREFIX, value: /api}}"),
+        shop_route("deep", "{path: {match: PREFIX, value: /api/777/items}}"),
+        shop_route("regex", "{path: {match: REGEX, value: '.*[.]png'}}"),
+    ];
+    apply(&resources.concat()).await;
+    let cases = [
+        ((HOST, "api/777/items?page=2"), "deep"),
+        (("Shop.Example.org:8080", "api/777/other"), "api"),
+        ((HOST, "logo.png"), "regex"),
+        ((HOST, "apis"), NO_ROUTE),
+    ];
+    for (target, marker) in cases {
+        wait_until(&format!("{target:?} is served"), DEADLINE, || async {
+            let actual = marker_at(&deployment, deployment.probe(), target).await?;
+            (actual == marker).then_some(()).ok_or(actual)
+        })
+        .await
+        .unwrap();
+    }
+    let clients =
+        cases.map(|(target, marker)| BackgroundClient::start(&deployment, target, marker));
+
+    apply(&canaries("rest", 500..1000)).await;
+    wait_for_table(&deployment, "/api/7", true).await;
+    // From here on, the host's tables change without a drain. The route `deep` moves between them.
+    let before = replaced_listeners(&deployment).await;
+    for _ in 0..3 {
+        apply(&canaries("nested", 77_700..77_730)).await;
+        wait_for_table(&deployment, "/api/777", true).await;
+        delete("nested").await;
+        wait_for_table(&deployment, "/api/777", false).await;
+    }
+    delete("rest").await;
+    wait_for_table(&deployment, "/api/7", false).await;
+    apply(&canaries("rest", 500..1000)).await;
+    wait_for_table(&deployment, "/api/7", true).await;
+    assert_eq!(replaced_listeners(&deployment).await, before);
+
+    apply(&[canaries("half", 0..1), canaries("rest", 1..2)].concat()).await;
+    wait_for_form(&deployment, false, false).await;
+    for client in clients {
+        client.finish().await;
+    }
+    Arc::into_inner(deployment).unwrap().stop().await;
+}

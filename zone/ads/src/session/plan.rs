@@ -75,6 +75,7 @@ impl Session {
                 }
                 TypeUrl::Route => {
                     self.gate_protected_routes(snapshot, &mut blocked);
+                    self.gate_path_indexes(snapshot, &mut blocked);
                     self.gate_dns_table(&mut blocked);
                 }
                 _ => {}
@@ -352,9 +353,13 @@ impl Session {
         };
         let current = listeners.acked.get(listener.name.as_str());
         let current = current.and_then(|entry| entry.resource.as_ref());
+        // One more of its filter chains may use scopes.
+        let lacks_table = |name| !listener.routes.contains(name);
         self.has_scopes()
             && (listeners.subscription.version(&listener.name).is_none()
-                || current.is_some_and(|current| !current.scoped))
+                || current.is_some_and(|current| {
+                    !current.scoped || current.routes.iter().any(lacks_table)
+                }))
             && !snapshot.of_type(TypeUrl::ScopedRoute).all(|scope| {
                 let subscribed = scope
                     .routes

@@ -4,5 +4,6 @@
 mod browser;
 mod filters;
 mod fixture;
+mod large_host;
 mod manifests;
 mod routing;

@@ -9,7 +9,9 @@ use torii_api_types::explain::{GatewayRequest, RequestOutcome, ResponseSource};
 use torii_explain::explain;
 use torii_index::GatewayView;
 use torii_pipeline::{GroupRenderer, PerProxyInput, PerProxyRenderer};
-use torii_render::{EcdsRouteTables, RouteTrees, ScopedRouteTables, TypeUrl, XdsSnapshot};
+use torii_render::{
+    EcdsRouteTables, PathSplit, RouteTrees, ScopedRouteTables, TypeUrl, XdsSnapshot,
+};
 
 use crate::client::Client;
 use crate::compare::differences;
@@ -72,9 +74,9 @@ fn check_gateway(gateway: &Gateway, seed: u64, requests: usize, tally: &Tally) {
     }
 }
 
-/// Renders the resources as a zone sends them, with ECDS. If `plain`, large tables keep the form of
-/// small ones.
-fn render_snapshot(view: &GatewayView, plain: bool) -> XdsSnapshot {
+/// Renders the resources as a zone sends them, with ECDS. Without `limits`, large tables keep the
+/// form of small ones.
+fn render_snapshot(view: &GatewayView, limits: Option<PathSplit>) -> XdsSnapshot {
     let shared = GroupRenderer::default().render(&view.group);
     let mut renderer = PerProxyRenderer::default();
     let rendered = renderer.render(&shared, &PerProxyInput::new(view.proxy.clone()));
@@ -83,20 +85,23 @@ fn render_snapshot(view: &GatewayView, plain: bool) -> XdsSnapshot {
         &rendered.resources,
         &mut EcdsRouteTables::default(),
     );
-    if plain {
+    let Some(limits) = limits else {
         return ecds;
-    }
-    let scoped = renderer.convert_to_scoped_routes(&ecds, &mut ScopedRouteTables::default());
+    };
+    let scoped = renderer.convert_to_scoped_routes(&ecds, &mut ScopedRouteTables::new(limits));
     RouteTrees::default().convert(&scoped)
 }
 
-/// Returns whether a snapshot has a matcher tree, and whether it has a scoped listener.
-fn forms(snapshot: &XdsSnapshot) -> (bool, bool) {
+/// Returns whether a snapshot has a matcher tree, a scoped listener, and tables per path prefix.
+fn forms(snapshot: &XdsSnapshot) -> (bool, bool, bool) {
     let mut tables = snapshot.of_type(TypeUrl::Route);
     let mut listeners = snapshot.of_type(TypeUrl::Listener);
     (
         tables.any(|table| String::from_utf8_lossy(&table.body).contains("v3.RouteList")),
         listeners.any(|listener| listener.scoped),
+        snapshot
+            .of_type(TypeUrl::Route)
+            .any(|table| !table.routes.is_empty()),
     )
 }
 
@@ -126,26 +131,36 @@ fn route_engine_matches_envoy() {
     };
     let gateways = setting("TORII_CONFORMANCE_GATEWAYS", 40);
     let requests = setting("TORII_CONFORMANCE_REQUESTS", 1_500);
-    compare_gateways((gateways, requests), |_| small, false);
+    compare_gateways((gateways, requests), |_| small, Some(PathSplit::default()));
 }
 
-/// Sends the same requests to the same large gateways, in the plain form and in the form that a
-/// zone sends.
+/// Sends the same requests to the same large gateways, in the plain form, in the form that a zone
+/// sends, and with a table for almost every path prefix.
 #[test]
 #[ignore = "needs Envoy"]
-fn route_engine_matches_envoy_with_large_tables_in_both_forms() {
+fn route_engine_matches_envoy_with_large_tables_in_every_form() {
     let gateways = (setting("TORII_CONFORMANCE_GATEWAYS", 0) / 10).max(6);
     let requests = (setting("TORII_CONFORMANCE_REQUESTS", 0) / 10).max(600);
     let size = |seed: usize| GatewaySize {
         many_routes: !seed.is_multiple_of(3),
         many_hosts: seed % 3 != 1,
     };
-    let plain = compare_gateways((gateways, requests), size, true);
-    assert_eq!(plain, [(false, false)].into());
-    let converted = compare_gateways((gateways, requests), size, false);
-    for form in [(true, false), (false, true), (true, true)] {
+    let plain = compare_gateways((gateways, requests), size, None);
+    assert_eq!(plain, [(false, false, false)].into());
+    let converted = compare_gateways((gateways, requests), size, Some(PathSplit::default()));
+    for form in [
+        (true, false, false),
+        (false, true, false),
+        (true, true, false),
+    ] {
         assert!(converted.contains(&form), "no {form:?} in {converted:?}");
     }
+    let limits = PathSplit {
+        host_routes: 2,
+        table_routes: 1,
+    };
+    let by_path = compare_gateways((gateways, requests), size, Some(limits));
+    assert!(by_path.iter().any(|form| form.2), "{by_path:?}");
 }
 
 /// Compares the engine with Envoy for gateways whose size depends on their seed. Returns the
@@ -153,8 +168,8 @@ fn route_engine_matches_envoy_with_large_tables_in_both_forms() {
 fn compare_gateways(
     (gateways, requests): (usize, usize),
     size: impl Fn(usize) -> GatewaySize,
-    plain: bool,
-) -> BTreeSet<(bool, bool)> {
+    limits: Option<PathSplit>,
+) -> BTreeSet<(bool, bool, bool)> {
     // The tests of this process use the same addresses.
     static RUNNING: Mutex<()> = Mutex::new(());
     let _running = RUNNING.lock();
@@ -182,7 +197,7 @@ fn compare_gateways(
             .collect();
         let snapshots: Vec<_> = batch
             .iter()
-            .map(|(_, gateway)| render_snapshot(&gateway.view, plain))
+            .map(|(_, gateway)| render_snapshot(&gateway.view, limits))
             .collect();
         all_forms.extend(snapshots.iter().map(forms));
         let addresses: Vec<_> = batch

@@ -142,6 +142,31 @@ fn route_changes_only_table_of_its_host() {
 }
 
 #[test]
+fn table_of_host_has_tags_only_while_route_stays_in_mesh() {
+    let mut zone = Zone::new("{name: l0, port: 80, protocol: HTTP}");
+    for (backend, expected) in [
+        ("{name: a, port: 80}", false),
+        (
+            "{group: kuma.io, kind: MeshService, name: c_ns_svc_80}",
+            true,
+        ),
+        ("{name: a, port: 80}", false),
+    ] {
+        let spec = format!(
+            "{{parentRefs: [{{name: edge}}], hostnames: [a.com], rules: [{{backendRefs: [{backend}]}}]}}"
+        );
+        zone.write(&format!("type: HTTPRoute\nname: r.ns\nspec: {spec}"), true);
+        let resources = zone.render().resources;
+        let table = resources
+            .get(TypeUrl::Route, "edge.ns:TCP:80:*:a.com")
+            .unwrap();
+        let text = String::from_utf8_lossy(&table.body);
+        assert_eq!(text.contains("&kuma.io/service="), expected, "{text}");
+        assert!(expected || !text.contains("x-envoy-retry-on"), "{text}");
+    }
+}
+
+#[test]
 fn hosts_share_matches_of_narrowest_covering_hostname_of_route() {
     let mut zone = Zone::new("{name: l0, port: 80, protocol: HTTP}");
     for (name, hostnames) in [("both", "'*.com', a.b.com"), ("between", "'*.b.com'")] {

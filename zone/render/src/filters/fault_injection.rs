@@ -19,7 +19,7 @@ pub const FILTER: &str = "envoy.filters.http.fault";
 pub(super) const KIND: FilterKind = FilterKind {
     name: FILTER,
     is_extra_name: |name| name.starts_with(FILTER),
-    activation: Activation::DisabledByDefault,
+    activation: Activation::DisabledByDefault(filter),
     for_chain,
     for_host,
     for_route,

@@ -2,7 +2,7 @@
 //! proportional to the hosts that changed (decision 011).
 //!
 //! The result is what `scoped_routes` would split the whole table into, without ever encoding the
-//! whole table.
+//! whole table, and without the headers that only a patch could need.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -16,13 +16,18 @@ use crate::resource::XdsSnapshot;
 use crate::scoped_routes;
 use crate::slot::SlotFilters;
 
+/// Number of routes from which a host keeps their bytes, at the cost of a second copy.
+const MIN_KEPT_ROUTES: usize = 100;
+
 /// The most recently encoded version of one route table.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct HostTables {
     tags_header: Arc<str>,
     exact: ir::ExactHosts,
     wildcards: Option<Arc<ir::RouteTable>>,
-    encoded_wildcards: EncodedTable,
+    encoded_wildcards: Option<EncodedTable>,
+    /// The exact hosts with many routes, by domain.
+    encoded_hosts: BTreeMap<Arc<str>, EncodedTable>,
     /// The filters of the slot that each part configures, by domain. Has no empty sets.
     slot_filters: BTreeMap<Arc<str>, SlotFilters>,
 }
@@ -53,14 +58,25 @@ impl HostTables {
         };
         for change in self.exact.diff(exact) {
             match change {
-                DiffItem::Add(_, host) | DiffItem::Update { new: (_, host), .. } => {
-                    let encoded = EncodedTable::default().update(name, &part(vec![host.clone()]));
-                    if let Some(encoded) = encoded {
-                        set_filters(&host.domain, &encoded.body);
-                        scoped_routes::insert_host(&encoded, snapshot);
+                DiffItem::Add(domain, host)
+                | DiffItem::Update {
+                    new: (domain, host),
+                    ..
+                } => {
+                    let mut kept = self
+                        .encoded_hosts
+                        .remove(domain)
+                        .unwrap_or_else(EncodedTable::unpatched);
+                    if let Some(encoded) = kept.update(name, &part(vec![host.clone()])) {
+                        set_filters(domain, &encoded.body);
+                        scoped_routes::insert_host(&encoded, domain, snapshot);
+                    }
+                    if host.routes.len() >= MIN_KEPT_ROUTES {
+                        self.encoded_hosts.insert(domain.clone(), kept);
                     }
                 }
                 DiffItem::Remove(domain, _) => {
+                    self.encoded_hosts.remove(domain);
                     set_filters(domain, &[]);
                     scoped_routes::remove_part(name, domain, snapshot);
                 }
@@ -73,7 +89,10 @@ impl HostTables {
         };
         let wildcards = self.wildcards.take().filter(is_current);
         let wildcards = wildcards.unwrap_or_else(|| part(table.hosts.clone()));
-        if let Some(encoded) = self.encoded_wildcards.update(name, &wildcards) {
+        let encoded = self
+            .encoded_wildcards
+            .get_or_insert_with(EncodedTable::unpatched);
+        if let Some(encoded) = encoded.update(name, &wildcards) {
             set_filters(ir::name::ANY_HOST, &encoded.body);
             scoped_routes::insert_common(&encoded, snapshot);
         }

@@ -39,14 +39,14 @@ const MAX_BUFFERED_BODY_BYTES: u64 = 1_048_576;
 /// Body of the 404 response of a virtual host without routes.
 const NO_ROUTES_BODY: &str = "This is a Kuma MeshGateway. No routes match this MeshGateway!\n";
 
-/// Encodes a route configuration without its virtual hosts.
-pub(super) fn encode_config_head(name: &str, tags: &str) -> Vec<u8> {
+/// Encodes a route configuration without its virtual hosts. `tags` is the value of the tags header.
+pub(super) fn encode_config_head(name: &str, tags: Option<&str>) -> Vec<u8> {
     RouteConfiguration {
         name: name.to_owned(),
         ignore_port_in_host_matching: true,
         // Header mutations of a route take precedence over those of its virtual host.
         most_specific_header_mutations_wins: true,
-        request_headers_to_add: vec![tags::header(tags)],
+        request_headers_to_add: Vec::from_iter(tags.map(tags::header)),
         response_headers_to_remove: vec![unsent::HEADER.to_owned()],
         // A route may reference a missing cluster. Its requests then fail with 500, instead of
         // Envoy rejecting the whole route configuration.
@@ -90,11 +90,7 @@ pub(super) fn encode_host_head(host: &ir::VirtualHost, retry: Option<&RetryPolic
         }),
         ..VirtualHost::default()
     };
-    if host
-        .routes
-        .iter()
-        .any(|route| retries_safe_methods(&route.rule.action))
-    {
+    if has_safe_method_retries(host) {
         retry::retry_safe_methods(&mut message);
     }
     message.encode_to_vec()
@@ -106,6 +102,11 @@ pub(super) fn write_host_tail(host: &ir::VirtualHost, virtual_host: &mut Vec<u8>
         let route = catch_all_route("no-match", 404, None);
         wire::append(virtual_host, ROUTES, &route.encode_to_vec());
     }
+}
+
+pub(super) fn has_safe_method_retries(host: &ir::VirtualHost) -> bool {
+    let mut routes = host.routes.iter();
+    routes.any(|route| retries_safe_methods(&route.rule.action))
 }
 
 pub(crate) fn retries_safe_methods(action: &Action) -> bool {
@@ -120,7 +121,12 @@ pub(super) fn write(route: &ir::Route, context: HostContext<'_>, virtual_host: &
     message.name = route.id.to_string();
     if let Action::Forward(forward) = &rule.action {
         tags::adjust_for_route(context.tags, forward, &mut message);
-        if !retries_safe_methods(&rule.action) {
+        // Envoy removes a client's condition, so only the configuration can add one.
+        let may_add_retries = context.may_add_retries
+            || !rule.request.values.is_empty()
+            || forward.backends.iter().any(|own| own.edits.is_some())
+            || *rule.policies != ir::HttpPolicies::default();
+        if may_add_retries && !retries_safe_methods(&rule.action) {
             message
                 .request_headers_to_add
                 .push(retry::override_header());

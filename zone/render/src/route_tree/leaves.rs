@@ -10,28 +10,30 @@ use std::collections::BTreeMap;
 
 use crate::route_tree::path_key::PathKey;
 
-/// Minimum number of routes that a prefix needs for a list of its own. Envoy checks a few more
-/// routes faster than it loads another list.
-const MIN_OWN_ROUTES: usize = 4;
+/// Minimum number of routes that a prefix of a tree needs for a list of its own. Envoy checks a few
+/// more routes faster than it loads another list.
+pub(super) const MIN_OWN_ROUTES: usize = 4;
 
 /// The properties of a route that determine its place in the tree.
-#[derive(Debug)]
-pub(super) struct TreeRoute {
-    pub(super) key: PathKey,
+#[derive(Clone, Debug)]
+pub(crate) struct TreeRoute {
+    pub(crate) key: PathKey,
     /// Whether the route may be in more than one list.
-    pub(super) can_copy: bool,
+    pub(crate) can_copy: bool,
 }
 
 /// Ascending indexes of routes, by path prefix. The empty prefix is for all remaining requests.
-pub(super) type Leaves<'a> = BTreeMap<&'a str, Vec<usize>>;
+pub(crate) type Leaves<'a> = BTreeMap<&'a str, Vec<usize>>;
 
 /// Distributes routes over prefixes. The list of the longest prefix of any path contains every
-/// route whose key allows that path. No list is empty.
-pub(super) fn partition(routes: &[TreeRoute]) -> Leaves<'_> {
+/// route whose key allows that path. No list is empty. A prefix needs `min_own` routes that no
+/// longer one has taken, which must be at least 1.
+pub(crate) fn partition(routes: &[TreeRoute], min_own: usize) -> Leaves<'_> {
     let mut sorted: Vec<usize> = (0..routes.len()).collect();
     sorted.sort_by_key(|index| &routes[*index].key.text);
     let mut builder = Builder {
         routes,
+        min_own,
         inherited: Vec::new(),
         leaves: Leaves::new(),
     };
@@ -45,6 +47,7 @@ pub(super) fn partition(routes: &[TreeRoute]) -> Leaves<'_> {
 
 struct Builder<'a> {
     routes: &'a [TreeRoute],
+    min_own: usize,
     /// The routes with shorter keys that can match paths with the current prefix.
     inherited: Vec<usize>,
     leaves: Leaves<'a>,
@@ -55,7 +58,7 @@ impl Builder<'_> {
     /// Returns the routes that are left for the list of a shorter prefix.
     fn place(&mut self, group: &[usize], depth: usize) -> Vec<usize> {
         let routes = self.routes;
-        if group.len() < MIN_OWN_ROUTES.max(self.inherited.len()) {
+        if group.len() < self.min_own.max(self.inherited.len()) {
             return group.to_vec();
         }
         let text = |index: usize| routes[index].key.text.as_str();
@@ -74,7 +77,7 @@ impl Builder<'_> {
             own.extend(self.place(child, depth + 1));
             self.inherited.truncate(count);
         }
-        if depth > 0 && own.len() >= MIN_OWN_ROUTES.max(self.inherited.len()) {
+        if depth > 0 && own.len() >= self.min_own.max(self.inherited.len()) {
             own.extend(&self.inherited);
             own.sort_unstable();
             let prefix = &text(group[0])[..depth];

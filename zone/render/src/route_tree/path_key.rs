@@ -7,8 +7,8 @@ use torii_proto::envoy::config::route::v3::route_match::PathSpecifier;
 const MAX_KEY_BYTES: usize = 256;
 
 /// A necessary condition on the `:path` header, which includes the query, for a route to match.
-#[derive(Debug)]
-pub(super) struct PathKey {
+#[derive(Clone, Debug)]
+pub(crate) struct PathKey {
     /// The start of the header, in ASCII. Empty if the route may match any request.
     pub(super) text: String,
     /// The bytes that can follow `text`, or `None` for any.
@@ -17,7 +17,7 @@ pub(super) struct PathKey {
 
 impl PathKey {
     /// Returns the key of a route's match.
-    pub(super) fn new(matcher: &RouteMatch) -> Self {
+    pub(crate) fn new(matcher: &RouteMatch) -> Self {
         let ignores_case = matcher.case_sensitive.is_some_and(|flag| !flag.value);
         let (text, followers): (&str, Option<&[u8]>) = match &matcher.path_specifier {
             _ if ignores_case => ("", None),

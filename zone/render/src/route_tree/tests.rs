@@ -2,14 +2,14 @@ use proptest::prelude::*;
 
 use torii_proto::descriptor;
 use torii_proto::envoy::config::route::v3::route_match::{ConnectMatcher, PathSpecifier};
-use torii_proto::envoy::config::route::v3::{RouteConfiguration, RouteMatch, VirtualHost};
+use torii_proto::envoy::config::route::v3::{Route, RouteConfiguration, RouteMatch, VirtualHost};
 use torii_proto::envoy::google::protobuf::BoolValue;
 
-use super::leaves::{Leaves, partition};
+use super::leaves::{Leaves, MIN_OWN_ROUTES, TreeRoute, partition};
+use super::path_key::PathKey;
 use super::*;
 use crate::filter_config;
 use crate::filters::rate_limit;
-use crate::resource::TypeUrl;
 use crate::route_match::regex;
 
 fn route_match(path: PathSpecifier) -> RouteMatch {
@@ -75,7 +75,7 @@ proptest! {
             can_copy: *can_copy,
         });
         let routes: Vec<_> = routes.collect();
-        let leaves = partition(&routes);
+        let leaves = partition(&routes, MIN_OWN_ROUTES);
         prop_assert!(total(&leaves) <= 2 * routes.len());
         for (index, route) in routes.iter().enumerate() {
             let copies = leaves.values().filter(|list| list.contains(&index)).count();
@@ -110,7 +110,11 @@ fn lists_stay_short_with_5000_prefixes_or_regexes() {
     for paths in cases {
         let root = PathSpecifier::Prefix("/".to_owned());
         let routes: Vec<_> = paths.into_iter().chain([root]).map(tree_route).collect();
-        let longest = partition(&routes).values().map(Vec::len).max().unwrap();
+        let longest = partition(&routes, MIN_OWN_ROUTES)
+            .values()
+            .map(Vec::len)
+            .max()
+            .unwrap();
         assert!(longest <= 16, "{longest}");
     }
 }
@@ -119,7 +123,7 @@ fn lists_stay_short_with_5000_prefixes_or_regexes() {
 fn lists_grow_linearly_with_many_routes_for_all_paths() {
     let anywhere = (0..1_000).map(|n| PathSpecifier::SafeRegex(regex(&format!(".*/{n}"))));
     let routes: Vec<_> = services(5_000).chain(anywhere).map(tree_route).collect();
-    let leaves = partition(&routes);
+    let leaves = partition(&routes, MIN_OWN_ROUTES);
     assert!(leaves.len() > 1 && total(&leaves) <= 2 * routes.len());
 }
 
@@ -127,7 +131,11 @@ fn lists_grow_linearly_with_many_routes_for_all_paths() {
 fn keys_of_very_long_paths_are_cut() {
     let nested = (1..3_000).map(|n| PathSpecifier::Path("/a".repeat(n)));
     let routes: Vec<_> = nested.map(tree_route).collect();
-    assert!(partition(&routes).keys().all(|prefix| prefix.len() <= 256));
+    assert!(
+        partition(&routes, MIN_OWN_ROUTES)
+            .keys()
+            .all(|prefix| prefix.len() <= 256)
+    );
 }
 
 /// Converts a table with `count` prefixes and a last route for `/`, and returns its virtual host.

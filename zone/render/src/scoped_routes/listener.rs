@@ -6,8 +6,10 @@
 //! 2. If that finds no route in a per-host route configuration, [`FALLBACK_FILTER`] runs before all
 //!    other filters. It tries the lowercase host and then the common route configuration.
 //!
-//! Envoy rejects an unsupported upgrade only if the first step finds a route, so the filter must
-//! reject it in the second.
+//! If either finds the [index](super::path_index) of a large host, [`PATH_FILTER`] repeats the lookup.
+//!
+//! Envoy rejects an unsupported upgrade only if the first step finds a route, so the filter that makes
+//! the last lookup must reject it.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -40,8 +42,12 @@ use torii_proto::envoy::extensions::http::early_header_mutation::header_mutation
 use torii_ir::format;
 
 use crate::resource::{XdsResource, XdsResourceVersion};
-use crate::scoped_routes::{ANY_HOST, FALLBACK_FILTER, SCOPE_KEY_HEADER, scope_key};
+use crate::scoped_routes::{ANY_HOST, FALLBACK_FILTER, PATH_FILTER, SCOPE_KEY_HEADER, scope_key};
 use crate::{filters, header, wire};
+
+/// What the fallback filter appends to the scope key header of an upgrade. The key ends at the colon.
+pub(super) const SUPPORTED_UPGRADE: &str = ":upgrade";
+pub(super) const UNSUPPORTED_UPGRADE: &str = ":unsupported";
 
 /// Returns the listener with SRDS in place of each of `tables`, or `None` if it must keep them
 /// whole.
@@ -85,10 +91,11 @@ pub(super) fn to_scoped(
 
 /// Returns whether a ProxyTemplate added an HTTP filter. Such a filter could change the host or the
 /// scope key, and a client could bypass one that routes enable by writing the host in uppercase.
+/// The same goes for a filter that it configured for all routes, which the table of a host disables.
 fn has_custom_filters(manager: &HttpConnectionManager) -> bool {
-    let mut names = manager.http_filters.iter().map(|filter| &*filter.name);
+    let mut all = manager.http_filters.iter();
     let mut upgrades = manager.upgrade_configs.iter();
-    names.any(|name| !filters::is_builtin(name))
+    all.any(|filter| !filters::is_builtin(&filter.name) || filters::is_configured_by_patch(filter))
         || upgrades.any(|upgrade| !upgrade.filters.is_empty())
 }
 
@@ -135,7 +142,9 @@ fn use_scoped_routes(manager: &mut HttpConnectionManager, table: &str) {
     // Envoy decides whether a filter is enabled before the fallback filter finds the route.
     filters::enable_for_all_routes(&mut manager.http_filters);
     let fallback = fallback_filter(table, &manager.upgrade_configs);
-    manager.http_filters.insert(0, fallback);
+    // It has no script except for the index of a large host, so a host that grows drains nothing.
+    let by_path = filters::enabled_filter(PATH_FILTER, wire::any(&Lua::default()));
+    manager.http_filters.splice(..0, [fallback, by_path]);
 }
 
 /// Builds the fallback filter.
@@ -160,14 +169,17 @@ fn fallback_filter(table: &str, upgrades: &[UpgradeConfig]) -> HttpFilter {
          local h, key, prefix = r:headers(), '{SCOPE_KEY_HEADER}', '{prefix}' \
          local exact = prefix .. (h:get(':authority') or ''):lower() \
          local retried = h:get(key) ~= exact \
-         if retried then h:replace(key, exact) r:metadata() end \
+         local upgrade, mark = h:get('upgrade'), '' \
+         if upgrade then mark = '{SUPPORTED_UPGRADE}' end \
+         if upgrade{is_unsupported} then mark = '{UNSUPPORTED_UPGRADE}' end \
+         if retried then h:replace(key, exact .. mark) r:metadata() end \
          local found = r:virtualHost():metadata():get('found') \
-         if not found then h:replace(key, prefix .. '{ANY_HOST}') end \
-         local upgrade = h:get('upgrade') \
-         if upgrade{is_unsupported} then \
+         if not found then h:replace(key, prefix .. '{ANY_HOST}' .. mark) \
+         elseif upgrade and not retried then h:replace(key, exact .. mark) end \
+         if mark == '{UNSUPPORTED_UPGRADE}' then \
          r:metadata() \
-         local routed = retried and not found or r:streamInfo():routeName() ~= '' \
-         r:respond({{[':status'] = routed and '403' or '404'}}) \
+         local route = retried and not found and '?' or r:streamInfo():routeName() \
+         if route ~= '{PATH_FILTER}' then r:respond({{[':status'] = route ~= '' and '403' or '404'}}) end \
          end \
          end"
     );
@@ -185,12 +197,12 @@ fn fallback_filter(table: &str, upgrades: &[UpgradeConfig]) -> HttpFilter {
     }
 }
 
-/// Quotes text from a patch for use in a script.
-fn lua_string(text: &str) -> String {
+/// Quotes a user's text for use in a script.
+pub(super) fn lua_string(text: &str) -> String {
     let escaped: String = text
         .bytes()
         .map(|byte| {
-            if byte.is_ascii_alphanumeric() {
+            if byte.is_ascii_alphanumeric() || b"/._-*#".contains(&byte) {
                 char::from(byte).to_string()
             } else {
                 format!("\\{byte:03}")

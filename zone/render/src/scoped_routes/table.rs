@@ -8,22 +8,23 @@ use prost::Message as _;
 
 use torii_ir::name;
 use torii_proto::envoy::config::core::v3::Metadata;
-use torii_proto::envoy::config::route::v3::route::Action;
-use torii_proto::envoy::config::route::v3::route_action::ClusterSpecifier;
 use torii_proto::envoy::config::route::v3::scoped_route_configuration::Key;
 use torii_proto::envoy::config::route::v3::scoped_route_configuration::key::Fragment;
 use torii_proto::envoy::config::route::v3::scoped_route_configuration::key::fragment::Type;
 use torii_proto::envoy::config::route::v3::{
-    RouteAction, RouteConfiguration, ScopedRouteConfiguration, VirtualHost,
+    RouteConfiguration, ScopedRouteConfiguration, VirtualHost,
 };
 use torii_proto::envoy::google::protobuf::value::Kind;
 use torii_proto::envoy::google::protobuf::{Struct, Value};
 
-use crate::filters::{is_configured_by_routes, rate_limit};
-use crate::gateway::route::{self, VIRTUAL_HOSTS};
+use crate::filters::{self, is_configured_by_routes};
+use crate::gateway::route::{self, ROUTES, VIRTUAL_HOSTS};
 use crate::resource::{TypeUrl, XdsResource, XdsSnapshot};
-use crate::scoped_routes::{ANY_HOST, FALLBACK_FILTER, SCOPE_KEY_HEADER, scope_key};
-use crate::slot::SlotFilters;
+use crate::route_summary::RouteSummary;
+use crate::scoped_routes::{
+    ANY_HOST, FALLBACK_FILTER, PATH_FILTER, PathSplit, SCOPE_KEY_HEADER, scope_key,
+};
+use crate::slot::{self, SlotFilters};
 use crate::{filter_config, wire};
 
 /// Number of virtual hosts with exact domains from which a listener uses the split form.
@@ -35,10 +36,10 @@ const MERGE_HOSTS: usize = 25;
 /// Field number of `RouteConfiguration.name`.
 const NAME_FIELD: u32 = 1;
 /// Field number of `RouteConfiguration.typed_per_filter_config`.
-const FILTER_CONFIG_FIELD: u32 = 16;
+pub(super) const FILTER_CONFIG_FIELD: u32 = 16;
 
 /// The result of splitting a route configuration.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct SplitRouteTable {
     /// All encoded fields except the name and the virtual hosts.
     head: Vec<u8>,
@@ -46,16 +47,18 @@ pub(super) struct SplitRouteTable {
     hosts: BTreeMap<Bytes, Host>,
     common: Option<Table>,
     has_many_hosts: bool,
+    has_large_host: bool,
     /// Whether both forms route all requests the same way.
     is_equivalent: bool,
 }
 
 /// A virtual host of the input.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct Host {
     /// In lowercase.
     domains: Vec<String>,
     clusters: BTreeSet<Arc<str>>,
+    route_count: usize,
     /// Whether the host has no settings that need the whole form.
     can_split: bool,
     /// `None` if the host is in the common route configuration.
@@ -63,7 +66,7 @@ struct Host {
 }
 
 /// A route configuration and the scopes that select it.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct Table {
     scopes: Vec<Arc<XdsResource>>,
     resource: Arc<XdsResource>,
@@ -72,11 +75,16 @@ struct Table {
 impl SplitRouteTable {
     /// Returns whether the listener should use the split form.
     pub(super) fn is_preferred(&self) -> bool {
-        self.has_many_hosts && self.is_equivalent
+        (self.has_many_hosts || self.has_large_host) && self.is_equivalent
     }
 
     /// Splits `original` and updates its parts in `output`. Decodes only the hosts that changed.
-    pub(super) fn update(&mut self, original: &XdsResource, output: &mut XdsSnapshot) {
+    pub(super) fn update(
+        &mut self,
+        original: &XdsResource,
+        limits: PathSplit,
+        output: &mut XdsSnapshot,
+    ) {
         let (head, hosts) = split(&original.body);
         let same_head = self.head == head;
         let mut previous = std::mem::take(&mut self.hosts);
@@ -109,7 +117,10 @@ impl SplitRouteTable {
         } else {
             SPLIT_HOSTS
         };
-        self.has_many_hosts = exact.count() >= threshold;
+        self.has_many_hosts = serves_any_host(&original.name) && exact.count() >= threshold;
+        let threshold = limits.host_routes / if self.has_large_host { 2 } else { 1 };
+        let mut sizes = self.hosts.values().map(|host| host.route_count);
+        self.has_large_host = sizes.any(|routes| routes >= threshold);
         // Envoy rejects duplicate domains, which it would not see in separate tables.
         let mut seen = BTreeSet::new();
         let mut domains = self.hosts.values().flat_map(|host| &host.domains);
@@ -133,13 +144,16 @@ impl SplitRouteTable {
 
 impl Host {
     fn new(original: &XdsResource, head: &[u8], encoded: &Bytes) -> Self {
-        let host = VirtualHost::decode(encoded.clone()).unwrap_or_default();
-        let domains: Vec<_> = host
-            .domains
-            .iter()
-            .map(|name| name.to_ascii_lowercase())
-            .collect();
-        let mut clusters = referenced_clusters(&host);
+        let fields = HostFields::new(encoded);
+        let host = fields.decode_settings();
+        let routes = fields.routes.iter();
+        let routes =
+            Vec::from_iter(routes.map(|route| RouteSummary::decode(&**route).unwrap_or_default()));
+        let domains = Vec::from_iter(host.domains.iter().map(|name| name.to_ascii_lowercase()));
+        let mirrors = host.request_mirror_policies.iter();
+        let names = routes.iter().flat_map(RouteSummary::clusters);
+        let names = BTreeSet::from_iter(names.chain(mirrors.map(|mirror| &*mirror.cluster)));
+        let mut clusters: BTreeSet<Arc<str>> = names.into_iter().map(Arc::from).collect();
         if SlotFilters::named_in(encoded).restricts() {
             // Finding these in the filters' configuration would be slow, and a superset only waits longer.
             let of_policies = original
@@ -148,31 +162,50 @@ impl Host {
                 .filter(|cluster| cluster.starts_with(name::POLICY_PREFIX));
             clusters.extend(of_policies.cloned());
         }
-        let is_exact = |domain: &String| !domain.contains(['*', ':', '[']);
-        let table = (!domains.is_empty() && domains.iter().all(is_exact)).then(|| {
-            let mut fields = head.to_vec();
-            let marked = [&**encoded, &found_marker()].concat();
-            wire::append(&mut fields, VIRTUAL_HOSTS, &marked);
-            // Only the requests that need a second lookup pay for these filters.
-            let disabled: Vec<_> = [FALLBACK_FILTER.to_owned()]
-                .into_iter()
-                .chain(rate_limit::ecds_filter_names())
-                .collect();
-            let config = filter_config::disabled().encode_to_vec();
-            let configs = disabled.iter().map(|name| (name.as_str(), config.clone()));
-            fields.extend(wire::encode_map(FILTER_CONFIG_FIELD, configs));
-            Table::new(original, &domains, fields, clusters.iter().cloned())
-        });
         Self {
-            can_split: can_split_host(&host),
+            table: Table::of_host(original, head, encoded, &domains, clusters.iter().cloned()),
+            can_split: can_split_host(&host, &routes),
+            route_count: routes.len(),
             domains,
             clusters,
-            table,
         }
     }
 }
 
 impl Table {
+    /// Builds the part of `original` for one encoded virtual host, unless a domain is not exact.
+    fn of_host(
+        original: &XdsResource,
+        head: &[u8],
+        host: &[u8],
+        domains: &[String],
+        clusters: impl IntoIterator<Item = Arc<str>>,
+    ) -> Option<Self> {
+        if domains.is_empty() || domains.iter().any(|name| name.contains(['*', ':', '['])) {
+            return None;
+        }
+        let mut fields = head.to_vec();
+        wire::append(
+            &mut fields,
+            VIRTUAL_HOSTS,
+            &[host, &found_marker()].concat(),
+        );
+        // The listener enables all filters for the requests that need a second lookup. Other requests pay
+        // only for those that their route or virtual host configures.
+        let used = SlotFilters::named_in(host);
+        let slots = slot::names(&original.name);
+        let disabled: Vec<_> = [FALLBACK_FILTER, PATH_FILTER]
+            .map(str::to_owned)
+            .into_iter()
+            .chain(filters::disabled_by_default())
+            .chain(slots.filter(|name| (SlotFilters::of_slot(name) & used).is_empty()))
+            .collect();
+        let config = filter_config::disabled().encode_to_vec();
+        let configs = disabled.iter().map(|name| (name.as_str(), config.clone()));
+        fields.extend(wire::encode_map(FILTER_CONFIG_FIELD, configs));
+        Some(Self::new(original, domains, fields, clusters))
+    }
+
     /// Builds the part of `original` for the hosts that have none of their own.
     fn common(
         original: &XdsResource,
@@ -188,7 +221,7 @@ impl Table {
     fn new(
         original: &XdsResource,
         domains: &[String],
-        mut fields: Vec<u8>,
+        fields: Vec<u8>,
         clusters: impl IntoIterator<Item = Arc<str>>,
     ) -> Self {
         let first = domains.first().map_or(ANY_HOST, String::as_str);
@@ -198,12 +231,11 @@ impl Table {
             request_headers_to_remove: vec![SCOPE_KEY_HEADER.to_owned()],
             ..RouteConfiguration::default()
         };
-        fields.extend(extra_fields.encode_to_vec());
-        let scopes = domains
-            .iter()
-            .map(|host| scope(&original.name, host, &name));
-        let scopes = scopes.collect();
-        let resource = XdsResource::from_body(name, Bytes::from(fields.into_boxed_slice()))
+        // A copy, because the allocator keeps up to twice the size of a buffer that shrinks.
+        let body = [fields, extra_fields.encode_to_vec()].concat();
+        let scopes = domains.iter().map(|host| scope_key(&original.name, host));
+        let scopes = scopes.map(|key| scope(&key, &key, &name)).collect();
+        let resource = XdsResource::from_body(name, Bytes::from(body))
             .with_clusters(clusters)
             .with_extensions(original.extensions.iter().cloned());
         Self {
@@ -229,17 +261,14 @@ impl Table {
 
 /// Inserts the route configuration and the scope of one exact host. `part` is a route configuration
 /// with only that host, and has the name of the whole.
-pub(crate) fn insert_host(part: &XdsResource, output: &mut XdsSnapshot) {
+pub(crate) fn insert_host(part: &XdsResource, domain: &str, output: &mut XdsSnapshot) {
     let (head, hosts) = split(&part.body);
-    let tables = hosts
-        .iter()
-        .filter_map(|host| Host::new(part, &head, host).table);
-    for mut table in tables {
-        // Includes the Services that policies call.
-        Arc::make_mut(&mut table.resource)
-            .clusters
-            .clone_from(&part.clusters);
-        table.insert_into(output);
+    let domains = [domain.to_ascii_lowercase()];
+    for host in &hosts {
+        let clusters = part.clusters.iter().cloned();
+        if let Some(table) = Table::of_host(part, &head, host, &domains, clusters) {
+            table.insert_into(output);
+        }
     }
 }
 
@@ -278,25 +307,66 @@ fn found_marker() -> Vec<u8> {
     .encode_to_vec()
 }
 
-/// Builds the scope that selects `table`, a part of `original`, for `host`.
-fn scope(original: &str, host: &str, table: &str) -> Arc<XdsResource> {
-    let key = scope_key(original, host);
+/// Builds the scope `name`, which selects `table` for `key`.
+pub(super) fn scope(name: &str, key: &str, table: &str) -> Arc<XdsResource> {
     let scope = ScopedRouteConfiguration {
-        name: key.clone(),
+        name: name.to_owned(),
         route_configuration_name: table.to_owned(),
         key: Some(Key {
             fragments: vec![Fragment {
-                r#type: Some(Type::StringKey(key.clone())),
+                r#type: Some(Type::StringKey(key.to_owned())),
             }],
         }),
         ..ScopedRouteConfiguration::default()
     };
-    Arc::new(XdsResource::new(key, &scope).with_routes([Arc::from(table)]))
+    Arc::new(XdsResource::new(name, &scope).with_routes([Arc::from(table)]))
+}
+
+/// Returns whether a whole route configuration is that of a listener without a hostname.
+pub(super) fn serves_any_host(name: &str) -> bool {
+    name.ends_with(":*")
+}
+
+/// Returns whether a route configuration is one that a scope selects.
+pub(super) fn is_part(head: &RouteConfiguration) -> bool {
+    let mut removed = head.request_headers_to_remove.iter();
+    removed.any(|name| name == SCOPE_KEY_HEADER)
+}
+
+/// Returns whether a virtual host of an encoded route configuration has at least `routes` routes.
+pub(super) fn has_host_with(configuration: &Bytes, routes: usize) -> bool {
+    let mut hosts = wire::fields(configuration).filter(|field| field.tag == VIRTUAL_HOSTS);
+    hosts.any(|host| HostFields::new(&host.content).routes.len() >= routes)
+}
+
+/// The fields of an encoded virtual host.
+pub(super) struct HostFields {
+    pub(super) routes: Vec<Bytes>,
+    /// All other fields.
+    pub(super) settings: Bytes,
+}
+
+impl HostFields {
+    pub(super) fn new(host: &Bytes) -> Self {
+        let (mut routes, mut settings) = (Vec::new(), Vec::new());
+        for field in wire::fields(host) {
+            match field.tag {
+                ROUTES => routes.push(field.content),
+                _ => settings.extend_from_slice(&field.raw),
+            }
+        }
+        let settings = Bytes::from(settings);
+        Self { routes, settings }
+    }
+
+    pub(super) fn decode_settings(&self) -> VirtualHost {
+        VirtualHost::decode(&*self.settings).unwrap_or_default()
+    }
 }
 
 /// Splits an encoded route configuration into its virtual hosts and all other fields except the
 /// name.
-fn split(configuration: &Bytes) -> (Vec<u8>, Vec<Bytes>) {
+pub(super) fn split(configuration: &Bytes) -> (Vec<u8>, Vec<Bytes>) {
     let (mut head, mut hosts) = (Vec::new(), Vec::new());
     for field in wire::fields(configuration) {
         match field.tag {
@@ -325,39 +395,10 @@ fn can_split_head(head: &RouteConfiguration) -> bool {
 /// Envoy decides which filters and upgrades are enabled from the first route lookup, which finds no
 /// route if [`FALLBACK_FILTER`] is needed. Routes may therefore enable or disable no upgrades, and
 /// only the filters that can run for every request.
-fn can_split_host(host: &VirtualHost) -> bool {
-    let filters = host
-        .routes
-        .iter()
-        .flat_map(|route| &route.typed_per_filter_config);
+fn can_split_host(host: &VirtualHost, routes: &[RouteSummary]) -> bool {
+    let filters = routes.iter().flat_map(|route| &route.filter_configs);
     let mut filters = filters.chain(&host.typed_per_filter_config);
     host.matcher.is_none()
         && filters.all(|(name, config)| is_configured_by_routes(name, config))
-        && actions(host).all(|action| {
-            action.internal_redirect_policy.is_none() && action.upgrade_configs.is_empty()
-        })
-}
-
-fn actions(host: &VirtualHost) -> impl Iterator<Item = &RouteAction> {
-    host.routes.iter().filter_map(|route| match &route.action {
-        Some(Action::Route(action)) => Some(action),
-        _ => None,
-    })
-}
-
-/// Returns the clusters of a virtual host's backends and mirrors.
-fn referenced_clusters(host: &VirtualHost) -> BTreeSet<Arc<str>> {
-    let mirrors = actions(host).flat_map(|action| &action.request_mirror_policies);
-    let mirrors = mirrors.chain(&host.request_mirror_policies);
-    let mut names: BTreeSet<&str> = mirrors.map(|mirror| &*mirror.cluster).collect();
-    for action in actions(host) {
-        match &action.cluster_specifier {
-            Some(ClusterSpecifier::Cluster(name)) => names.extend([&**name]),
-            Some(ClusterSpecifier::WeightedClusters(weighted)) => {
-                names.extend(weighted.clusters.iter().map(|cluster| &*cluster.name));
-            }
-            _ => {}
-        }
-    }
-    names.into_iter().map(Arc::from).collect()
+        && !routes.iter().any(RouteSummary::has_upgrades_or_redirects)
 }

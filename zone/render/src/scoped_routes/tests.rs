@@ -13,7 +13,7 @@ use torii_proto::envoy::extensions::filters::network::http_connection_manager::v
 use torii_proto::envoy::extensions::filters::network::http_connection_manager::v3::{HttpConnectionManager, HttpFilter, Rds};
 
 use super::*;
-use crate::filters::rate_limit;
+use crate::filters::{fault_injection, rate_limit};
 use crate::{filter_config, wire};
 
 const TABLE: &str = "edge:HTTP:8080:*";
@@ -145,7 +145,7 @@ fn gateway(hosts: Vec<VirtualHost>, filter: &str) -> XdsSnapshot {
         })),
         http_filters: vec![HttpFilter {
             name: filter.to_owned(),
-            ..HttpFilter::default()
+            ..rate_limit::filter()
         }],
         ..HttpConnectionManager::default()
     };
@@ -197,10 +197,32 @@ fn listener_switches_at_thresholds_and_both_forms_stay_current() {
 }
 
 #[test]
+fn listener_with_large_host_switches_at_thresholds() {
+    let (mut tables, mut listeners) = (ScopedRouteTables::default(), ScopedListeners::default());
+    for (count, scoped) in [
+        (999, false),
+        (1000, true),
+        (500, true),
+        (499, false),
+        (999, false),
+    ] {
+        let mut large = host(&["a"], "");
+        large.routes = vec![large.routes[0].clone(); count];
+        let output = tables.convert(&gateway(vec![large], rate_limit::FILTER), &mut listeners);
+        assert_eq!(is_scoped(&output), scoped, "{count}");
+    }
+}
+
+#[test]
 fn listener_keeps_whole_table_if_split_would_change_behavior() {
     let convert =
         |snapshot| ScopedRouteTables::default().convert(&snapshot, &mut ScopedListeners::default());
     assert!(!is_scoped(&convert(gateway(many_hosts(50), "ext_authz"))));
+    // A filter that is disabled by default, with another configuration than its own.
+    assert!(!is_scoped(&convert(gateway(
+        many_hosts(50),
+        fault_injection::FILTER
+    ))));
     let edits: [fn(&mut VirtualHost); 4] = [
         |host| {
             host.routes[0].action = Some(Action::Route(RouteAction {

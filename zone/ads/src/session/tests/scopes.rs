@@ -251,6 +251,69 @@ fn second_listener_switches_to_scopes_after_they_arrive() {
 }
 
 #[test]
+fn second_filter_chain_switches_to_scopes_after_they_arrive() {
+    let one = ("one", "", "blue");
+    let (type_url, mixed) = listener("l", "mixed", &["whole"]);
+    let mut resources = vec![(type_url, mixed.with_scopes(true)), route("whole", "", &[])];
+    resources.extend(host_resources(&[one]));
+    let mut envoy = started(&config(1, &resources), &["one", "whole"]);
+    resources[0] = scoped_listener("l", "");
+    resources.extend([scope("two", "two"), route("two", "", &["blue"])]);
+    envoy.desired(&config(2, &resources));
+    let scopes = envoy.expect_one("H+two");
+    envoy.subscribe(R, &["two"]);
+    let routes = envoy.expect_one("R+two");
+    envoy.ack(&scopes);
+    envoy.expect_none();
+    envoy.ack(&routes);
+    envoy.expect_one("L+l");
+}
+
+/// Builds a large host whose index selects one table.
+fn indexed(revision: u64, table: &str) -> Arc<DesiredConfig> {
+    let (type_url, index) = route("index", table, &[]);
+    let index = (type_url, index.with_routes([table.into()]));
+    let mut resources = vec![scoped_listener("l", ""), scope("index", "index"), index];
+    resources.extend(host_resources(&[(table, "", "blue")]));
+    config(revision, &resources)
+}
+
+/// Returns an Envoy that has the table `old`, and the response with the table `new`.
+fn with_new_path_table() -> (ScriptedEnvoy, SessionResponse) {
+    let mut envoy = started(
+        &hosts(1, &[("index", "", "blue"), ("old", "", "blue")]),
+        &["index", "old"],
+    );
+    envoy.desired(&indexed(2, "new"));
+    let scopes = envoy.expect_one("H+new");
+    envoy.subscribe(R, &["new"]);
+    let table = envoy.expect_one("R+new");
+    envoy.ack(&scopes);
+    envoy.expect_none();
+    (envoy, table)
+}
+
+#[test]
+fn path_index_is_sent_after_new_tables_and_before_removal_of_old_ones() {
+    let (mut envoy, table) = with_new_path_table();
+    envoy.ack(&table);
+    let index = envoy.expect_one("R+index");
+    envoy.ack(&index);
+    envoy.expect_one("H-old");
+    // Envoy may have dropped the table that is needed again.
+    envoy.desired(&indexed(3, "old"));
+    assert!(!envoy.summaries().iter().any(|sent| sent.contains("index")));
+}
+
+#[test]
+fn old_path_index_keeps_serving_while_new_table_is_rejected() {
+    let (mut envoy, table) = with_new_path_table();
+    envoy.nack(&table);
+    envoy.expect_none();
+    assert_eq!(envoy.progress().rejections[0].resource, "new");
+}
+
+#[test]
 fn truncated_rejection_of_scoped_listener_gets_reason_from_unscoped_form() {
     let one = [("one", "", "blue")];
     let mut envoy = started(&hosts(1, &one), &["one"]);

@@ -9,7 +9,7 @@ use torii_api_types::explain::{GatewayRequest, RequestOutcome};
 use torii_explain::explain;
 use torii_index::{GatewayView, Index, ProxyId};
 use torii_pipeline::{GroupRenderer, PerProxyInput, PerProxyRenderer};
-use torii_render::{EcdsRouteTables, Rendered, RouteTrees, ScopedRouteTables};
+use torii_render::{EcdsRouteTables, Rendered, RouteTrees, ScopedRouteTables, XdsSnapshot};
 
 use crate::client::{Client, Response};
 use crate::envoy::Envoy;
@@ -95,6 +95,8 @@ pub(super) struct ServedGateway {
     pub(super) index: Index,
     pub(super) rendered: Rendered,
     pub(super) address: Ipv4Addr,
+    /// What Envoy has.
+    pub(super) sent: XdsSnapshot,
     view: GatewayView,
     client: Client,
     _envoy: Envoy,
@@ -150,7 +152,12 @@ impl ServedGateway {
             .map(|port| SocketAddr::from((address, port)))
             .collect();
         Self {
-            _envoy: Envoy::start(&torii_testing::envoy(), &[sent], &addresses),
+            _envoy: Envoy::start(
+                &torii_testing::envoy(),
+                std::slice::from_ref(&sent),
+                &addresses,
+            ),
+            sent,
             _reservation: reservation,
             client: Client::default(),
             index,

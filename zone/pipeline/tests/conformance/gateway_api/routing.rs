@@ -173,7 +173,7 @@ fn host_gets_only_routes_of_its_most_specific_listener() {
     ]);
 }
 
-fn certificate() -> Value {
+pub(super) fn certificate() -> Value {
     let names = ["a.com", "b.com", "*.c.com"].map(str::to_owned);
     let generated = rcgen::generate_simple_self_signed(names).unwrap();
     let pem =
@@ -182,7 +182,7 @@ fn certificate() -> Value {
 }
 
 /// Returns an HTTPS listener with [`certificate`], and with more fields if they start with a comma.
-fn https(name: &str, fields: &str) -> String {
+pub(super) fn https(name: &str, fields: &str) -> String {
     format!(
         "{{name: {name}, port: 8443, protocol: HTTPS, tls: {{certificateRefs: [{{name: cert}}]}}{fields}}}"
     )

@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use torii_index::{Index, ProxyId};
 use torii_pipeline::{GroupRenderer, PerProxyInput, PerProxyRenderer};
-use torii_render::{EcdsRouteTables, Rendered, RouteTrees, ScopedRouteTables};
+use torii_render::{EcdsRouteTables, PathSplit, Rendered, RouteTrees, ScopedRouteTables};
 
 use super::app::App;
 use super::network::Network;
@@ -33,28 +33,39 @@ pub(super) const HOSTNAMES: &str = "exact.test, '*.wildcard.test'";
 pub(super) struct Form {
     pub(super) scoped: bool,
     pub(super) tree: bool,
+    /// Whether each prefix has its own table (decision 044).
+    pub(super) by_path: bool,
 }
 
-pub(super) const FORMS: [Form; 4] = [
-    Form {
-        scoped: false,
-        tree: false,
-    },
+const PLAIN: Form = Form {
+    scoped: false,
+    tree: false,
+    by_path: false,
+};
+
+pub(super) const FORMS: [Form; 5] = [
+    PLAIN,
     Form {
         scoped: true,
-        tree: false,
+        ..PLAIN
     },
     Form {
-        scoped: false,
         tree: true,
+        ..PLAIN
     },
     LARGEST,
+    Form {
+        scoped: true,
+        by_path: true,
+        ..PLAIN
+    },
 ];
 
 /// The form whose routes suffice for all others.
 const LARGEST: Form = Form {
     scoped: true,
     tree: true,
+    ..PLAIN
 };
 
 /// A kind of route for HTTP.
@@ -140,7 +151,7 @@ spec: {{targetRef: {{kind: MeshGateway, name: gw, tags: {{{tag}}}}}, to: [{{targ
         let count = if form.tree { 100 } else { 10 };
         let prefixes: Vec<_> = (0..count).map(|n| format!("/{n}")).collect();
         let mut routes = vec![self.route("paths", listener, HOSTNAMES, &prefixes, action)];
-        if form.scoped {
+        if form.scoped && !form.by_path {
             let hostnames: Vec<_> = further_hosts().collect();
             routes.push(self.route(
                 "hosts",
@@ -206,7 +217,11 @@ pub(super) fn render(zone: &Index, form: Form) -> Rendered {
         &mut EcdsRouteTables::default(),
     );
     if form.scoped {
-        sent = renderer.convert_to_scoped_routes(&sent, &mut ScopedRouteTables::default());
+        let mut limits = PathSplit::default();
+        if form.by_path {
+            (limits.host_routes, limits.table_routes) = (10, 1);
+        }
+        sent = renderer.convert_to_scoped_routes(&sent, &mut ScopedRouteTables::new(limits));
     }
     if form.tree {
         sent = RouteTrees::default().convert(&sent);
@@ -219,6 +234,7 @@ pub(super) fn render(zone: &Index, form: Form) -> Rendered {
 pub(super) fn assert_form(config: &Value, form: Form) {
     let text = config.to_string();
     assert_eq!(text.contains("scopedRoutes"), form.scoped, "{form:?}");
+    assert_eq!(text.contains("local keys"), form.by_path, "{form:?}");
     // One for the exact host and one for the wildcard. The chain of trusted proxies has copies.
     let copies = 1 + text.matches("directSourcePrefixRanges").count();
     let trees = text.matches("matcherTree").count();

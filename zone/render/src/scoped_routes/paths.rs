@@ -1,0 +1,314 @@
+//! Splits a large virtual host into one route configuration per path prefix, so that Envoy rebuilds only
+//! a part of it (decision 044). The host becomes an [index](super::path_index).
+//!
+//! The prefixes are chosen like those of a matcher tree. The table of a prefix has every route that can
+//! match a path that selects it, unchanged and in the original order.
+//!
+//! The name of a table stands for the requests that it can serve. It changes with the longer prefixes that
+//! take paths away from it, and with the filters that the index enables. Any version of an index is
+//! therefore correct with any version of the tables that it names.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Write as _;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use prost::Message as _;
+
+use torii_proto::envoy::config::route::v3::RouteConfiguration;
+use torii_proto::envoy::config::route::v3::route_match::PathSpecifier;
+
+use super::path_index;
+use super::table::{self, FILTER_CONFIG_FIELD, HostFields};
+use crate::filters;
+use crate::gateway::route::{self, ROUTES, VIRTUAL_HOSTS};
+use crate::resource::{TypeUrl, XdsResource, XdsResourceVersion, XdsSnapshot};
+use crate::route_summary::RouteSummary;
+use crate::route_tree::leaves::{self, Leaves, TreeRoute};
+use crate::slot::SlotFilters;
+use crate::wire;
+
+/// Each table repeats the settings of its host, which can be long lists of keys or addresses. It needs
+/// [`PathSplit::table_routes`] more routes for each such number of bytes.
+const SETTINGS_BYTES: usize = 4096;
+/// Number of consecutive removed routes after which the following ones are still recognized.
+const MAX_SKIPPED_ROUTES: usize = 32;
+
+/// When a virtual host is split by path. The numbers count Envoy routes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct PathSplit {
+    /// The size from which a host is split, and its listener uses scoped routes. The listener keeps
+    /// them until the host has less than half as many.
+    pub host_routes: usize,
+    /// The least number of its own routes for which a prefix gets a table.
+    pub table_routes: usize,
+}
+
+impl Default for PathSplit {
+    /// Envoy loads 1,000 routes in about 40 ms. Below that, a second lookup for every request is not
+    /// worth it.
+    fn default() -> Self {
+        Self {
+            host_routes: 1000,
+            table_routes: 20,
+        }
+    }
+}
+
+/// Splits the large hosts of the route configurations that scopes select.
+#[derive(Clone, Debug, Default)]
+pub(super) struct PathTables {
+    /// The route configurations and scopes before and after the previous call.
+    input: XdsSnapshot,
+    output: XdsSnapshot,
+    /// By the name of a route configuration that has large hosts.
+    hosts: BTreeMap<Arc<str>, Arc<LargeHosts>>,
+}
+
+/// The routes of large hosts, by their first domain.
+type LargeHosts = BTreeMap<String, Vec<KnownRoute>>;
+
+/// An encoded route, and what was read from it.
+type KnownRoute = (Bytes, Arc<RouteFacts>);
+
+#[derive(Debug)]
+struct RouteFacts {
+    place: TreeRoute,
+    clusters: Box<[Arc<str>]>,
+    /// The filters that run only if a route configures them, as this one does.
+    filters: Box<[String]>,
+}
+
+impl PathTables {
+    /// Returns the route configurations and scopes of `snapshot`, with the large hosts split.
+    pub(super) fn convert(&mut self, snapshot: &XdsSnapshot, limits: PathSplit) -> &XdsSnapshot {
+        let output = &mut self.output;
+        for name in snapshot.changed_since(TypeUrl::ScopedRoute, &self.input) {
+            match snapshot.get(TypeUrl::ScopedRoute, name) {
+                Some(scope) => output.insert(TypeUrl::ScopedRoute, scope.clone()),
+                None => output.remove(TypeUrl::ScopedRoute, name),
+            };
+        }
+        for name in snapshot.changed_since(TypeUrl::Route, &self.input) {
+            let before = output.get(TypeUrl::Route, name).cloned();
+            let known = self.hosts.remove(name).unwrap_or_default();
+            let after = snapshot.get(TypeUrl::Route, name).map(|table| {
+                let Some((index, hosts)) = split_table(table, &known, limits, output) else {
+                    return table.clone();
+                };
+                self.hosts.insert(name.clone(), Arc::new(hosts));
+                Arc::new(index)
+            });
+            let kept = after.as_ref().map_or(&[][..], |index| &index.routes);
+            for unused in before.iter().flat_map(|index| &index.routes) {
+                if kept.binary_search(unused).is_err() {
+                    output.remove(TypeUrl::Route, unused);
+                    output.remove(TypeUrl::ScopedRoute, unused);
+                }
+            }
+            match after {
+                Some(table) => output.upsert(TypeUrl::Route, table),
+                None => drop(output.remove(TypeUrl::Route, name)),
+            }
+        }
+        self.input.clone_from(snapshot);
+        &self.output
+    }
+}
+
+/// Adds the tables and scopes of the large hosts of `original` to `output`. Returns `original` with
+/// their indexes, or `None` if no host is split.
+fn split_table(
+    original: &XdsResource,
+    known: &LargeHosts,
+    limits: PathSplit,
+    output: &mut XdsSnapshot,
+) -> Option<(XdsResource, LargeHosts)> {
+    let config = route::decode_config_head(&original.body)?;
+    if !table::is_part(&config) || config.ignore_path_parameters_in_path_matching {
+        return None;
+    }
+    let (mut hosts, mut names) = (LargeHosts::new(), Vec::new());
+    let body = wire::rewrite_fields(&original.body, &[VIRTUAL_HOSTS], |encoded| {
+        let host = LargeHost::read(encoded, known, limits)?;
+        let index = host.split(original, limits, &mut names, output)?;
+        hosts.insert(host.domain, host.routes);
+        Some(index)
+    })?;
+    let index = XdsResource {
+        version: XdsResourceVersion::from_body(&body),
+        body: Bytes::from(body),
+        ..original.clone()
+    };
+    Some((index.with_routes(names), hosts))
+}
+
+/// A virtual host that is large enough, and whose copies would behave like one host.
+struct LargeHost {
+    domain: String,
+    /// All encoded fields except the routes.
+    settings: Bytes,
+    /// Like [`RouteFacts::filters`].
+    filters: Vec<String>,
+    routes: Vec<KnownRoute>,
+}
+
+impl LargeHost {
+    fn read(encoded: &Bytes, known: &LargeHosts, limits: PathSplit) -> Option<Self> {
+        let fields = HostFields::new(encoded);
+        if fields.routes.len() < limits.host_routes {
+            return None;
+        }
+        let host = fields.decode_settings();
+        let mut configs = host.typed_per_filter_config.iter();
+        if !configs.all(|(name, config)| filters::is_stateless(name, config)) {
+            return None;
+        }
+        let domain = host.domains.first()?.clone();
+        let known = known.get(&domain).map_or(&[][..], Vec::as_slice);
+        Some(Self {
+            routes: read_routes(fields.routes, known)?,
+            filters: filters::enabled_by(&host.typed_per_filter_config).collect(),
+            settings: fields.settings,
+            domain,
+        })
+    }
+
+    /// Adds a table and a scope for each prefix to `output`, and their names to `names`. Returns the
+    /// index, or `None` if the paths do not divide the routes.
+    fn split(
+        &self,
+        original: &XdsResource,
+        limits: PathSplit,
+        names: &mut Vec<Arc<str>>,
+        output: &mut XdsSnapshot,
+    ) -> Option<Vec<u8>> {
+        let facts = || self.routes.iter().map(|(_, facts)| facts);
+        let places = Vec::from_iter(facts().map(|route| route.place.clone()));
+        let min_routes = limits.table_routes * (1 + self.settings.len() / SETTINGS_BYTES);
+        let mut leaves = leaves::partition(&places, min_routes);
+        if leaves.len() < 2 {
+            return None;
+        }
+        leaves.entry("").or_default();
+
+        let filters = facts().flat_map(|route| &route.filters[..]);
+        let filters = BTreeSet::from_iter(filters.chain(&self.filters).map(String::as_str));
+        let head = Bytes::from(table::split(&original.body).0);
+        // Only the first lookup of a request enables and disables filters.
+        let (switches, head): (Vec<_>, Vec<_>) =
+            wire::fields(&head).partition(|field| field.tag == FILTER_CONFIG_FIELD);
+        let head = Vec::from_iter(head.iter().map(|field| &*field.raw)).concat();
+        let switches = switches.iter().map(|field| &*field.raw);
+        let switches = switches.chain(filters.iter().map(|name| name.as_bytes()));
+        let switches = Vec::from_iter(switches).concat();
+        let of_routes = BTreeSet::from_iter(facts().flat_map(|route| &route.clusters[..]));
+        let of_policies = original.clusters.iter();
+        let of_policies = Vec::from_iter(of_policies.filter(|name| !of_routes.contains(name)));
+
+        let mut longer = longer_prefixes(&leaves);
+        let mut keys = BTreeMap::new();
+        for (prefix, indexes) in &leaves {
+            let mut identity = longer.remove(prefix).unwrap_or_default();
+            identity.extend_from_slice(&switches);
+            let name = self.table_name(&original.name, prefix, &identity);
+            let routes = indexes.iter().map(|index| &self.routes[*index]);
+            let body = self.encode_table(&name, &head, routes.clone());
+            let has_policies = !SlotFilters::named_in(&body).is_empty();
+            let clusters = routes.flat_map(|(_, facts)| &facts.clusters[..]);
+            let clusters = clusters.chain(of_policies.iter().copied().filter(|_| has_policies));
+            let resource = XdsResource::from_body(&*name, body)
+                .with_clusters(clusters.cloned())
+                .with_extensions(original.extensions.iter().cloned());
+            // A key from the first lookup starts with the name of a gateway, so no host selects this one.
+            let key = format!("#{}", name.replace(':', "/"));
+            output.upsert(TypeUrl::ScopedRoute, table::scope(&name, &key, &name));
+            names.push(resource.shared_name());
+            output.upsert(TypeUrl::Route, resource);
+            keys.insert(*prefix, key);
+        }
+        Some(path_index::encode(&self.settings, &keys, &filters))
+    }
+
+    /// Returns `PART#DOMAIN#PREFIX#HASH`, which is also the name of the table's scope.
+    fn table_name(&self, part: &str, prefix: &str, identity: &[u8]) -> String {
+        let mut name = part.to_owned();
+        for text in [&*self.domain, prefix] {
+            name.push('#');
+            for byte in text.bytes() {
+                if byte.is_ascii_alphanumeric() || b"/._-*".contains(&byte) {
+                    name.push(byte.into());
+                } else {
+                    // Writing to a string cannot fail.
+                    let _ = write!(name, "%{byte:02X}");
+                }
+            }
+        }
+        format!("{name}#{}", XdsResourceVersion::from_body(identity))
+    }
+
+    fn encode_table<'a>(
+        &self,
+        name: &str,
+        head: &[u8],
+        routes: impl Iterator<Item = &'a KnownRoute>,
+    ) -> Bytes {
+        let mut host = self.settings.to_vec();
+        for (route, _) in routes {
+            wire::append(&mut host, ROUTES, route);
+        }
+        let name = RouteConfiguration {
+            name: name.to_owned(),
+            ..RouteConfiguration::default()
+        };
+        let mut body = [&name.encode_to_vec(), head].concat();
+        wire::append(&mut body, VIRTUAL_HOSTS, &host);
+        Bytes::from(body.into_boxed_slice())
+    }
+}
+
+/// Decodes the routes that are not in `known`, an earlier version of the list. Returns `None` if the path
+/// cannot select a route.
+fn read_routes(routes: Vec<Bytes>, mut known: &[KnownRoute]) -> Option<Vec<KnownRoute>> {
+    let read = |route: Bytes| {
+        let mut next = known.iter().take(MAX_SKIPPED_ROUTES);
+        let Some(position) = next.position(|(old, _)| *old == route) else {
+            let facts = RouteFacts::new(&route)?;
+            return Some((route, Arc::new(facts)));
+        };
+        let facts = known[position].1.clone();
+        known = &known[position + 1..];
+        Some((route, facts))
+    };
+    routes.into_iter().map(read).collect()
+}
+
+impl RouteFacts {
+    fn new(encoded: &[u8]) -> Option<Self> {
+        let route = RouteSummary::decode(encoded).ok()?;
+        // A CONNECT request has no path.
+        if let Some(PathSpecifier::ConnectMatcher(_)) = route.matcher.as_ref()?.path_specifier {
+            return None;
+        }
+        Some(Self {
+            place: route.tree_route()?,
+            clusters: route.clusters().map(Arc::from).collect(),
+            filters: filters::enabled_by(&route.filter_configs).collect(),
+        })
+    }
+}
+
+/// Returns for each prefix an encoded list of those that take paths away from it.
+fn longer_prefixes<'a>(leaves: &Leaves<'a>) -> BTreeMap<&'a str, Vec<u8>> {
+    let mut longer: BTreeMap<&str, Vec<u8>> = BTreeMap::new();
+    for &prefix in leaves.keys() {
+        let mut shorter = (0..prefix.len()).rev().map(|length| &prefix[..length]);
+        if let Some(parent) = shorter.find(|shorter| leaves.contains_key(shorter)) {
+            wire::append(longer.entry(parent).or_default(), 1, prefix.as_bytes());
+        }
+    }
+    longer
+}
+
+#[cfg(test)]
+mod tests;
