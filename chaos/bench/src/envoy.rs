@@ -5,6 +5,8 @@ use std::net::SocketAddr;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 
+use serde_json::{Value, json};
+
 /// An Envoy process with one worker. Killed on drop.
 #[derive(Debug)]
 pub struct Envoy {
@@ -25,10 +27,7 @@ impl Envoy {
     ///
     /// # Errors
     /// See [`start`](Self::start).
-    pub fn with_bootstrap(
-        binary: &Path,
-        bootstrap: &serde_json::Value,
-    ) -> Result<Self, Box<dyn Error>> {
+    pub fn with_bootstrap(binary: &Path, bootstrap: &Value) -> Result<Self, Box<dyn Error>> {
         let dir = tempfile::tempdir()?;
         let file = dir.path().join("bootstrap.json");
         std::fs::write(&file, bootstrap.to_string())?;
@@ -57,10 +56,9 @@ impl Drop for Envoy {
     }
 }
 
-fn bootstrap(server: SocketAddr) -> serde_json::Value {
-    let ads =
-        serde_json::json!({"ads": {}, "resourceApiVersion": "V3", "initialFetchTimeout": "0s"});
-    serde_json::json!({
+fn bootstrap(server: SocketAddr) -> Value {
+    let ads = json!({"ads": {}, "resourceApiVersion": "V3", "initialFetchTimeout": "0s"});
+    json!({
         "node": {"id": "default.floor", "cluster": "floor"},
         "dynamicResources": {
             "adsConfig": {
@@ -85,4 +83,28 @@ fn bootstrap(server: SocketAddr) -> serde_json::Value {
                 {"socketAddress": {"address": server.ip().to_string(), "portValue": server.port()}}}}]}]},
         }]},
     })
+}
+
+/// Returns a bootstrap with one route to `app` and Envoy's defaults for everything else.
+pub fn minimal_bootstrap(listener: SocketAddr, app: SocketAddr) -> Value {
+    const FILTERS: &str = "type.googleapis.com/envoy.extensions.filters";
+    let socket = |address: SocketAddr| json!({"socketAddress": {"address": address.ip(), "portValue": address.port()}});
+    let manager = json!({
+        "@type": format!("{FILTERS}.network.http_connection_manager.v3.HttpConnectionManager"),
+        "statPrefix": "minimal",
+        "httpFilters": [{"name": "router", "typedConfig": {"@type": format!("{FILTERS}.http.router.v3.Router")}}],
+        "routeConfig": {"virtualHosts": [{
+            "name": "all",
+            "domains": ["*"],
+            "routes": [{"match": {"prefix": "/"}, "route": {"cluster": "app"}}],
+        }]},
+    });
+    let endpoints = json!([{"lbEndpoints": [{"endpoint": {"address": socket(app)}}]}]);
+    json!({"staticResources": {
+        "listeners": [{
+            "address": socket(listener),
+            "filterChains": [{"filters": [{"name": "http", "typedConfig": manager}]}],
+        }],
+        "clusters": [{"name": "app", "loadAssignment": {"clusterName": "app", "endpoints": endpoints}}],
+    }})
 }

@@ -5,9 +5,7 @@ use std::net::{SocketAddr, TcpStream};
 use std::path::Path;
 use std::time::Duration;
 
-use serde_json::{Value, json};
-
-use torii_bench::envoy::Envoy;
+use torii_bench::envoy::{Envoy, minimal_bootstrap};
 use torii_bench::probe::read_response;
 use torii_bench::results::Results;
 use torii_local::wait_until;
@@ -145,28 +143,4 @@ impl Load {
         }
         Ok(())
     }
-}
-
-/// Returns a bootstrap with one route to `app` and Envoy's defaults for everything else.
-fn minimal_bootstrap(listener: SocketAddr, app: SocketAddr) -> Value {
-    const FILTERS: &str = "type.googleapis.com/envoy.extensions.filters";
-    let socket = |address: SocketAddr| json!({"socketAddress": {"address": address.ip(), "portValue": address.port()}});
-    let manager = json!({
-        "@type": format!("{FILTERS}.network.http_connection_manager.v3.HttpConnectionManager"),
-        "statPrefix": "minimal",
-        "httpFilters": [{"name": "router", "typedConfig": {"@type": format!("{FILTERS}.http.router.v3.Router")}}],
-        "routeConfig": {"virtualHosts": [{
-            "name": "all",
-            "domains": ["*"],
-            "routes": [{"match": {"prefix": "/"}, "route": {"cluster": "app"}}],
-        }]},
-    });
-    let endpoints = json!([{"lbEndpoints": [{"endpoint": {"address": socket(app)}}]}]);
-    json!({"staticResources": {
-        "listeners": [{
-            "address": socket(listener),
-            "filterChains": [{"filters": [{"name": "http", "typedConfig": manager}]}],
-        }],
-        "clusters": [{"name": "app", "loadAssignment": {"clusterName": "app", "endpoints": endpoints}}],
-    }})
 }

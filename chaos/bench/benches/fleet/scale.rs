@@ -4,7 +4,10 @@
 //! Run it with `make bench-scale`. `TORII_BENCH_ROUNDS` (5), `TORII_BENCH_ROUTES` (5,000) and
 //! `TORII_BENCH_ZONES` (900) change its size. The restart and the bulk write use ten times as many
 //! routes. `TORII_BENCH_PROXIES` (1,000) is the number of sidecars.
-//! `TORII_BENCH_ONLY` selects `reconnect`, `storm`, `restart`, `host` or `mesh`.
+//! `TORII_BENCH_ONLY` selects `reconnect`, `storm`, `restart`, `host`, `mesh` or `request`. The last one needs
+//! Valgrind, and compares with a minimal Envoy instead of the older binary.
+
+mod request;
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -120,13 +123,23 @@ pub(crate) fn main() -> Fallible<()> {
             results.add(ratio, now / then);
         }
     }
+    if is_selected("request") {
+        runtime.block_on(Box::pin(request::measure(
+            &candidates[0],
+            rounds,
+            &mut results,
+        )))?;
+    }
     let target = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../target/bench");
     Ok(results.write(&target.join("scale.json"))?)
 }
 
-async fn measure(binary: &Path, routes: usize, zones: usize) -> Fallible<Figures> {
+fn is_selected(part: &str) -> bool {
     let only = std::env::var("TORII_BENCH_ONLY").ok();
-    let is_selected = |part: &str| only.as_ref().is_none_or(|only| only.contains(part));
+    only.is_none_or(|only| only.contains(part))
+}
+
+async fn measure(binary: &Path, routes: usize, zones: usize) -> Fallible<Figures> {
     let mut figures = Figures::new();
     if is_selected("reconnect") {
         figures.extend(Box::pin(reconnect(binary, routes)).await?);
@@ -144,8 +157,10 @@ async fn measure(binary: &Path, routes: usize, zones: usize) -> Fallible<Figures
         let measured = Box::pin(mesh_policy(binary)).await;
         figures.extend(measured.map_err(|error| error.to_string())?);
     }
-    if figures.is_empty() {
-        return Err("invalid TORII_BENCH_ONLY: use reconnect, storm, restart, host or mesh".into());
+    if figures.is_empty() && !is_selected("request") {
+        return Err(
+            "invalid TORII_BENCH_ONLY: use reconnect, storm, restart, host, mesh or request".into(),
+        );
     }
     Ok(figures)
 }
@@ -243,10 +258,12 @@ async fn change_one_host(binary: &Path, routes: usize) -> Fallible<Figures> {
     let _gateway = site.start_gateway().await?;
     let mut times = Vec::new();
     for version in 1..=5 {
+        // The tables of a split host differ in size, so each change is in another one.
+        let number = version * routes / 6;
         site.wait_for_status().await?;
         let started = Instant::now();
-        site.apply(0..1, version).await?;
-        site.wait_until_served(0, version).await?;
+        site.apply(number..number + 1, version).await?;
+        site.wait_until_served(number, version).await?;
         times.push(millis(started.elapsed()));
     }
     site.local.stop().await;
