@@ -8,8 +8,8 @@ from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
 DEBIAN_PACKAGES = (
-    "chromium curl dpkg-dev fonts-inter fonts-jetbrains-mono iproute2 iptables libfaketime nftables nginx openssl "
-    "prometheus"
+    "bind9-dnsutils chromium curl dpkg-dev fonts-inter fonts-jetbrains-mono iproute2 iptables libfaketime nftables nginx openssl "
+    "pdns-backend-bind pdns-server prometheus"
 ).split()
 # For each prerequisite, a shell command that succeeds if the host has it, and how to provide it.
 PREREQUISITES = {
@@ -34,6 +34,10 @@ PREREQUISITES = {
     ),
     "libfaketime": ("ls /usr/lib/*/faketime/libfaketimeMT.so.1", "install it from Debian or Ubuntu"),
     "PostgreSQL": ("ls /usr/lib/postgresql/*/bin/initdb", "install it from Debian or Ubuntu"),
+    "PowerDNS": (
+        "test -x /usr/sbin/pdns_server && command -v dig && ls /usr/lib/*/pdns/libbindbackend.so",
+        "install pdns-server, pdns-backend-bind and bind9-dnsutils from Debian or Ubuntu",
+    ),
     "Go": ("command -v go", "install it"),
     "IPv6": ("test -e /proc/net/if_inet6", "enable it in the kernel"),
     "a cluster host": ("chaos/kubernetes/isolate --check", "see `chaos/kubernetes/isolate --check`"),
