@@ -7,9 +7,7 @@ a MeshGateway.
 
 import json
 import os
-import re
 import statistics
-import subprocess
 import sys
 import time
 from pathlib import Path
@@ -19,6 +17,7 @@ import yaml
 import services
 from clients import Connection
 from deployment import DIR, ZONES, Deployment, clear_directory, wait_until
+from instructions import instructions_per_request, start_counted_proxy
 from resources import Site, policy
 from services import SERVICES
 from test_changes import change_each_policy
@@ -28,7 +27,7 @@ EAST = {"east": ZONES["east"]}
 # A listener keeps the filters of earlier policies, so each candidate has its own.
 LISTENERS = {name: ("HTTP", port, None) for name, port in (("none", 80), ("addresses", 81), ("jwt", 82))}
 ROUNDS = int(os.environ.get("TORII_BENCH_ROUNDS", 3))
-REQUESTS, CHANGES, ROUTES, HOSTS = 300, 15, 5000, 500
+CHANGES, ROUTES, HOSTS = 15, 5000, 500
 SLOW_WAIT = ("--wait=10m",)
 
 
@@ -48,34 +47,13 @@ def start(binary):
 
 def count_instructions(site, policies, candidates):
     """Returns the median cost of a request for each of `{listener: request headers}`."""
-    envoy = Path(os.environ["TORII_ENVOY"])
-    # The program from PyPI is a Python script that starts the real one.
-    envoy = next(envoy.parents[1].glob("lib/*/site-packages/envoy/**/envoy"), envoy)
-    options = f"--tool=callgrind --instr-atstart=no --separate-threads=yes --callgrind-out-file={DIR}/callgrind"
-    script = f'#!/bin/sh\n[ "$1" != --version ] || exec {envoy} "$@"\necho $$ >{DIR}/envoy.pid\nexec valgrind {options} {envoy} "$@"\n'
-    wrapper = site.deployment.write("valgrind-envoy", script)
-    wrapper.chmod(0o700)
     site.serve(site.route("app"), *policies, flags=())
-    site.deployment.add_proxy(site.proxy, "east", site.east, "--envoy", wrapper)
+    start_counted_proxy(site.deployment, site.proxy, "east", site.east)
     for name, headers in candidates.items():
         wait_until(lambda: site.status("/", headers, port=LISTENERS[name][1]) == 200, 600)
-
-    def control(*command):
-        subprocess.run(["vgdb", f"--pid={(DIR / 'envoy.pid').read_text().strip()}", *command], check=True, capture_output=True)
-
-    control("instrumentation", "on")
     costs = {name: [] for name in candidates}
     for name, headers in [*candidates.items()] * ROUNDS:
-        connection = Connection(site.east, port=LISTENERS[name][1])
-        for count in (50, REQUESTS):
-            control("zero")
-            assert all(connection.send("/", headers).status == 200 for _ in range(count))
-        for old in DIR.glob("callgrind*"):
-            old.unlink()
-        control("dump")
-        dumps = [file.read_text(errors="replace") for file in DIR.glob("callgrind.*")]
-        totals = [int(re.search(r"(?m)^summary: (\d+)", dump)[1]) for dump in dumps if "\nthread: 1\n" not in dump]
-        costs[name].append(max(totals) / REQUESTS)
+        costs[name].append(instructions_per_request(Connection(site.east, port=LISTENERS[name][1]), headers))
     site.deployment.remove_proxy("east", site.east)
     return {name: statistics.median(values) for name, values in costs.items()}
 

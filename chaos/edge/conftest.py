@@ -1,17 +1,13 @@
 """One deployment for all tests. A test that takes `site` runs once for each route API."""
 
-import base64
-import hashlib
 import itertools
-import shutil
 
 import pytest
-from cryptography.hazmat.primitives import serialization
-from playwright.sync_api import sync_playwright
 
 import services
+from browser import open_page
 from clients import request
-from deployment import DIR, PROXIES, ZONES, Deployment, Process, clear_directory, wait_until
+from deployment import PROXIES, ZONES, Deployment, Process, clear_directory, wait_until
 from resources import APIS, Site, certificate_secrets
 from services import SERVICES, Certificate
 
@@ -70,17 +66,10 @@ def token_requests(deployment):
 @pytest.fixture
 def page(site):
     """A page of Chromium, for which the hosts below example.com are the site's proxy in east."""
-    key = site.deployment.wildcard.key.public_key().public_bytes(serialization.Encoding.DER, serialization.PublicFormat.SubjectPublicKeyInfo)
     arguments = [
         f"--host-resolver-rules=MAP *.example.com {site.east}",
-        f"--ignore-certificate-errors-spki-list={base64.b64encode(hashlib.sha256(key).digest()).decode()}",
         # Otherwise Chromium uses HTTP/3 only with a public CA.
         *("--enable-quic", "--origin-to-force-quic-on=shop.example.com:1"),
     ]
-    profile = DIR / "chromium"
-    shutil.rmtree(profile, ignore_errors=True)
-    with sync_playwright() as playwright:
-        browser = playwright.chromium.launch_persistent_context(profile, executable_path=shutil.which("chromium"), args=arguments)
-        browser.set_default_timeout(60_000)
-        yield browser.pages[0]
-        browser.close()
+    with open_page(site.deployment.wildcard, *arguments) as page:
+        yield page

@@ -1,5 +1,6 @@
 """A global control plane with the zones east and west, in which each zone has a Gateway's proxy and a MeshGateway's."""
 
+import itertools
 import json
 import os
 import shutil
@@ -46,14 +47,17 @@ def proxy_name(address):
 class Process:
     """A running program. Its output is in NAME.log."""
 
+    # Each program has its own group ID, by which a firewall rule can select its packets.
+    groups = itertools.count(20_000)
+
     def __init__(self, name, *command, **environment):
-        self.log, self.command = DIR / f"{name}.log", [str(part) for part in command]
+        self.log, self.command, self.group = DIR / f"{name}.log", [str(part) for part in command], next(self.groups)
         self.environment = {**os.environ, "HOME": str(DIR), **environment}
         self.start()
 
     def start(self):
         with self.log.open("a") as log:
-            self.child = subprocess.Popen(self.command, stdout=log, stderr=log, env=self.environment, start_new_session=True)
+            self.child = subprocess.Popen(self.command, stdout=log, stderr=log, env=self.environment, group=self.group, start_new_session=True)
 
     def stop(self, signal_number=signal.SIGTERM):
         if self.child.poll() is None:
@@ -63,7 +67,7 @@ class Process:
 
 class Deployment:
     def __init__(self, binary=os.environ["TORII_BINARY"], nodes=3, zones=ZONES, **environment):
-        self.binary, self.processes, self.environment = binary, {}, environment
+        self.binary, self.zones, self.processes, self.environment = binary, zones, {}, environment
         self.nodes = {f"global-{index + 1}": f"127.0.0.{11 + index}" for index in range(nodes)}
         self.torii("global", "init", "--out", DIR / "global", *(f"--node={name}={ip}" for name, ip in self.nodes.items()))
         for name, address in self.nodes.items():
@@ -93,7 +97,7 @@ class Deployment:
         return path
 
     def wait_for_zone(self, name):
-        wait_until(lambda: request(ZONES[name], "/ready", port=5680).status == 200)
+        wait_until(lambda: request(self.zones[name], "/ready", port=5680).status == 200)
 
     def run(self, *arguments, documents=(), zone=None):
         """Runs a command as the administrator of the global control plane or of `zone`."""
@@ -119,7 +123,7 @@ class Deployment:
         token = self.write(f"{name}.token", self.torii("generate", "dataplane-token", "--dataplane-file", file))
         self.start(
             *(name, "dp", "run", "--dns-enabled=false", "--concurrency=1", f"--drain-time={DRAIN_SECONDS}s"),
-            *("--cp-address", f"https://{ZONES[zone]}:5678", "--ca-cert-file", DIR / zone / "ca.crt"),
+            *("--cp-address", f"https://{self.zones[zone]}:5678", "--ca-cert-file", DIR / zone / "ca.crt"),
             *("--dataplane-file", file, "--dataplane-token-file", token, "--state-dir", DIR / name, *flags),
         )
         wait_until(lambda: self.run("get", "dataplane", name, zone=zone).returncode == 0, 300)

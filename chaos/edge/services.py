@@ -42,14 +42,15 @@ class Certificate:
 
     @classmethod
     def create(cls, name, *hostnames, ca=None):
-        """Creates a CA, or a certificate that `ca` signs."""
+        """Creates a CA, or a certificate for hostnames or URIs that `ca` signs."""
         key, subject = ec.generate_private_key(ec.SECP256R1()), x509.Name.from_rfc4514_string(f"CN={name}")
         now, day = datetime.datetime.now(datetime.timezone.utc), datetime.timedelta(days=1)
         builder = x509.CertificateBuilder(
             ca.parsed.subject if ca else subject, subject, key.public_key(), x509.random_serial_number(), now - day, now + 90 * day
         ).add_extension(x509.BasicConstraints(ca=not ca, path_length=None), critical=True)
         if hostnames:
-            builder = builder.add_extension(x509.SubjectAlternativeName([x509.DNSName(own) for own in hostnames]), critical=False)
+            names = [(x509.UniformResourceIdentifier if "://" in own else x509.DNSName)(own) for own in hostnames]
+            builder = builder.add_extension(x509.SubjectAlternativeName(names), critical=False)
         created = cls(DIR / f"{name}.crt", DIR / f"{name}.key", key, builder.sign(ca.key if ca else key, hashes.SHA256()))
         pem = serialization.Encoding.PEM
         created.path.write_bytes(created.parsed.public_bytes(pem))
