@@ -116,6 +116,8 @@ SUITES = [
     Suite("unattended", "make test-unattended", "unattended", ("root", "nftables", "curl"), short="make test-unattended SHORT=1"),
     Suite("edge", "make test-edge CASE='not test_certificates'", "edge", EDGE),
     Suite("acme", "make test-edge CASE=test_certificates", "acme", EDGE, short="make test-edge CASE=test_certificates MINUTES=2"),
+    Suite("failover", "make test-failover", "failover", ("root", "nftables", "chromium"), short="make test-failover MINUTES=0"),
+    scenarios("failover", "gateway_api_failover", (*CLUSTER, "Go")),
     # On a new host, this first builds the old version, and overruns the slot.
     Suite("upgrade", "make test-upgrade", "upgrade"),
     # `.ci/run` has the short forms of these in `make test`, `make test-slow` and `make chaos-ci`.
@@ -130,7 +132,7 @@ SUITES = [
     # It checks the scripts of a release, which few commits change.
     Suite("release", "make test-release", None, ("root", "dpkg", "micromamba")),
     # On a new host, building cert-manager and external-dns takes longer than the slot.
-    Suite("kubernetes-production", "make test-kubernetes SCENARIOS=production", None, (*CLUSTER, "Go")),
+    Suite("kubernetes-production", "make test-kubernetes SCENARIOS='production gateway_api_global_dns'", None, (*CLUSTER, "Go")),
     # Its warm-up alone is longer than the slot.
     Suite("soak", "make test-soak MINUTES=60", None, ("root",)),
     # Each of these first builds Torii in another way, which takes longer than the slot.

@@ -14,9 +14,12 @@ OPENER = urllib.request.build_opener(urllib.request.ProxyHandler({}))
 
 
 @observations.recorded
-def http_get(address, path="/", timeout=5, port=8080, host="foo.example.com"):
-    """Returns the response body, the status code of an HTTP error, or a description of a connection error."""
-    request = urllib.request.Request(f"http://{url_host(address)}:{port}{path}", headers={"Host": host})
+def http_get(address, path="/", timeout=5, port=8080, host="foo.example.com", body=None):
+    """Returns the response body, the status code of an HTTP error, or a description of a connection error.
+
+    With a `body`, the request is a POST.
+    """
+    request = urllib.request.Request(f"http://{url_host(address)}:{port}{path}", body, headers={"Host": host})
     try:
         return OPENER.open(request, timeout=timeout).read().decode().strip()
     except urllib.error.HTTPError as error:
@@ -41,12 +44,15 @@ def curl(container, *urls):
 
 
 class BackgroundTraffic:
-    """Context manager that sends requests continuously and asserts on exit that each got an expected response."""
+    """Context manager that sends requests continuously and asserts on exit that each got an expected response.
 
-    def __init__(self, address, *expected, **request):
-        self.request = request
+    `target` is an address, or a function that sends one request.
+    """
+
+    def __init__(self, target, *expected, **request):
+        self.send = target if callable(target) else lambda: http_get(target, timeout=20, **request)
         self.expected = expected or ("first",)
-        self.address, self.succeeded, self.failures, self.stopping = address, 0, [], threading.Event()
+        self.succeeded, self.failures, self.stopping = 0, [], threading.Event()
         self.threads = [threading.Thread(target=self.send_requests) for _ in range(4)]
 
     def __enter__(self):
@@ -57,7 +63,7 @@ class BackgroundTraffic:
     def send_requests(self):
         while not self.stopping.is_set():
             sent_at = time.strftime("%H:%M:%S")
-            response = http_get(self.address, timeout=20, **self.request)
+            response = self.send()
             if response in self.expected:
                 self.succeeded += 1
             else:

@@ -26,8 +26,11 @@ PODS = [f"torii-control-plane-{number}" for number in range(3)]
 Zones = collections.namedtuple("Zones", "global_cluster east west")
 
 
-def install_zones(clusters, replicated):
-    """With `replicated`, the global control plane has three nodes and each zone has a standby."""
+def install_zones(clusters, replicated, with_mesh_traffic=True):
+    """With `replicated`, the global control plane has three nodes and each zone has a standby.
+
+    `with_mesh_traffic` adds a MeshGateway in east whose backend has a sidecar in west.
+    """
     global_pods, zone_pods = (PODS, PODS[:2]) if replicated else (PODS[:1], PODS[:1])
     global_cluster = clusters.start(network_type=DualStackNetwork)
     run_script(global_cluster, documented("mode=global"), f"controlPlane.replicas={len(global_pods)}")
@@ -36,7 +39,7 @@ def install_zones(clusters, replicated):
         status = documented("-c global -- torii status").replace(PODS[0], pod)
         run_script(global_cluster, status)
     global_address = run_script(global_cluster, documented("GLOBAL=") + 'echo "$GLOBAL"').strip()
-    apply_when_available(global_cluster, "---\n".join([MESH, GATEWAY, ROUTE]))
+    apply_when_available(global_cluster, "---\n".join([MESH, GATEWAY, ROUTE] if with_mesh_traffic else [MESH]))
     for zone, name in ((east, "east"), (west, "west")):
         install_zone(global_cluster, zone, name, global_address, len(zone_pods))
     is_available = lambda zone, kind: zone.condition(
@@ -51,9 +54,10 @@ def install_zones(clusters, replicated):
             ),
         )
     run_script(east, documented("-c zone -- torii status"))
-    apply_when_available(west, "---\n".join(APPLICATION))
-    apply_when_available(east, INSTANCE)
-    east.wait_until("a gateway reaches a backend in the other zone", lambda: http_get(gateway_address(east)) == "first")
+    if with_mesh_traffic:
+        apply_when_available(west, "---\n".join(APPLICATION))
+        apply_when_available(east, INSTANCE)
+        east.wait_until("a gateway reaches a backend in the other zone", lambda: http_get(gateway_address(east)) == "first")
     return Zones(global_cluster, east, west)
 
 

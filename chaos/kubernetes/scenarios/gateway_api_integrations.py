@@ -18,11 +18,7 @@ def run(cluster):
     (flags,) = code_blocks(PAGE, "text")
     cluster.kubectl(["apply", "--server-side", "-f", integrations() / "crds"])
     cluster.kubectl("wait --for=condition=Established crds --all --timeout=5m")
-    provider = ["--provider=inmemory", "--inmemory-zone=example.com", "--interval=2s"]
-    programs = [
-        start(cluster, "cert-manager"),
-        start(cluster, "external-dns", f"--kubeconfig={cluster.env['KUBECONFIG']}", *provider, *flags.split()),
-    ]
+    programs = [start(cluster, "cert-manager"), start_external_dns(cluster, flags)]
     try:
         output = run_after_quickstart(cluster, [issuer, certificate])
         assert output.endswith("hello\n"), output
@@ -47,6 +43,11 @@ def run(cluster):
 def start(cluster, program, *flags):
     with open(cluster.dir / f"{program}.log", "ab") as log:
         return subprocess.Popen(cluster.node.command(integrations() / program, *flags), env=cluster.env, stdout=log, stderr=log)
+
+
+def start_external_dns(cluster, flags):
+    provider = ["--provider=inmemory", "--inmemory-zone=example.com", "--interval=2s"]
+    return start(cluster, "external-dns", f"--kubeconfig={cluster.env['KUBECONFIG']}", *provider, *flags.split())
 
 
 def last_change(cluster):
