@@ -5,6 +5,7 @@
 //! [`BrokenPromise`] for what is checked meanwhile.
 
 mod clock;
+mod global_traffic;
 mod nemesis;
 mod schedule;
 
@@ -22,6 +23,7 @@ use crate::resume::digest_mismatches;
 use crate::run::Run;
 use crate::site::{self, ProxyRole, SiteProcess};
 use crate::workload::BrokenPromise;
+use global_traffic::{REMOTE, WEST};
 use nemesis::Nemesis;
 use schedule::{Fault, Scheduled};
 
@@ -53,6 +55,9 @@ async fn promises_hold_under_overlapping_faults() {
             check(&episode).await;
         }
         check(&schedule::maintenance(&mut run.rng)).await;
+        if nemesis.global_traffic.is_some() {
+            check(&schedule::drain_and_failover(&mut run.rng)).await;
+        }
     }
     nemesis.site.links.assert_used();
 }
@@ -106,6 +111,14 @@ async fn every_check_detects_its_violation() {
     let ingress = site.server(SiteProcess::Agent(1, ProxyRole::Ingress));
     ingress.kill9().await;
     detects(BrokenPromise::FailedRequest).await;
+
+    assert!(!is_broken(BrokenPromise::WrongHealth));
+    nemesis.begin_drain().await;
+    detects(BrokenPromise::WrongHealth).await;
+
+    assert!(!is_broken(BrokenPromise::FailedGlobalRequest));
+    global_traffic::scale(&site.deployment, WEST, REMOTE, 0).await;
+    detects(BrokenPromise::FailedGlobalRequest).await;
 
     assert_clock_jumps(&nemesis, SiteProcess::Zone(0)).await;
 }

@@ -82,6 +82,8 @@ pub(crate) struct TwoZoneSite {
     agents: BTreeMap<SiteProcess, Server>,
     pub(crate) deployment: LocalDeployment,
     pub(crate) links: Links,
+    /// The number of proxies that each zone has when it is in sync.
+    pub(crate) proxies_per_zone: usize,
     _backends: JoinSet<std::convert::Infallible>,
 }
 
@@ -138,6 +140,7 @@ impl TwoZoneSite {
             agents,
             deployment,
             links,
+            proxies_per_zone: ProxyRole::ALL.len(),
             _backends: backends,
         }
     }
@@ -186,7 +189,7 @@ impl TwoZoneSite {
             let states = zone.proxies.iter().map(|proxy| proxy.state);
             if zone.connected != Some(true)
                 || !zone.has_revision(status.epoch, status.revision)
-                || !states.eq(ProxyRole::ALL.map(|_| ProxyState::Acknowledged))
+                || !states.eq(vec![ProxyState::Acknowledged; self.proxies_per_zone])
             {
                 return Err(format!("at revision {}: {zone:?}", status.revision));
             }

@@ -195,6 +195,12 @@ impl SiteWorkload {
         self.observations.report(BrokenPromise::Exit, message);
     }
 
+    /// Returns a function with which other clients record violations.
+    pub(crate) fn reporter(&self) -> impl Fn(BrokenPromise, String) + Send + use<> {
+        let observations = Arc::clone(&self.observations);
+        move |promise, message| observations.report(promise, message)
+    }
+
     /// Returns the first violation of each promise.
     pub(crate) fn violations(&self) -> BTreeMap<BrokenPromise, String> {
         self.observations.lock().violations.clone()

@@ -14,10 +14,11 @@ use torii_system_tests::disk::SmallDisk;
 use torii_testing::ConnectionFault;
 
 use super::clock::Clocks;
+use super::global_traffic::{self, EAST, GlobalTraffic, SCALED, WEST};
 use super::schedule::{Connections, Fault, Scheduled, Tier};
 use crate::links::Link;
 use crate::run::EventTimeline;
-use crate::site::{ProxyRole, SiteProcess, TwoZoneSite};
+use crate::site::{ProxyRole, SiteProcess, TwoZoneSite, ZONES};
 use crate::workload::SiteWorkload;
 use crate::{DEADLINE, binary, with_envoy};
 
@@ -28,6 +29,8 @@ const RESTART_INTERVAL: Duration = Duration::from_millis(500);
 /// A deployment under a workload, and the means to inject faults. The fields are in drop order.
 pub(super) struct Nemesis {
     pub(super) workload: SiteWorkload,
+    /// `None` if the deployment starts with an older binary, which may not have the policy.
+    pub(super) global_traffic: Option<GlobalTraffic>,
     pub(super) site: TwoZoneSite,
     pub(super) clocks: Clocks,
     disks: BTreeMap<SiteProcess, SmallDisk>,
@@ -56,7 +59,8 @@ impl Nemesis {
             .envoy
             .map(|envoy| clocks.envoy_with_real_clock(&envoy));
         options.dir = Some(dir.path().to_owned());
-        if let Some(old) = std::env::var_os("TORII_UPGRADE_FROM") {
+        let old = std::env::var_os("TORII_UPGRADE_FROM");
+        if let Some(old) = &old {
             options.binary = old.into();
         }
         let site = TwoZoneSite::start(options, failpoints, |process, server| {
@@ -64,8 +68,17 @@ impl Nemesis {
         });
         let mut site = site.await;
         site.deployment.set_binary(&binary());
+        let mut global_traffic = match old {
+            Some(_) => None,
+            None => Some(GlobalTraffic::start(&mut site).await),
+        };
+        let workload = SiteWorkload::start(&site, timeline, REQUEST_INTERVAL).await;
+        if let Some(traffic) = &mut global_traffic {
+            traffic.send_requests(&workload);
+        }
         Self {
-            workload: SiteWorkload::start(&site, timeline, REQUEST_INTERVAL).await,
+            workload,
+            global_traffic,
             site,
             clocks,
             disks,
@@ -198,8 +211,33 @@ impl Nemesis {
                 self.repeat(&["global", "mesh-ca", "default", "--rotate", "--timeout=10s"])
                     .await
             }
+            Fault::Drain => self.drain(duration).await,
+            Fault::ScaleToZero => self.scale_to_zero(duration).await,
         }
         self.timeline.record(format!("end   {fault:?}"));
+    }
+
+    /// Drains east, whatever the global control plane knows of west.
+    pub(super) async fn begin_drain(&self) {
+        self.repeat(&["zone", "drain", ZONES[EAST], "--force", "--reason=test"])
+            .await;
+    }
+
+    async fn drain(&self, duration: Duration) {
+        let traffic = self.global_traffic.as_ref().unwrap();
+        traffic.change_health(self.begin_drain(), 503).await;
+        sleep(duration).await;
+        let undrain = ["zone", "undrain", ZONES[EAST]];
+        traffic.change_health(self.repeat(&undrain), 200).await;
+    }
+
+    async fn scale_to_zero(&self, duration: Duration) {
+        let traffic = self.global_traffic.as_ref().unwrap();
+        global_traffic::scale(&self.site.deployment, EAST, SCALED, 0).await;
+        traffic.wait_for_zone(SCALED, WEST).await;
+        sleep(duration).await;
+        global_traffic::scale(&self.site.deployment, EAST, SCALED, 1).await;
+        traffic.wait_for_zone(SCALED, EAST).await;
     }
 
     fn set_links(&self, connections: Connections, fault: ConnectionFault) {

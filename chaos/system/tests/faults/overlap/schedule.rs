@@ -8,6 +8,7 @@ use rand::rngs::SmallRng;
 use rand::seq::{IndexedRandom as _, SliceRandom as _};
 use torii_testing::ConnectionFault;
 
+use super::global_traffic::{EAST, WEST};
 use crate::links::Link;
 use crate::site::{NODES, ProxyRole, SiteProcess, ZONES};
 use crate::workload::RequestPath;
@@ -52,6 +53,10 @@ pub(super) enum Fault {
     },
     /// Rotates the mesh's CA, and resumes that until it is complete.
     RotateMeshCa,
+    /// Drains east.
+    Drain,
+    /// Scales a Service in east to zero, so that it fails over.
+    ScaleToZero,
 }
 
 /// A group of links.
@@ -94,6 +99,8 @@ impl Fault {
             Self::Network(Connections::Ingress { zone }, _) => {
                 RequestPath::through(zone, ProxyRole::Ingress).collect()
             }
+            // Other zones do not use the ingress of a drained zone.
+            Self::Drain => RequestPath::through(EAST, ProxyRole::Ingress).collect(),
             // There is no second instance of a proxy to take over.
             Self::Upgrade(Tier::Agents) => (0..ZONES.len())
                 .flat_map(|zone| RequestPath::through(zone, ProxyRole::Gateway))
@@ -178,12 +185,31 @@ pub(super) fn maintenance(rng: &mut SmallRng) -> Vec<Scheduled> {
         Fault::Network(Connections::Kds { zone: 1 - zone }, ConnectionFault::Cut),
         Fault::Reload { zone: 1 - zone },
     ];
-    let schedule = |fault| Scheduled {
+    overlapping(rng, &faults)
+}
+
+/// Returns an episode in which east is drained and fails over while control planes fail. A restore
+/// would undo the drain, so these are not among the faults of a round either.
+pub(super) fn drain_and_failover(rng: &mut SmallRng) -> Vec<Scheduled> {
+    let (zone, node) = (rng.random_range(0..ZONES.len()), rng.random_range(0..NODES));
+    let faults = [
+        Fault::Drain,
+        Fault::ScaleToZero,
+        Fault::Kill(SiteProcess::Zone(EAST)),
+        Fault::Kill(SiteProcess::Zone(WEST)),
+        Fault::Kill(SiteProcess::Global(rng.random_range(0..NODES))),
+        Fault::LaggingReplica { zone, node },
+    ];
+    overlapping(rng, &faults)
+}
+
+fn overlapping(rng: &mut SmallRng, faults: &[Fault]) -> Vec<Scheduled> {
+    let schedule = |&fault| Scheduled {
         start: Duration::from_millis(rng.random_range(0..2_000)),
         duration: Duration::from_millis(rng.random_range(3_000..6_000)),
         fault,
     };
-    faults.map(schedule).into()
+    faults.iter().map(schedule).collect()
 }
 
 /// Returns the faults of one round, with random targets.

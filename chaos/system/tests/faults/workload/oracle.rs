@@ -13,6 +13,10 @@ pub(crate) enum BrokenPromise {
     WrongBackend,
     /// A request failed although no fault affected its path.
     FailedRequest,
+    /// A request failed at the Gateway that fails over.
+    FailedGlobalRequest,
+    /// A zone's health endpoint answered 200 during a drain, or anything else without one.
+    WrongHealth,
     /// A process exited by itself.
     Exit,
 }
