@@ -7,7 +7,7 @@ use futures::future::{join_all, select_all};
 use tokio::time::sleep;
 use torii_local::{LocalDeployment, LocalError, LocalZone, Server};
 
-use super::shop::Shop;
+use super::shop::{self, Shop};
 use crate::output::error::print_stderr;
 
 /// How long a killed process stays down. Status takes up to 15 s to report failing requests.
@@ -30,8 +30,12 @@ pub(super) async fn send_traffic(deployment: &LocalDeployment, shop: Option<&Sho
     let paths: &[&str] = if shop.is_some() { &PATHS } else { &["/"] };
     let started = Instant::now();
     let send = async |zone: &LocalZone| {
-        let url = deployment.layout().gateway_url(zone.index);
+        let mut url = deployment.layout().gateway_url(zone.index);
         for (number, path) in (0..UNROUTED_EVERY).cycle().zip(paths.iter().cycle()) {
+            if number == 0 && shop.is_some() {
+                let healthy = healthy_zone(deployment, zone).await;
+                url = deployment.layout().gateway_url(healthy.index);
+            }
             let host = if number == 0 {
                 "unknown.example.com"
             } else {
@@ -48,6 +52,19 @@ pub(super) async fn send_traffic(deployment: &LocalDeployment, shop: Option<&Sho
     };
     join_all(deployment.zones().iter().map(send)).await;
     std::future::pending().await
+}
+
+/// Chooses a zone as a global load balancer would: `nearest`, unless only another is healthy.
+async fn healthy_zone<'a>(
+    deployment: &'a LocalDeployment,
+    nearest: &'a LocalZone,
+) -> &'a LocalZone {
+    for zone in [nearest].into_iter().chain(deployment.zones()) {
+        if shop::is_healthy(deployment, zone.control_plane.name()).await {
+            return zone;
+        }
+    }
+    nearest
 }
 
 /// Restarts the processes that are killed. Returns when one exits in any other way.

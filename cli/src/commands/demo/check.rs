@@ -83,10 +83,68 @@ pub(super) async fn check(
     wait_until_synced(deployment).await?;
     update_route(deployment, "three").await?;
     wait_until_synced(deployment).await?;
+
+    progress.step(&format!("draining zone {restarted}"));
+    drain(deployment, restarted).await?;
+
+    progress.step(&format!(
+        "killing the application in zone {restarted}, which then fails over"
+    ));
+    fail_over(deployment, zones).await?;
+
     for proxy in shop.gateways.iter().chain(&shop.mesh_proxies) {
         proxy.check().await?;
     }
     deployment.check().await
+}
+
+/// Verifies that a drained zone fails its health check and keeps serving, and ends the drain.
+async fn drain(deployment: &LocalDeployment, zone: &str) -> Result<(), LocalError> {
+    // The command refuses until the restarted global knows that the other zone is healthy.
+    wait_until("the zone can be drained", DEADLINE, || async {
+        let arguments = ["zone", "drain", zone, "--reason=demo"];
+        let drained = deployment.torii(&arguments, "").await;
+        drained.map_err(|error| error.to_string())
+    })
+    .await?;
+    wait_for_health(deployment, zone, false).await?;
+    verify_all_gateways(deployment, Some("three")).await?;
+    deployment.torii(&["zone", "undrain", zone], "").await?;
+    wait_for_health(deployment, zone, true).await
+}
+
+/// Verifies that `other` answers from the first request after the application in `zone` is killed.
+async fn fail_over(
+    deployment: &LocalDeployment,
+    [zone, other]: [&str; 2],
+) -> Result<(), LocalError> {
+    let missing = || LocalError::Unexpected(format!("zone {zone} has no application"));
+    let application = deployment.zone(zone)?.app.as_ref().ok_or_else(missing)?;
+    application.kill9().await;
+    for _ in 0..ROUNDS {
+        shop::request(deployment, zone, "/")
+            .await
+            .and_then(|response| verify_response(other, &response, Some("three")))
+            .map_err(LocalError::Unexpected)?;
+    }
+    wait_for_health(deployment, zone, false).await?;
+    application.start().await
+}
+
+async fn wait_for_health(
+    deployment: &LocalDeployment,
+    zone: &str,
+    is_healthy: bool,
+) -> Result<(), LocalError> {
+    let status = if is_healthy { 200 } else { 503 };
+    let description = format!("the health endpoint in zone {zone} answers {status}");
+    wait_until(&description, DEADLINE, || async {
+        let response = shop::request(deployment, zone, shop::HEALTH_PATH).await?;
+        (response.status == status)
+            .then_some(())
+            .ok_or_else(|| response.status.to_string())
+    })
+    .await
 }
 
 /// Applies the route with a new header value and verifies it in every zone.

@@ -32,8 +32,13 @@ pub(super) async fn render(
         text.push_str(&format!(
             "  curl -H 'Host: {host}' {url}/checkout   # nine in ten go from east to west\n"
         ));
+        text.push_str(&format!(
+            "  curl -i -H 'Host: {host}' {url}{}   # 503 while east is drained or app-east is down\n",
+            shop::HEALTH_PATH
+        ));
         format!(
-            "  torii get httproutes\n  torii explain http://{host}:8080/checkout\n  torii apply --wait -f {}   # after you have edited it\n",
+            "  torii get httproutes\n  torii explain http://{host}:8080/checkout\n  torii apply --wait -f {}   # after you have edited it\n  \
+             torii zone drain east --close-connections-after 10s --wait   # the demo's clients move to west\n  torii zone undrain east\n",
             shop::routes_file(deployment).display()
         )
     } else {
@@ -54,6 +59,9 @@ pub(super) async fn render(
             let id = server.id().await.unwrap_or_default();
             text.push_str(&format!("  kill -9 {id:<10} # {}\n", server.name()));
         }
+    }
+    if shop.is_some() {
+        text.push_str("While app-east is down, the gateway in east gets / from west.\n");
     }
     let context = layout.global_context();
     text.push_str(&format!(

@@ -11,6 +11,8 @@ use super::{DEADLINE, SharedProgress};
 
 /// Hostname that the Gateway serves.
 pub(super) const HOST: &str = "shop.example.com";
+/// Path of the Gateway's health endpoint.
+pub(super) const HEALTH_PATH: &str = "/.well-known/torii/health";
 const ROUTES: &str = include_str!("shop.yaml");
 /// Traffic crosses zones only with mTLS.
 const MESH: &str = "\
@@ -47,6 +49,10 @@ impl Shop {
             deployment.torii_in(zone, &delete, "").await?;
             let index = deployment.zone(zone)?.index;
             let (address, port) = deployment.layout().app_address(index);
+            let web = web_service(address, port);
+            deployment
+                .torii_in(zone, &["apply", "-f", "-"], &web)
+                .await?;
             let name = format!("sidecar-{zone}");
             let document = sidecar(zone, address, port, service);
             mesh_proxies.push(deployment.proxy(zone, &name, &document).await?);
@@ -109,6 +115,12 @@ pub(super) async fn request(
     deployment.probe().get(&url, Some(HOST)).await
 }
 
+/// Returns whether a zone's health endpoint answers with 200.
+pub(super) async fn is_healthy(deployment: &LocalDeployment, zone: &str) -> bool {
+    let response = request(deployment, zone, HEALTH_PATH).await;
+    response.is_ok_and(|response| response.status.is_success())
+}
+
 /// Waits until each gateway gets `/` from its own zone, and `/checkout` from both zones.
 pub(super) async fn wait_until_served(deployment: &LocalDeployment) -> Result<(), LocalError> {
     for (zone, _) in ZONES {
@@ -151,7 +163,18 @@ networking: {{address: {address}, port: 10001, advertisedAddress: {address}, adv
     )
 }
 
-/// Returns a Dataplane that offers the application on `port` as the Services `web` and `service`.
+/// Returns the Service `web`, whose endpoint is the application itself.
+fn web_service(address: Ipv4Addr, port: u16) -> String {
+    format!(
+        "\
+type: BackendService
+name: web.shop
+spec: {{ports: [{{port: 80, endpoints: [{{address: {address}, port: {port}}}]}}]}}
+"
+    )
+}
+
+/// Returns a Dataplane that offers the application on `port` as the Service `service`.
 fn sidecar(zone: &str, address: Ipv4Addr, port: u16, service: &str) -> String {
     let application = format!("serviceAddress: {address}, servicePort: {port}");
     format!(
@@ -162,7 +185,6 @@ name: app-{zone}
 networking:
   address: {address}
   inbound:
-    - {{port: 5001, {application}, tags: {{kuma.io/service: web_shop_svc_80, kuma.io/protocol: http}}}}
     - {{port: 5002, {application}, tags: {{kuma.io/service: {service}_shop_svc_80, kuma.io/protocol: http}}}}
 "
     )

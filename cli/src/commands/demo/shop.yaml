@@ -7,7 +7,16 @@ spec:
   listeners:
     - {name: http, protocol: HTTP, port: 8080, hostname: shop.example.com}
 ---
-# The Service `web` runs in both zones. Each gateway prefers its own.
+# Each gateway gets a health endpoint, and uses the other zone while a Service has no working endpoint in its own.
+apiVersion: torii.io/v1alpha1
+kind: GlobalTrafficPolicy
+metadata: {name: edge, namespace: shop}
+spec:
+  targetRefs: [{kind: Gateway, name: edge}]
+  failover:
+    zones: [{from: [east, west], to: Any}]
+---
+# The Service `web` runs in both zones, without a sidecar.
 apiVersion: gateway.networking.k8s.io/v1
 kind: HTTPRoute
 metadata: {name: web, namespace: shop}
