@@ -278,6 +278,9 @@ fn format_backend(backend: &BackendTrace) -> String {
         count => format!("{count} endpoints registered"),
     };
     text += &format!("  (weight {}, {endpoints})", backend.weight);
+    if !backend.zone.is_empty() {
+        text += &format!(": fails over to zone {}", backend.zone);
+    }
     if let Some(problem) = &backend.problem {
         let response = problem
             .status

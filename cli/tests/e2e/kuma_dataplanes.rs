@@ -198,9 +198,13 @@ async fn check_dataplanes(recording: &[Value], restart: &[Value]) {
     let initial_responses = first_responses(recording);
     let mut zone = FakeZone::open(&channel).await;
     let subscribed = zone.serve(&initial_responses).await;
-    // These kinds were added in Kuma 2.14. A 2.13 zone like this one responds with an empty set
-    // (kds §1.6).
-    let newer = ["MeshOpenTelemetryBackend", "MeshZoneAddress"];
+    // These kinds are Torii's or were added in Kuma 2.14. A 2.13 zone like this one responds with an
+    // empty set (kds §1.6).
+    let newer = [
+        "FailoverPort",
+        "MeshOpenTelemetryBackend",
+        "MeshZoneAddress",
+    ];
     let unknown = subscribed
         .iter()
         .filter(|kind| !initial_responses.contains_key(*kind));

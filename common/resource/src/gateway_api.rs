@@ -87,6 +87,13 @@ pub fn service_name(gateway: &NamespacedName) -> String {
     format!("{}_{}_gateway", gateway.name, gateway.namespace)
 }
 
+/// Returns the URI in the certificates of a Gateway's proxies in `zone`, by which a failover port
+/// knows its clients. No tag or service name yields a URI with this scheme. With an empty `zone`, it is
+/// the prefix that all zones share.
+pub fn zone_identity(gateway: &NamespacedName, zone: &str) -> String {
+    format!("torii://gateway/{gateway}/{zone}")
+}
+
 /// Returns the Gateway that a proxy with these tags may serve. The service tag is the one that the
 /// proxy's token is checked for, so it decides who gets the Gateway's private keys.
 pub fn claimed_gateway(tags: &Tags) -> Option<NamespacedName> {

@@ -170,7 +170,13 @@ pub(super) fn gateway(
             ..listener.clone()
         }
     });
-    let serving = answers.iter().filter(|answer| !is_drained(answer.zone));
+    // Without any address, external-dns would delete the record of a zone that still serves.
+    let has_other = answers.iter().any(|answer| {
+        !is_drained(answer.zone) && answer.value.is_some_and(|own| !own.addresses.is_empty())
+    });
+    let serving = answers
+        .iter()
+        .filter(|answer| !has_other || !is_drained(answer.zone));
     let addresses = serving
         .filter_map(|answer| answer.value)
         .flat_map(|status| &status.addresses);

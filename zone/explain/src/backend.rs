@@ -67,11 +67,21 @@ pub(crate) fn traces(
                 .collect(),
             endpoints: addresses.len(),
             addresses,
+            zone: failover_zone(in_mesh, |_| false),
             problem: no_endpoints.map(|reason| problem(BackendFailure::NoEndpoints(reason.reason))),
             ..trace
         }
     });
     traces.collect()
+}
+
+/// Returns [`BackendTrace::zone`]. `fails` returns whether the traffic to an endpoint is known to fail.
+pub(crate) fn failover_zone(
+    endpoints: Option<&ir::Endpoints>,
+    fails: impl Fn(&ir::Endpoint) -> bool,
+) -> String {
+    let zone = endpoints.and_then(|endpoints| endpoints.failover_zone(fails));
+    zone.unwrap_or_default().to_owned()
 }
 
 /// Describes the failure of a TCP backend, for which the connection is closed.

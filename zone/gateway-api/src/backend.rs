@@ -12,6 +12,7 @@ use torii_resource::namespace::{NAMESPACES_LABEL, NamespaceList};
 use crate::backend_tls::TlsPolicyTable;
 use crate::dependencies::ResolverInput;
 use crate::edge::table::EdgePolicyTable;
+use crate::failover::{FailoverScope, obstacle};
 use crate::gateway::RouteParent;
 use crate::model::{BackendTarget, BackendUse, ResolvedService, ServicePortUse};
 use crate::objects::ApiObjects;
@@ -41,6 +42,9 @@ pub(crate) struct RouteBackends<'a, 'b> {
     pub(crate) route: &'a SourceMeta,
     pub(crate) parents: &'a [&'a RouteParent],
     pub(crate) usage: BackendUse,
+    pub(crate) scope: FailoverScope,
+    /// The Services that only other zones have.
+    pub(crate) remote: BTreeSet<NamespacedName>,
     /// The valid references, including Services whose BackendTLSPolicy is invalid.
     pub(crate) used: BTreeSet<BackendTarget>,
     pub(crate) failures: Vec<ApiFailure>,
@@ -83,6 +87,7 @@ impl RouteBackends<'_, '_> {
             service,
             port,
             usage,
+            scope: self.scope.clone(),
         };
         if used.is_host() {
             return Err(not_found("a Service needs a namespace".to_owned()));
@@ -108,6 +113,10 @@ impl RouteBackends<'_, '_> {
             },
             None => match self.fallback(&used) {
                 Some(target) => return target,
+                None if self.is_in_other_zones(&used) => {
+                    self.remote.insert(service.clone());
+                    ("", None)
+                }
                 None if objects.has_placeholders => ("", None),
                 None if self.route.is_global && usage != BackendUse::Udp => {
                     return Err(not_found(format!(
@@ -173,6 +182,7 @@ impl RouteBackends<'_, '_> {
                 .filter(|port| (1..=65_535).contains(port))
                 .ok_or_else(|| invalid("needs a port"))?,
             usage: self.usage,
+            scope: FailoverScope::Gateway,
         });
         self.used.insert(target.clone());
         Ok(target)
@@ -326,8 +336,24 @@ fn find_port<'a>(
     })
 }
 
-/// Returns a port with its endpoints, or `None` if it is missing or its BackendTLSPolicy is invalid.
+/// Returns a port of one Gateway with its endpoints and its failover, or `None` if no zone that may
+/// serve it has it or its BackendTLSPolicy is invalid.
 pub(crate) fn resolve_service(
+    (used, gateway): &(ServicePortUse, NamespacedName),
+    objects: &ApiObjects,
+    policies: &TlsPolicyTable,
+) -> Option<ResolvedService> {
+    let (local, table) = (local_service(used, objects, policies), &objects.failover);
+    if !table.gateways.contains_key(gateway) || obstacle(used, objects, policies).is_some() {
+        return local;
+    }
+    match objects.services.find(&used.service, false) {
+        Some(_) => table.complete(gateway, used, Some(local?)),
+        None => table.complete(gateway, used, None).or(local),
+    }
+}
+
+fn local_service(
     used: &ServicePortUse,
     objects: &ApiObjects,
     policies: &TlsPolicyTable,
@@ -385,5 +411,7 @@ pub(crate) fn resolve_service(
         tls: policy.map(|policy| policy.tls.clone()).transpose().ok()?,
         endpoints,
         external_address: external_name.map(|host| (host, used.port)),
+        is_offered: false,
+        failover: None,
     })
 }

@@ -22,6 +22,8 @@ pub(crate) enum ResolverInput {
     Parent(&'static str, NamespacedName),
     /// The resolved BackendTLSPolicies of a Service.
     BackendTls(NamespacedName),
+    /// Which ports of a Service the failover ports of other zones lead to.
+    Offers(NamespacedName),
     /// The resolved edge policy with this key.
     Policy(ResourceKey),
     /// The edge policies that target the Gateway or ListenerSet with this key.
@@ -33,7 +35,7 @@ pub(crate) enum ResolverInput {
 }
 
 /// The inputs of results of one type, and the results that must be recomputed.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct InputIndex<K> {
     inputs: BTreeMap<Arc<K>, Box<[Arc<ResolverInput>]>>,
     /// All readers of an input share one copy of it.

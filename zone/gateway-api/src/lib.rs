@@ -7,6 +7,7 @@ mod backend;
 mod backend_tls;
 mod dependencies;
 pub mod edge;
+mod failover;
 mod gateway;
 mod listener;
 mod model;
@@ -18,6 +19,7 @@ mod route;
 mod rule;
 
 pub use backend::{FoundService, MeshServiceLookup};
+pub use failover::{FailoverScope, RemoteZone, ResolvedFailover, ServiceZones};
 pub use model::{
     BackendTarget, BackendUse, ClientValidation, ListenerProtocol, ResolvedBackend,
     ResolvedBackendTls, ResolvedCertificate, ResolvedGateway, ResolvedListener, ResolvedMatch,

@@ -16,6 +16,7 @@ use torii_resource::gateway_api::acceptance::intersection;
 use torii_resource::gateway_api::{BackendEndpoint, CorsFilter, NamespacedName, SourceMeta};
 
 use crate::edge::AttachedPolicy;
+use crate::failover::{FailoverScope, ResolvedFailover, ServiceZones};
 
 /// An accepted Gateway, with the listeners of its ListenerSets.
 #[derive(Clone, Debug, PartialEq)]
@@ -35,6 +36,20 @@ pub struct ResolvedGateway {
     pub mesh_services: OrdMap<(Arc<str>, BackendUse), usize>,
     /// The ACME challenges that its HTTP listeners answer.
     pub challenges: ir::edge::Challenges,
+    /// Set if it is a global Gateway whose GlobalTrafficPolicy has `failover`.
+    pub failover: Option<Arc<ResolvedFailover>>,
+}
+
+impl ResolvedGateway {
+    /// Returns the entries of `services` for the same port as `used`, those for HTTP first.
+    pub fn uses_of<'a>(
+        &'a self,
+        used: &'a ServicePortUse,
+    ) -> impl Iterator<Item = (&'a ServicePortUse, &'a Arc<ResolvedService>)> {
+        let first = ServicePortUse::new(used.service.clone(), used.port, BackendUse::Http);
+        let following = self.services.range(first..);
+        following.take_while(|(own, _)| (&own.service, own.port) == (&used.service, used.port))
+    }
 }
 
 /// A listener and its routes.
@@ -333,9 +348,21 @@ pub struct ServicePortUse {
     pub port: u32,
     /// The protocol of the routes.
     pub usage: BackendUse,
+    /// Whose policy limits its failover.
+    pub scope: FailoverScope,
 }
 
 impl ServicePortUse {
+    /// Creates the use of a port whose failover only the Gateway limits. It sorts before the others.
+    pub const fn new(service: NamespacedName, port: u32, usage: BackendUse) -> Self {
+        Self {
+            service,
+            port,
+            usage,
+            scope: FailoverScope::Gateway,
+        }
+    }
+
     /// Returns whether this is a backend of the kind `Host`.
     pub fn is_host(&self) -> bool {
         self.service.namespace.is_empty()
@@ -359,11 +386,8 @@ impl ServicePortUse {
             (service, "svc") => service.split_once('_')?,
             _ => return None,
         };
-        Some(Self {
-            service: NamespacedName::new(namespace, name),
-            port: port.parse().ok()?,
-            usage,
-        })
+        let service = NamespacedName::new(namespace, name);
+        Some(Self::new(service, port.parse().ok()?, usage))
     }
 }
 
@@ -376,7 +400,7 @@ impl fmt::Display for ServicePortUse {
 /// A port of a Service with its endpoints.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ResolvedService {
-    /// The port in the BackendService.
+    /// The port in the BackendService, or the policy if only other zones have the Service.
     pub source: Source,
     /// Whether `appProtocol` declares HTTP/2.
     pub is_http2: bool,
@@ -388,6 +412,10 @@ pub struct ResolvedService {
     pub external_address: Option<(String, u32)>,
     /// What the Service asks of kube-proxy: the path and the warning of each field.
     pub ignored: Vec<(&'static str, &'static str)>,
+    /// Whether the Gateway's failover port leads to it.
+    pub is_offered: bool,
+    /// Set if other zones may serve it.
+    pub failover: Option<Box<ServiceZones>>,
 }
 
 /// A valid BackendTLSPolicy.

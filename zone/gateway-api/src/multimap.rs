@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 /// A sorted set of pairs. Most keys have one value, for which a nested `BTreeSet` would allocate
 /// room for eleven.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct MultiMap<K, V>(
     /// No stored value is `None`, which only serves as the start of a range.
     BTreeSet<(K, Option<V>)>,

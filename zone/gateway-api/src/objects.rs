@@ -12,12 +12,13 @@ use torii_resource::meta::label;
 use torii_resource::{JsonKind, Resource, ResourceKey};
 
 use crate::dependencies::ResolverInput;
+use crate::failover::FailoverTable;
 use crate::model::RouteKind;
 use crate::multimap::MultiMap;
 use crate::route::RouteSpec;
 
 /// A decoded object.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct ApiObject<T> {
     pub(crate) meta: SourceMeta,
     pub(crate) resource: ResourceRef,
@@ -68,6 +69,15 @@ impl ApiObject<RouteSpec> {
 pub(crate) struct ObjectTable<T> {
     by_key: BTreeMap<ResourceKey, Arc<ApiObject<T>>>,
     by_name: MultiMap<NamespacedName, ResourceKey>,
+}
+
+impl<T> Clone for ObjectTable<T> {
+    fn clone(&self) -> Self {
+        Self {
+            by_key: self.by_key.clone(),
+            by_name: self.by_name.clone(),
+        }
+    }
 }
 
 impl<T> Default for ObjectTable<T> {
@@ -176,7 +186,7 @@ pub(crate) struct MeshedGateway {
 }
 
 /// All objects that the resolver reads.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct ApiObjects {
     pub(crate) classes: ObjectTable<ConfiguredClass>,
     pub(crate) gateways: ObjectTable<MeshedGateway>,
@@ -199,6 +209,7 @@ pub(crate) struct ApiObjects {
     /// The valid ACMECertificates by the TLSSecret that they write.
     pub(crate) certificates_by_secret: MultiMap<NamespacedName, ResourceKey>,
     pub(crate) acme_statuses: ObjectTable<ACMEStatus>,
+    pub(crate) failover: FailoverTable,
     /// Whether Services, Secrets and ConfigMaps that are not stored are assumed to exist.
     pub(crate) has_placeholders: bool,
 }

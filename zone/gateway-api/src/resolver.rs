@@ -5,6 +5,7 @@
 //! listeners of the affected Gateways.
 
 mod edge;
+mod failover;
 mod kuma;
 mod routes;
 
@@ -62,7 +63,7 @@ pub struct ResolverChanges {
 }
 
 /// The routes of one listener.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 struct ListenerRoutes {
     served: OrdMap<ResourceRef, Arc<ResolvedRoute>>,
     /// Omits the routes that only answer 500.
@@ -70,7 +71,7 @@ struct ListenerRoutes {
 }
 
 /// The backends of one Gateway's routes.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 struct GatewayBackends {
     services: OrdMap<ServicePortUse, Arc<ResolvedService>>,
     mesh_services: OrdMap<(Arc<str>, BackendUse), usize>,
@@ -81,7 +82,7 @@ type ServiceUser = (ServicePortUse, NamespacedName);
 
 /// Resolves the Gateway API objects of a zone. The result depends only on the current objects, not
 /// on the order of changes.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct GatewayResolver {
     objects: ApiObjects,
     /// Of all objects but routes.
@@ -196,6 +197,7 @@ impl GatewayResolver {
             self.update_policy_status(key);
         }
         let meshes = self.update_kuma(mesh, origin);
+        self.mark_failover_statuses();
         self.update_edge_statuses();
         let dirty = std::mem::take(&mut self.dirty_outputs);
         ResolverChanges {
@@ -332,11 +334,7 @@ impl GatewayResolver {
     }
 
     fn users_of(&self, service: &NamespacedName) -> impl Iterator<Item = &ServiceUser> {
-        let first = ServicePortUse {
-            service: service.clone(),
-            port: 0,
-            usage: BackendUse::Http,
-        };
+        let first = ServicePortUse::new(service.clone(), 0, BackendUse::Http);
         let users = self
             .service_users
             .range((first, NamespacedName::default())..);
@@ -351,7 +349,7 @@ impl GatewayResolver {
                 self.service_users.remove(&user);
                 None
             } else {
-                resolve_service(&user.0, &self.objects, &self.policies)
+                resolve_service(&user, &self.objects, &self.policies)
             };
             let (used, gateway) = user;
             let backends = self.backends.entry(gateway.clone()).or_default();
@@ -438,6 +436,7 @@ impl GatewayResolver {
                     client_certificate: gateway.client_certificate.clone(),
                     services: backends.services.clone(),
                     mesh_services: backends.mesh_services.clone(),
+                    failover: self.objects.failover.gateways.get(name).cloned(),
                     challenges: policies
                         .map(|all| all.challenges.answered.clone())
                         .unwrap_or_default(),

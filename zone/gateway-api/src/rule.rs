@@ -31,6 +31,7 @@ impl CheckedRules {
         match specs {
             RuleSpecs::Http(rules) => {
                 for rule in rules {
+                    backends.enter_rule(rule.name.as_deref());
                     let matches = checked.matches(&rule.matches, matches::http);
                     checked.add(matches, |resolved, field| {
                         resolved.name = rule.name.as_deref().map(Box::from);

@@ -125,6 +125,10 @@ pub enum Upstream {
         /// mTLS to the endpoints that have the tag [`Endpoint::SIDECAR_TAG`].
         #[serde(skip_serializing_if = "is_default")]
         sidecar_tls: Option<MeshTls>,
+        /// mTLS to the endpoints that have the tag [`Endpoint::FAILOVER_TAG`]. Set if other zones may
+        /// serve the traffic.
+        #[serde(skip_serializing_if = "is_default")]
+        failover_tls: Option<Box<MeshTls>>,
     },
 }
 

@@ -28,6 +28,17 @@ pub struct Endpoints {
     pub no_endpoints: Option<NoEndpointsReason>,
 }
 
+impl Endpoints {
+    /// Returns the zone that gets the traffic of a Service because none of its local endpoints works.
+    /// `fails` returns whether the traffic to an endpoint is known to fail.
+    pub fn failover_zone(&self, fails: impl Fn(&Endpoint) -> bool) -> Option<&str> {
+        let priorities = &self.localities.as_ref()?.priorities;
+        let working = self.endpoints.iter().filter(|endpoint| !fails(endpoint));
+        let zones = working.map(|endpoint| endpoint.zone().filter(|_| endpoint.is_failover()));
+        zones.min_by_key(|zone| zone.and_then(|zone| priorities.get(zone)))?
+    }
+}
+
 /// An address that receives traffic. Ordered by host, then port.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 pub struct Endpoint {
@@ -47,6 +58,14 @@ pub struct Endpoint {
 impl Endpoint {
     /// The tag, with the value `true`, of a Service's endpoint that has a sidecar.
     pub const SIDECAR_TAG: &str = "torii.io/sidecar";
+
+    /// The tag, with the value `true`, of the failover port of another zone.
+    pub const FAILOVER_TAG: &str = "torii.io/failover";
+
+    /// Returns whether this is the failover port of another zone.
+    pub fn is_failover(&self) -> bool {
+        self.tags.contains_key(Self::FAILOVER_TAG)
+    }
 
     /// Returns the zone of the target instances.
     pub fn zone(&self) -> Option<&str> {

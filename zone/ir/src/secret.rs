@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use serde::{Serialize, Serializer};
 
-use crate::Source;
+use crate::{SanMatch, Source};
 
 const REDACTED: &str = "<hidden>";
 
@@ -29,6 +29,8 @@ pub enum SecretContent {
     /// The CA certificates that the proxy trusts, in PEM format. Other blocks, such as a private
     /// key, may be among them.
     TrustBundle(SecretString),
+    /// Like `TrustBundle`, and the peer's certificate must also have one of these URIs. Never empty.
+    PeerTrust(SecretString, Vec<SanMatch>),
     /// A value that a filter reads.
     Generic(SecretString),
 }
@@ -65,6 +67,11 @@ impl SecretName {
     /// Returns the name of a mesh's CA bundle.
     pub fn ca(mesh: &str) -> Self {
         Self(format!("mesh_ca:secret:{mesh}").into())
+    }
+
+    /// Returns the name of a mesh's CA bundle together with the clients of a failover port.
+    pub fn failover_clients(mesh: &str) -> Self {
+        Self(format!("mesh_ca:failover:{mesh}").into())
     }
 
     /// Returns the name of the combined CA bundle of all meshes.

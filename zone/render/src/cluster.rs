@@ -50,17 +50,23 @@ pub fn render(name: &str, cluster: &ir::Cluster, system_ca: &str) -> XdsResource
     let message = base_cluster(name, cluster);
     match &cluster.upstream {
         Upstream::Mesh { tls, .. } => with_mesh_tls(with_eds(message), tls.as_ref()),
-        Upstream::Service { tls, sidecar_tls } => {
+        Upstream::Service {
+            tls,
+            sidecar_tls,
+            failover_tls,
+        } => {
             let tls = tls.as_ref().map(|tls| service::upstream(tls, system_ca));
             let (socket, secrets) = tls.map(|tls| (tls.socket, tls.secrets)).unzip();
             let sidecar = sidecar_tls.as_ref().map(service::sidecar_match);
-            let (sidecar, sidecar_secrets) = sidecar.unzip();
+            let failover = failover_tls.as_deref().map(service::failover_match);
+            let (matches, mesh_secrets): (Vec<_>, Vec<_>) =
+                sidecar.into_iter().chain(failover).unzip();
             let message = Cluster {
                 transport_socket: socket,
-                transport_socket_matches: sidecar.into_iter().collect(),
+                transport_socket_matches: matches,
                 ..with_eds(message)
             };
-            let secrets = secrets.into_iter().chain(sidecar_secrets).flatten();
+            let secrets = secrets.into_iter().chain(mesh_secrets).flatten();
             XdsResource::new(name, &message).with_secrets(secrets)
         }
         Upstream::External {
@@ -223,7 +229,11 @@ fn protocol_options(cluster: &ir::Cluster) -> Option<HttpProtocolOptions> {
     let timeouts = &cluster.timeouts;
     // Cross-zone traffic requires mTLS. The endpoints are not considered, because a change to the
     // cluster closes its connections.
-    let may_cross_zones = matches!(cluster.upstream, Upstream::Mesh { tls: Some(_), .. });
+    let may_cross_zones = match &cluster.upstream {
+        Upstream::Mesh { tls, .. } => tls.is_some(),
+        Upstream::Service { failover_tls, .. } => failover_tls.is_some(),
+        Upstream::External { .. } => false,
+    };
     let config = match cluster.protocol {
         Protocol::Http1 => ProtocolConfig::HttpProtocolOptions(Http1ProtocolOptions::default()),
         Protocol::Http2 => ProtocolConfig::Http2ProtocolOptions(Http2ProtocolOptions {

@@ -1,5 +1,5 @@
-//! Resolves hostnames that Dataplanes and ZoneIngresses use as addresses, because EDS accepts only
-//! IP addresses (mesh-traffic §0.3).
+//! Resolves hostnames that Dataplanes, ZoneIngresses and FailoverPorts use as addresses, because EDS
+//! accepts only IP addresses (mesh-traffic §0.3).
 //!
 //! DNS has no change notifications, so hostnames are polled while any exist. The last results are
 //! saved as store metadata, so that proxies keep their endpoints if the zone restarts during a DNS
@@ -17,7 +17,9 @@ use tokio::time::Instant;
 
 use torii_index::{HostAddresses, parse_ip};
 use torii_resource::json_kind::JsonKind as _;
-use torii_resource::kinds::{Dataplane, ExternalService, MeshExternalService, ZoneIngress};
+use torii_resource::kinds::{
+    Dataplane, ExternalService, FailoverPort, MeshExternalService, ZoneIngress,
+};
 use torii_resource::{Kind, Resource, ResourceKey};
 use torii_store::{Proposal, Store, StoreEvent, View, Watch};
 
@@ -124,6 +126,9 @@ fn lookups_for(resource: &Resource) -> BTreeSet<Lookup> {
         let spec = resource.decode::<ZoneIngress>().ok();
         let networking = spec.and_then(|spec| spec.networking);
         addresses.extend(networking.map(|networking| networking.advertised_address));
+    } else if kind == FailoverPort::DESCRIPTOR.name {
+        let spec = FailoverPort::decode(&resource.spec).unwrap_or_default();
+        addresses.extend(spec.addresses);
     }
     let names = addresses.into_iter().filter(|address| {
         let is_set = !address.is_empty();

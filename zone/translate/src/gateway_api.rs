@@ -6,6 +6,7 @@
 
 pub(crate) mod backends;
 mod clusters;
+pub(crate) mod failover;
 mod http;
 mod listeners;
 mod port;
@@ -15,6 +16,8 @@ pub(crate) mod xds_names;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+
+use imbl::OrdMap;
 
 use torii_gateway_api::{ResolvedCertificate, ResolvedGateway};
 use torii_index::{ApiGatewayView, GatewayGroupView, ListenerPolicies};
@@ -64,10 +67,12 @@ impl<'a> ApiInput<'a> {
 }
 
 /// Incrementally translates one Gateway.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct GatewayApiTranslator {
     ports: TranslatedPorts,
     http: HttpTables,
+    /// The cluster of each server name of the failover port.
+    offered: OrdMap<Arc<str>, Arc<str>>,
 }
 
 impl GatewayApiTranslator {
@@ -84,7 +89,7 @@ impl GatewayApiTranslator {
             self.ports = TranslatedPorts::new(input);
         }
         self.ports.report(report);
-        clusters::update(&mut routing.clusters, previous, input);
+        clusters::update(&mut routing.clusters, &mut self.offered, previous, input);
         let listeners = &input.gateway.listeners;
         let all = self.ports.listeners.iter().flat_map(|port| &port.chains);
         let chains = all.filter_map(|chain| {
@@ -109,6 +114,18 @@ impl GatewayApiTranslator {
             secrets,
             sends_to_mesh: !routing.clusters.clusters.is_empty(),
         }
+    }
+
+    /// Returns the failover port as of the last [`Self::update`], which had this `input`.
+    pub(crate) fn failover_port(
+        &self,
+        input: ApiInput<'_>,
+        report: &mut Diagnostics,
+    ) -> Option<ir::FailoverPort> {
+        Some(ir::FailoverPort {
+            clusters: self.offered.clone(),
+            ..failover::port(input, report)?
+        })
     }
 }
 

@@ -339,6 +339,9 @@ pub struct BackendTrace {
     /// Address and health of each endpoint.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub addresses: Vec<EndpointTrace>,
+    /// The zone that would serve a request now, because no local endpoint can. Empty otherwise.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub zone: String,
     /// Why requests to this backend fail, or `None` if it can serve them.
     pub problem: Option<BackendProblem>,
     /// Set if the backend is a cross-mesh gateway, which routes the request again.

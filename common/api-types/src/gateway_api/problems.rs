@@ -2,7 +2,8 @@
 
 use torii_resource::ResourceKey;
 use torii_resource::gateway_api::status::{
-    ACCEPTED, ApiCondition, ApiConditionStatus, ISSUED, KEYS_CURRENT, ObjectStatus, PROGRAMMED,
+    ACCEPTED, ApiCondition, ApiConditionStatus, FAILOVER, ISSUED, KEYS_CURRENT, ObjectStatus,
+    PARTIAL_FAILOVER, PROGRAMMED,
 };
 use torii_resource::gateway_api::{NamespacedName, ParentRef, original_name};
 
@@ -113,6 +114,10 @@ fn classify(fault: &ApiCondition) -> (Severity, ProblemCode) {
         (PROGRAMMED | CONFIGURED, reason::REJECTED) => {
             (Severity::Error, ProblemCode::ConfigurationRejected)
         }
+        (FAILOVER, reason) if PARTIAL_FAILOVER.contains(&reason) => {
+            (Severity::Warning, ProblemCode::FailoverUnavailable)
+        }
+        (FAILOVER, _) => (Severity::Error, ProblemCode::FailoverUnavailable),
         // The Service may be on its way.
         (_, "BackendNotFound") => (Severity::Error, ProblemCode::NoEndpoints),
         _ => (Severity::Error, ProblemCode::InvalidConfiguration),

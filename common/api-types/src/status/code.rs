@@ -66,6 +66,8 @@ problem_codes! {
         GatewayShadowed,
         /// Two gateways listen on the same address and port.
         PortConflict,
+        /// Some or all backends of a gateway cannot fail over as a GlobalTrafficPolicy says.
+        FailoverUnavailable,
         /// The constraints or the zones of a Mesh exclude a running proxy.
         ProxyExcluded,
         /// Two processes use the name of one proxy.

@@ -1,14 +1,17 @@
 //! The admission of edge policies that depends on their author or on other resources (decision 041).
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use serde_json::Value;
 use torii_auth::{AccessVerb, Permissions, Target};
-use torii_resource::edge::{self, ACME_OPTION, ClientTrafficPolicy, DataReference, EdgeTarget};
+use torii_resource::edge::{
+    self, ACME_OPTION, ClientTrafficPolicy, DataReference, EdgeTarget, GlobalTrafficPolicy,
+    ZoneList,
+};
 use torii_resource::gateway_api::label::{GENERATION, TENANT};
 use torii_resource::gateway_api::{self, ConfigMapData, EDGE_KINDS, OpaqueSecret, TLSSecret};
-use torii_resource::kinds::Secret;
+use torii_resource::kinds::{Secret, Zone};
 use torii_resource::labels::Labels;
 use torii_resource::meta::label::CLUSTER;
 use torii_resource::{JsonKind as _, Mode, Resource, ResourceKey, Stamp, Violations};
@@ -238,6 +241,21 @@ pub(crate) fn written_targets(
     })
 }
 
+/// Returns the zones that a GlobalTrafficPolicy names.
+fn failover_zones(key: &ResourceKey, spec: &[u8]) -> BTreeSet<String> {
+    let is_policy = key.kind.as_str() == GlobalTrafficPolicy::DESCRIPTOR.name;
+    let policy = is_policy.then(|| GlobalTrafficPolicy::decode(spec).ok());
+    let failover = policy.flatten().and_then(|policy| policy.failover);
+    let mut zones = BTreeSet::new();
+    for entry in failover.into_iter().flat_map(|failover| failover.zones) {
+        zones.extend(entry.from);
+        if let Some(ZoneList::Named(to)) = entry.to {
+            zones.extend(to);
+        }
+    }
+    zones
+}
+
 /// Warns about policies that are left without a target, and about connections that are drained. `view` is
 /// the state before the write. A dry run has its own check of the references to objects of Gateway API.
 pub(crate) fn warnings(
@@ -270,6 +288,16 @@ pub(crate) fn warnings(
         };
         if is_from_cluster(&put.labels) {
             continue;
+        }
+        if *request.api.mode == Mode::Global {
+            for zone in failover_zones(key, &put.spec) {
+                let stored = ResourceKey::of::<Zone>("", &zone);
+                if after.get(&stored).is_none()
+                    && permissions.can_see_absence(&Target::key(&stored))
+                {
+                    warnings.push(format!("{key}: spec.failover.zones: zone {zone} is not found: correct the name (see `torii get zones`), or connect the zone"));
+                }
+            }
         }
         for target in written_targets(key, &put.spec, is_tenant) {
             let (field, name) = (target.field(), &target.key);

@@ -80,6 +80,7 @@ pub(super) fn group_by_routing<'a>(
         {
             backend.cluster.clear();
             backend.addresses.clear();
+            backend.zone.clear();
             (backend.endpoints, backend.problem, backend.gateway) = (0, None, None);
         }
         match groups.iter().position(|(known, _)| *known == routing) {
@@ -204,6 +205,8 @@ fn backend_summary(zones: &[&ZoneRoutes], backend: &BackendTrace) -> (bool, Stri
     let parts = found.iter().map(|(own, backend)| {
         if is_failing(backend) {
             format!("{}: failing", own.zone)
+        } else if !backend.zone.is_empty() {
+            format!("{}: fails over to {}", own.zone, backend.zone)
         } else {
             format!(
                 "{}: {}",
@@ -445,6 +448,7 @@ pub(super) fn endpoints(backend: &BackendTrace) -> Markup {
     }
     html! {
         @if let Some(problem) = &backend.problem { p { (badge((Tone::Bad, "Failing"))) " " (problem.reason) } }
+        @if !backend.zone.is_empty() { p { "Fails over to zone " strong { (backend.zone) } } }
         @for (zone, endpoints) in &zones {
             div.chips {
                 @if !zone.is_empty() { span.muted { "in " (zone) } }

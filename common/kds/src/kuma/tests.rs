@@ -146,9 +146,11 @@ fn mesh_is_subscribed_first_and_progress_last() {
         rendered,
         ["Dataplane", "MeshGateway", "ZoneEgress", "ZoneIngress"].map(KindName::new)
     );
-    let expected: Vec<_> = registry::kuma_kinds()
+    let of_kuma = registry::kuma_kinds()
         .filter(|kind| kind.descriptor.is_json())
-        .map(|kind| kind.descriptor.name)
+        .map(|kind| kind.descriptor.name);
+    let expected: Vec<_> = std::iter::once("FailoverPort")
+        .chain(of_kuma)
         .filter(|name| !["KubernetesService", "MeshMultiZoneService"].contains(name))
         .map(KindName::new)
         .collect();

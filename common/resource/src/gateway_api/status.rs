@@ -22,6 +22,10 @@ pub const SERVED: &str = "torii.io/Served";
 
 /// The last fetch of the keys of an AuthenticationPolicy succeeded. Present only while it does not hold.
 pub const KEYS_CURRENT: &str = "torii.io/KeysCurrent";
+/// The `failover` of a GlobalTrafficPolicy works as written. Present only while it does not hold.
+pub const FAILOVER: &str = "torii.io/Failover";
+/// The reasons of [`FAILOVER`] with which some backends or zones still fail over.
+pub const PARTIAL_FAILOVER: [&str; 2] = ["UnknownZone", "UnsupportedBackend"];
 /// The Secret of an ACMECertificate has a certificate, and the last order succeeded.
 pub const ISSUED: &str = "torii.io/Issued";
 

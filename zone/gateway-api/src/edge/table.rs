@@ -18,7 +18,7 @@ use crate::reference::ApiFailure;
 const MAX_AFFECTED_CONDITIONS: usize = 4;
 
 /// An edge policy, valid or not.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct CheckedEdgePolicy {
     pub(crate) meta: SourceMeta,
     pub(crate) resolved: Arc<ResolvedPolicy>,
@@ -99,7 +99,7 @@ impl ResolvedPolicy {
 }
 
 /// All edge policies.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct EdgePolicyTable {
     by_key: BTreeMap<ResourceKey, CheckedEdgePolicy>,
     /// By the key that each target has in this zone.
@@ -174,15 +174,26 @@ impl EdgePolicyTable {
         levels: [PolicyLevel; 2],
         backends: &mut RouteBackends<'_, '_>,
     ) -> Vec<AttachedPolicy> {
-        let attached = self.targeting(object).filter_map(|(policy, target)| {
+        let all = self.levels(object, section, levels);
+        let attached = all.map(|(own, level)| backends.attach(&own.resolved, &own.meta, level));
+        attached.collect()
+    }
+
+    /// Returns the policies that [`Self::attach`] attaches, each with its level.
+    pub(crate) fn levels<'a>(
+        &'a self,
+        object: &'a ResourceKey,
+        section: Option<&'a str>,
+        levels: [PolicyLevel; 2],
+    ) -> impl Iterator<Item = (&'a CheckedEdgePolicy, PolicyLevel)> {
+        self.targeting(object).filter_map(move |(policy, target)| {
             let level = match target.reference.section_name.as_deref() {
                 None => levels[0],
                 name if name == section => levels[1],
                 Some(_) => return None,
             };
-            Some(backends.attach(&policy.resolved, &policy.meta, level))
-        });
-        attached.collect()
+            Some((policy, level))
+        })
     }
 
     /// Returns the older policy of the same kind that has the same target, and therefore applies instead.
@@ -254,6 +265,8 @@ impl RouteBackends<'_, '_> {
     ) -> AttachedPolicy {
         let backend = policy.service().map(|(reference, usage)| {
             let mut own = RouteBackends {
+                scope: self.policy_scope(),
+                remote: BTreeSet::new(),
                 reader: self.reader,
                 policies: self.policies,
                 edge: self.edge,

@@ -14,12 +14,13 @@ use crate::dependencies::ResolverInput;
 use crate::edge::acme::GatewayChallenges;
 use crate::edge::table::CheckedEdgePolicy;
 use crate::edge::{AttachedPolicy, PolicyLevel, compile};
+use crate::failover::FailoverScope;
 use crate::model::{BackendTarget, BackendUse};
 use crate::reference::{ApiFailure, ObjectReader};
 use crate::route::ListenerKey;
 
 /// What the edge policies and ACMECertificates add to the listeners of one Gateway.
-#[derive(Debug, Default, PartialEq)]
+#[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct GatewayPolicies {
     /// Omits the listeners without policies.
     pub(super) by_listener: BTreeMap<ListenerKey, Arc<[AttachedPolicy]>>,
@@ -56,6 +57,7 @@ impl GatewayResolver {
     /// Attaches policies and challenges to the listeners of the Gateways whose inputs changed.
     pub(super) fn update_listener_policies(&mut self, mesh: MeshServiceLookup<'_>) {
         for name in std::mem::take(&mut self.listener_policy_inputs.dirty) {
+            self.update_failover(&name);
             let new = self.resolve_listener_policies(&name, mesh);
             let old = self.listener_policies.remove(&name).unwrap_or_default();
             for (version, is_added) in [(&old, false), (&new, true)] {
@@ -95,6 +97,8 @@ impl GatewayResolver {
                 route: &own.meta,
                 parents: &[&gateway.parent(own)],
                 usage: BackendUse::Http,
+                scope: FailoverScope::Gateway,
+                remote: BTreeSet::new(),
                 used: BTreeSet::new(),
                 failures: Vec::new(),
             };
@@ -138,7 +142,11 @@ impl GatewayResolver {
     pub(super) fn update_edge_statuses(&mut self) {
         for key in std::mem::take(&mut self.dirty_statuses) {
             let status = match self.edge.get(&key) {
-                Some(policy) => Some(self.policy_status(policy)),
+                Some(policy) => {
+                    let mut status = self.policy_status(policy);
+                    self.add_failover_conditions(policy, &mut status);
+                    Some(status)
+                }
                 None => self.certificate_status(&key),
             };
             set_status(&mut self.statuses, &key, status);

@@ -18,7 +18,7 @@ use crate::model::{BackendTarget, BackendUse, ServicePortUse};
 pub type KumaOriginLookup<'a> = &'a dyn Fn(&ResourceKey) -> Option<bool>;
 
 /// The policies that have Kuma targets.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct KumaAttachments {
     policies: BTreeSet<ResourceKey>,
     /// Whether each of their existing targets is global.
@@ -172,12 +172,7 @@ fn find_service(
     let kind = reference.kind.as_deref().unwrap_or("Service");
     let parsed = match (reference.group.as_str(), kind, reference.port) {
         ("", "Service", Some(port)) => {
-            let tag = ServicePortUse {
-                service: name.clone(),
-                port,
-                usage,
-            }
-            .mesh_name();
+            let tag = ServicePortUse::new(name.clone(), port, usage).mesh_name();
             Some((MeshBackend::Tag(tag), Some(name.namespace.clone())))
         }
         (api::EDGE_GROUP, api::HOST_KIND, _) => {

@@ -6,13 +6,14 @@ use std::sync::Arc;
 use torii_ir::ResourceRef;
 use torii_resource::gateway_api::NamespacedName;
 use torii_resource::gateway_api::status::{
-    ACCEPTED, ApiCondition, ObjectStatus, PARTIALLY_INVALID, ParentStatus,
+    ACCEPTED, ApiCondition, ObjectStatus, PARTIALLY_INVALID, ParentStatus, RESOLVED_REFS,
 };
 use torii_resource::{Interner, Resource, ResourceKey};
 
 use super::{GatewayResolver, set_shared_status};
 use crate::backend::{MeshServiceLookup, RouteBackends};
 use crate::edge::PolicyLevel;
+use crate::failover::FailoverScope;
 use crate::model::{BackendTarget, BackendUse, ResolvedRoute, RouteKind};
 use crate::objects::ApiObject;
 use crate::reference::{ApiFailure, ObjectReader, resolved_refs};
@@ -20,7 +21,7 @@ use crate::route::{ListenerKey, ParentAttachment, RouteSpec, attach};
 use crate::rule::CheckedRules;
 
 /// A route and everything that it adds to Gateways.
-#[derive(Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq)]
 pub(super) struct AttachedRoute {
     pub(super) route: Arc<ResolvedRoute>,
     /// The form for the listeners that terminate TLS, if others pass it through.
@@ -150,6 +151,8 @@ impl GatewayResolver {
                 RouteKind::Tls | RouteKind::Tcp => BackendUse::Tcp,
                 RouteKind::Udp => BackendUse::Udp,
             },
+            scope: FailoverScope::Gateway,
+            remote: BTreeSet::new(),
             used: BTreeSet::new(),
             failures: Vec::new(),
         };
@@ -160,7 +163,7 @@ impl GatewayResolver {
             backends.usage = BackendUse::Tcp;
             CheckedRules::new(&route.spec.rules, &mut backends)
         });
-        let used = backends.used;
+        let (used, references) = (backends.used, references(&failures, &backends.remote));
         self.route_inputs.set_shared(key, reader.inputs);
 
         let is_accepted = !rules.is_invalid(&route.spec.rules);
@@ -174,7 +177,7 @@ impl GatewayResolver {
                 .iter()
                 .map(|attachment| {
                     let mut status =
-                        parent_status(attachment, &rules.errors, is_accepted, &failures);
+                        parent_status(attachment, &rules.errors, is_accepted, &references);
                     status.conditions.extend(self.edge.affected(key));
                     status
                 })
@@ -267,11 +270,23 @@ impl GatewayResolver {
     }
 }
 
+/// Returns ResolvedRefs. It holds for the `remote` Services, which only other zones have, but names them.
+fn references(failures: &[ApiFailure], remote: &BTreeSet<NamespacedName>) -> ApiCondition {
+    if remote.is_empty() || !failures.is_empty() {
+        return resolved_refs(failures);
+    }
+    let messages = remote.iter().map(|service| {
+        format!("Service {service} not found in this zone; its traffic fails over to another zone")
+    });
+    let message = Vec::from_iter(messages).join("; ");
+    ApiCondition::new(RESOLVED_REFS, true, "FailingOver", message)
+}
+
 fn parent_status(
     attachment: &ParentAttachment<'_>,
     errors: &[String],
     is_accepted: bool,
-    unresolved: &[ApiFailure],
+    references: &ApiCondition,
 ) -> ParentStatus {
     let dropped = || format!("Dropped Rule(s): {}", errors.join(". "));
     let accepted = match &attachment.listeners {
@@ -280,7 +295,7 @@ fn parent_status(
         Ok(_) => ApiCondition::new(ACCEPTED, false, "UnsupportedValue", dropped()),
     };
     let is_partial = accepted.holds() && !errors.is_empty();
-    let mut conditions = vec![accepted, resolved_refs(unresolved)];
+    let mut conditions = vec![accepted, references.clone()];
     conditions.extend(
         is_partial
             .then(|| ApiCondition::new(PARTIALLY_INVALID, true, "UnsupportedValue", dropped())),

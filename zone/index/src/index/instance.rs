@@ -1,5 +1,6 @@
 //! Maps the address of a service endpoint back to the resource that defines it.
 
+use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
@@ -17,8 +18,8 @@ use crate::model::{ProxyId, ServiceBackend, is_ready, parse_ip};
 pub struct Instance {
     /// The service name.
     pub service: Arc<str>,
-    /// The resource that defines the address: a Dataplane, an ExternalService, a BackendService, or the ZoneIngress
-    /// of remote instances.
+    /// The resource that defines the address: a Dataplane, an ExternalService, a BackendService, the ZoneIngress
+    /// of remote instances, or the GlobalTrafficPolicy that leads to a failover port.
     pub resource: ResourceKey,
     /// The port that clients connect to.
     pub port: u32,
@@ -70,13 +71,22 @@ impl Index {
         address: SocketAddr,
     ) -> Option<Instance> {
         let first = ServicePortUse::from_mesh_name(service, BackendUse::Http)?;
-        let last = ServicePortUse {
-            usage: BackendUse::TlsPassthrough,
-            ..first.clone()
-        };
         let view = self.view(proxy)?;
-        let services = &view.group.api.as_ref()?.gateway.services;
-        let (_, resolved) = services.range(first..=last).next()?;
+        let gateway = &view.group.api.as_ref()?.gateway;
+        let uses = || {
+            let all = gateway.uses_of(&first);
+            all.filter_map(|(used, own)| (used.usage != BackendUse::Udp).then_some(own))
+        };
+        let resolved = uses().next()?;
+        let zones = uses().flat_map(|own| &own.failover);
+        let remote: BTreeSet<_> = zones
+            .flat_map(|zones| &zones.ready)
+            .flat_map(|zone| zone.addresses.iter().map(|host| (host, zone.port)))
+            .flat_map(|(host, port)| {
+                let addresses = self.context.hosts.resolve(host).into_iter();
+                addresses.filter_map(move |address| Some((parse_ip(&address)?, port)))
+            })
+            .collect();
         let port = address.port().into();
         let exists = resolved
             .endpoints
@@ -85,11 +95,16 @@ impl Index {
         let external = resolved.external_address.as_ref();
         let is_external =
             external.is_some_and(|(host, port)| self.matches_address(host, *port, address));
-        (exists || is_external).then(|| Instance {
+        let source = match &gateway.failover {
+            _ if exists || is_external => &resolved.source,
+            Some(failover) if remote.contains(&(address.ip(), port)) => &failover.source,
+            _ => return None,
+        };
+        Some(Instance {
             service: Arc::from(service),
-            resource: resolved.source.resource.key(),
+            resource: source.resource.key(),
             port,
-            endpoint_count: resolved.endpoints.len().max(1),
+            endpoint_count: (resolved.endpoints.len() + remote.len()).max(1),
         })
     }
 

@@ -125,7 +125,7 @@ fn replace_placeholders(secret: &mut Value) {
             "privateKey": { "inlineString": KEY },
         });
     } else if name.starts_with("mesh_ca:") {
-        secret["validationContext"] = json!({ "trustedCa": { "inlineString": CERTIFICATE } });
+        secret["validationContext"]["trustedCa"] = json!({ "inlineString": CERTIFICATE });
     }
 }
 

@@ -6,6 +6,7 @@ mod cross_mesh;
 mod cross_zone;
 mod edge;
 mod external_tls;
+mod failover;
 mod gateway_api_streams;
 mod gateway_api_tls;
 mod http_filters;

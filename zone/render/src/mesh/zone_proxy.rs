@@ -1,5 +1,7 @@
-//! Renders a zone ingress or egress: a listener with one filter chain and one cluster per SNI route.
+//! Renders a zone ingress or egress, or the failover port of a gateway: a listener with one filter
+//! chain and one cluster per SNI route.
 
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use prost::Message as _;
@@ -13,7 +15,9 @@ use torii_proto::envoy::config::core::v3::TrafficDirection;
 use torii_proto::envoy::config::listener::v3::listener::{
     InternalListenerConfig, ListenerSpecifier,
 };
-use torii_proto::envoy::config::listener::v3::{FilterChain, FilterChainMatch, Listener};
+use torii_proto::envoy::config::listener::v3::{
+    AdditionalAddress, FilterChain, FilterChainMatch, Listener,
+};
 use torii_proto::envoy::extensions::filters::network::tcp_proxy::v3::TcpProxy;
 use torii_proto::envoy::extensions::filters::network::tcp_proxy::v3::tcp_proxy::ClusterSpecifier;
 use torii_proto::envoy::google::protobuf::BoolValue;
@@ -49,7 +53,8 @@ pub fn render(proxy: &ir::ZoneProxy, system_ca: &str) -> XdsSnapshot {
                     TypeUrl::Endpoint,
                     endpoint::render(&route.cluster, endpoints),
                 );
-                filter_chain.filters = vec![network_filter(TCP_FILTER, &tcp_proxy(route))];
+                let proxy_filter = tcp_proxy(&route.cluster, &route.cluster);
+                filter_chain.filters = vec![network_filter(TCP_FILTER, &proxy_filter)];
                 proxies_cluster(route, &proxy.circuit_breaker)
             }
             SniTarget::External { chain, cluster } => {
@@ -67,21 +72,12 @@ pub fn render(proxy: &ir::ZoneProxy, system_ca: &str) -> XdsSnapshot {
         snapshot.insert(TypeUrl::Cluster, cluster);
         chains.push(filter_chain);
     }
-    if chains.is_empty() {
-        // Envoy rejects a listener without chains. This keeps the port open for TCP health checks.
-        chains.push(FilterChain::default());
-    }
     let internal = ListenerSpecifier::InternalListener(InternalListenerConfig::default());
     let listener = Listener {
-        name: proxy.name.clone(),
         address: address.map(|address| wire::address(address, proxy.port)),
         enable_reuse_port: address.map(|_| BoolValue { value: false }),
         listener_specifier: address.is_none().then_some(internal),
-        traffic_direction: TrafficDirection::Inbound as i32,
-        per_connection_buffer_limit_bytes: wire::uint32(BUFFER_LIMIT),
-        listener_filters: vec![tls_inspector()],
-        filter_chains: chains,
-        ..Listener::default()
+        ..sni_listener(&proxy.name, chains)
     };
     let clusters = proxy
         .routes
@@ -90,6 +86,61 @@ pub fn render(proxy: &ir::ZoneProxy, system_ca: &str) -> XdsSnapshot {
     let listener = XdsResource::new(&proxy.name, &listener).with_clusters(clusters);
     snapshot.insert(TypeUrl::Listener, listener.with_secrets(secrets));
     snapshot
+}
+
+/// Renders the listener of a gateway's failover port, or `None` if the proxy has no address. The
+/// gateway has the clusters.
+pub(crate) fn failover_listener(
+    port: &ir::FailoverPort,
+    mesh: &str,
+    addresses: &[IpAddr],
+) -> Option<XdsResource> {
+    let (primary, others) = addresses.split_first()?;
+    let address = |ip: &IpAddr| Some(wire::address(&ip.to_string(), port.port));
+    let tls = context::failover_server(mesh, port);
+    let chains = port.clusters.iter().map(|(server_name, cluster)| {
+        let stats = format!("failover_{}", ir::name::service_of_cluster(cluster));
+        FilterChain {
+            filter_chain_match: sni_match(&[server_name.to_string()]),
+            transport_socket: Some(tls.socket.clone()),
+            transport_socket_connect_timeout: wire::millis(context::HANDSHAKE_TIMEOUT_MILLIS),
+            filters: vec![network_filter(TCP_FILTER, &tcp_proxy(&stats, cluster))],
+            ..FilterChain::default()
+        }
+    });
+    let additional = others.iter().map(|ip| AdditionalAddress {
+        address: address(ip),
+        ..AdditionalAddress::default()
+    });
+    let listener = Listener {
+        address: address(primary),
+        additional_addresses: additional.collect(),
+        // As on the gateway's other ports, so that the agent can start a second Envoy.
+        enable_reuse_port: Some(BoolValue { value: true }),
+        ..sni_listener(&port.name, chains.collect())
+    };
+    let secrets = tls.secrets.into_iter();
+    Some(
+        XdsResource::new(&port.name, &listener)
+            .with_clusters(port.clusters.values().cloned())
+            .with_secrets(secrets.filter(|_| !port.clusters.is_empty())),
+    )
+}
+
+/// Builds a listener without an address that selects its chain by the server name.
+fn sni_listener(name: &str, mut chains: Vec<FilterChain>) -> Listener {
+    if chains.is_empty() {
+        // Envoy rejects a listener without chains. This keeps the port open for TCP health checks.
+        chains.push(FilterChain::default());
+    }
+    Listener {
+        name: name.to_owned(),
+        traffic_direction: TrafficDirection::Inbound as i32,
+        per_connection_buffer_limit_bytes: wire::uint32(BUFFER_LIMIT),
+        listener_filters: vec![tls_inspector()],
+        filter_chains: chains,
+        ..Listener::default()
+    }
 }
 
 /// Sets `SO_REUSEPORT` on the listener `name`, if the snapshot has it.
@@ -119,10 +170,10 @@ pub fn sni_match(server_names: &[String]) -> Option<FilterChainMatch> {
     })
 }
 
-fn tcp_proxy(route: &SniRoute) -> TcpProxy {
+fn tcp_proxy(stats_name: &str, cluster: &str) -> TcpProxy {
     TcpProxy {
-        stat_prefix: stats::name(&route.cluster),
-        cluster_specifier: Some(ClusterSpecifier::Cluster(route.cluster.clone())),
+        stat_prefix: stats::name(stats_name),
+        cluster_specifier: Some(ClusterSpecifier::Cluster(cluster.to_owned())),
         idle_timeout: Some(wire::duration(ir::InboundChain::IDLE_TIMEOUT)),
         max_connect_attempts: wire::uint32(MAX_CONNECT_ATTEMPTS),
         ..TcpProxy::default()

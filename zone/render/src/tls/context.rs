@@ -154,6 +154,11 @@ pub fn downstream_mesh(mesh: &str, limits: Option<&ir::TlsLimits>) -> TlsSocket 
     )
 }
 
+/// Builds the socket of a failover port. Its secret names the accepted clients.
+pub(crate) fn failover_server(mesh: &str, port: &ir::FailoverPort) -> TlsSocket {
+    mesh_server_socket(mesh, port.clients.clone(), Vec::new(), port.limits.as_ref())
+}
+
 fn mesh_server_socket(
     mesh: &str,
     ca: SecretName,
@@ -174,20 +179,30 @@ fn mesh_server_socket(
 
 /// Builds the mTLS socket for connections to another proxy (gateway-xds §4.6).
 pub fn upstream_mesh(tls: &ir::MeshTls) -> TlsSocket {
-    let peers = tls
-        .peer_ids
-        .iter()
-        .map(|id| san_matcher(SanType::Uri, san_pattern(id)));
+    mesh_client_socket(tls, true)
+}
+
+/// Builds the socket for connections to a failover port.
+///
+/// The port closes a connection for which it finds no endpoint. If that happens during the handshake,
+/// the request is retried as one that was not sent. Without resumption, the port has a round trip more
+/// to find out.
+pub(crate) fn failover_client(tls: &ir::MeshTls) -> TlsSocket {
+    mesh_client_socket(tls, false)
+}
+
+fn mesh_client_socket(tls: &ir::MeshTls, resumes_sessions: bool) -> TlsSocket {
     let (identity, ca) = (
         SecretName::identity(&tls.own_mesh),
         SecretName::ca(&tls.peer_mesh),
     );
-    let mut common = mesh_context(&identity, &ca, peers.collect());
+    let mut common = mesh_context(&identity, &ca, uri_matchers(&tls.peer_ids));
     common.tls_params = tls.limits.as_ref().map(mesh_parameters);
     common.alpn_protocols = vec![MESH_ALPN.to_owned()];
     let context = UpstreamTlsContext {
         common_tls_context: Some(common),
         sni: tls.sni.clone(),
+        max_session_keys: wire::uint32(0).filter(|_| !resumes_sessions),
         ..UpstreamTlsContext::default()
     };
     socket(&context, [identity, ca])
@@ -358,6 +373,11 @@ pub fn socket_match(host: &str, metadata: &[u8], socket: &TransportSocket) -> Ve
     wire::append(&mut body, 2, metadata);
     wire::append(&mut body, 3, &socket.encode_to_vec());
     body
+}
+
+pub(super) fn uri_matchers(uris: &[ir::SanMatch]) -> Vec<SubjectAltNameMatcher> {
+    let matcher = |uri| san_matcher(SanType::Uri, san_pattern(uri));
+    uris.iter().map(matcher).collect()
 }
 
 fn san_pattern(name: &ir::SanMatch) -> MatchPattern {

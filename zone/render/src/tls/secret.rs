@@ -1,6 +1,6 @@
 //! Renders SDS secrets (gateway-xds §7, mesh-traffic §1.6).
 
-use torii_ir::{Certificate, SecretContent, SecretName, SecretString};
+use torii_ir::{Certificate, SanMatch, SecretContent, SecretName, SecretString};
 use torii_proto::envoy::config::core::v3::DataSource;
 use torii_proto::envoy::config::core::v3::data_source::Specifier;
 use torii_proto::envoy::extensions::transport_sockets::tls::v3::secret::Type;
@@ -9,6 +9,7 @@ use torii_proto::envoy::extensions::transport_sockets::tls::v3::{
 };
 
 use crate::resource::XdsResource;
+use crate::tls::context;
 
 /// Builds a listener certificate, a CA bundle or the secret of a filter.
 pub fn render(name: &SecretName, content: &SecretContent) -> XdsResource {
@@ -17,6 +18,7 @@ pub fn render(name: &SecretName, content: &SecretContent) -> XdsResource {
             to_resource(name, Type::TlsCertificate(inline_certificate(certificate)))
         }
         SecretContent::TrustBundle(pem) => trust_bundle(name, pem.expose()),
+        SecretContent::PeerTrust(pem, uris) => peer_trust(name, pem.expose(), uris),
         SecretContent::Generic(value) => {
             let secret = GenericSecret {
                 secret: crate::wire::inline(value.expose()),
@@ -60,10 +62,15 @@ fn certificate_secret(name: &SecretName, chain: &str, key: &SecretString) -> Xds
 
 /// Builds the secret of a CA bundle in PEM format.
 pub fn trust_bundle(name: &SecretName, pem: &str) -> XdsResource {
+    peer_trust(name, pem, &[])
+}
+
+fn peer_trust(name: &SecretName, pem: &str, uris: &[SanMatch]) -> XdsResource {
     to_resource(
         name,
         Type::ValidationContext(CertificateValidationContext {
             trusted_ca: data_source(Specifier::InlineBytes(pem.into())),
+            match_typed_subject_alt_names: context::uri_matchers(uris),
             ..CertificateValidationContext::default()
         }),
     )

@@ -54,14 +54,25 @@ pub(crate) fn upstream(tls: &ir::ServiceTls, system_ca: &str) -> TlsSocket {
 
 /// Builds the match that selects mTLS for the endpoints with a sidecar. Also returns its secrets.
 pub(crate) fn sidecar_match(tls: &ir::MeshTls) -> (TransportSocketMatch, Vec<Arc<str>>) {
-    let TlsSocket { socket, secrets } = context::upstream_mesh(tls);
+    let socket = context::upstream_mesh(tls);
+    tag_match("sidecar", ir::Endpoint::SIDECAR_TAG, socket)
+}
+
+/// Like [`sidecar_match`], for the failover ports of other zones.
+pub(crate) fn failover_match(tls: &ir::MeshTls) -> (TransportSocketMatch, Vec<Arc<str>>) {
+    let socket = context::failover_client(tls);
+    tag_match("failover", ir::Endpoint::FAILOVER_TAG, socket)
+}
+
+fn tag_match(name: &str, tag: &str, tls: TlsSocket) -> (TransportSocketMatch, Vec<Arc<str>>) {
+    let TlsSocket { socket, secrets } = tls;
     let value = Value {
         kind: Some(Kind::StringValue("true".to_owned())),
     };
     let socket_match = TransportSocketMatch {
-        name: "sidecar".to_owned(),
+        name: name.to_owned(),
         r#match: Some(Struct {
-            fields: [(ir::Endpoint::SIDECAR_TAG.to_owned(), value)].into(),
+            fields: [(tag.to_owned(), value)].into(),
         }),
         transport_socket: Some(socket),
     };

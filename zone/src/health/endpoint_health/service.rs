@@ -8,6 +8,7 @@ use torii_api_types::status::ProblemCode;
 use torii_index::{Index, Instance, ProxyId};
 use torii_ir::Endpoint;
 use torii_proto::torii::status::v1::{Problem, Severity};
+use torii_resource::edge::GlobalTrafficPolicy;
 use torii_resource::gateway_api::BackendService;
 use torii_resource::json_kind::JsonKind as _;
 use torii_resource::{Kind as _, ResourceKey, kinds};
@@ -17,13 +18,17 @@ use super::endpoint::UnhealthyReason;
 use super::tracker::UnhealthyEndpoint;
 use crate::problem::problem;
 
-/// An instance of a service: the resource that has its address, the address if that resource is a
-/// Kubernetes Service, which has many, and the port.
+/// An instance of a service: the resource that has its address, the address if that resource
+/// has many, and the port.
 type InstanceId = (ResourceKey, Option<IpAddr>, u32);
 
 fn instance_id(resource: ResourceKey, address: Option<IpAddr>, port: u32) -> InstanceId {
-    let address = address.filter(|_| is_kubernetes_service(&resource));
+    let address = address.filter(|_| is_kubernetes_service(&resource) || is_failover(&resource));
     (resource, address, port)
+}
+
+fn is_failover(resource: &ResourceKey) -> bool {
+    resource.kind.as_str() == GlobalTrafficPolicy::DESCRIPTOR.name
 }
 
 fn is_kubernetes_service(resource: &ResourceKey) -> bool {
@@ -194,6 +199,8 @@ impl DegradedService {
             "it has had no requests recently or since the last change, so it may work again"
         } else if unhealthy_reason.fails_requests() {
             "check the application's log, the Timeout, and that a TrafficPermission allows the proxy"
+        } else if is_failover(resource) {
+            "this is the failover port of another zone: check that firewalls and load balancers pass the port, and that the Service works there"
         } else if is_kubernetes_service(resource) {
             "check that the pod listens on the targetPort, that no NetworkPolicy blocks the gateway, and that any BackendTLSPolicy matches its certificate, because a failed handshake also counts"
         } else if resource.kind.as_str() == kinds::Dataplane::DESCRIPTOR.name {

@@ -4,8 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use torii_index::ProxyId;
+use torii_proto::kuma::mesh::v1alpha1::Dataplane as DataplaneSpec;
+use torii_proto::kuma::mesh::v1alpha1::dataplane::networking::gateway::GatewayType;
+use torii_resource::gateway_api::{claimed_gateway, zone_identity};
 use torii_resource::kinds::{Dataplane, Mesh};
-use torii_resource::tags::SERVICE;
+use torii_resource::tags::{SERVICE, ZONE};
 use torii_resource::{ResourceKey, mesh_ca};
 use torii_store::View;
 
@@ -37,10 +40,10 @@ pub(super) fn for_proxy(view: &View, id: &ProxyId) -> Option<CertificateSpec> {
         uris(&id.mesh, &service)
     } else {
         let dataplane = view.get(&ResourceKey::of::<Dataplane>(&id.mesh, &id.name))?;
-        uris(
-            &id.mesh,
-            &Dataplane::tags(&dataplane.decode::<Dataplane>().ok()?),
-        )
+        let dataplane = dataplane.decode::<Dataplane>().ok()?;
+        let mut uris = uris(&id.mesh, &Dataplane::tags(&dataplane));
+        uris.extend(gateway_identity(&dataplane));
+        uris
     };
     Some(CertificateSpec {
         mesh: id.mesh.clone(),
@@ -66,13 +69,49 @@ fn uris(mesh: &str, tags: &BTreeMap<&str, BTreeSet<&str>>) -> Vec<String> {
     services.chain(values).collect()
 }
 
+/// Returns the URI by which failover ports know a proxy of a Gateway. Only a builtin gateway gets it,
+/// because only its token must list the Gateway. Admission sets the zone tag, whatever the proxy asks for.
+fn gateway_identity(dataplane: &DataplaneSpec) -> Option<String> {
+    let gateway = dataplane.networking.as_ref()?.gateway.as_ref()?;
+    let name =
+        claimed_gateway(&gateway.tags).filter(|_| gateway.r#type() == GatewayType::Builtin)?;
+    Some(zone_identity(&name, gateway.tags.get(ZONE)?))
+}
+
 #[cfg(test)]
 mod tests {
     use torii_proto::kuma::mesh::v1alpha1::Dataplane as Spec;
     use torii_proto::kuma::mesh::v1alpha1::dataplane::Networking;
-    use torii_proto::kuma::mesh::v1alpha1::dataplane::networking::Inbound;
+    use torii_proto::kuma::mesh::v1alpha1::dataplane::networking::{Gateway, Inbound};
+    use torii_resource::gateway_api::GATEWAY_TAG;
 
     use super::*;
+
+    #[test]
+    fn only_builtin_gateway_with_both_tags_gets_identity_of_gateway() {
+        let identity = |r#type: GatewayType, service: &str| {
+            let tags = [(SERVICE, service), (GATEWAY_TAG, "shop/edge"), (ZONE, "eu")];
+            let gateway = Gateway {
+                tags: tags
+                    .map(|(key, value)| (key.to_owned(), value.to_owned()))
+                    .into(),
+                r#type: r#type as i32,
+            };
+            gateway_identity(&Spec {
+                networking: Some(Networking {
+                    gateway: Some(gateway),
+                    ..Networking::default()
+                }),
+                ..Spec::default()
+            })
+        };
+        assert_eq!(
+            identity(GatewayType::Builtin, "edge_shop_gateway").as_deref(),
+            Some("torii://gateway/shop/edge/eu")
+        );
+        assert_eq!(identity(GatewayType::Delegated, "edge_shop_gateway"), None);
+        assert_eq!(identity(GatewayType::Builtin, "edge_other_gateway"), None);
+    }
 
     #[test]
     fn uris_list_services_then_sorted_tag_values() {

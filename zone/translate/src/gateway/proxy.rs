@@ -20,6 +20,7 @@ pub struct ProxyTranslator {
     pub(super) mesh: Arc<str>,
     pub(super) service: Arc<str>,
     pub(super) listeners: Arc<[ir::Listener]>,
+    pub(super) failover_port: Option<ir::FailoverPort>,
     pub(super) log: Option<LoggingBackend>,
     pub(super) trace: Option<TracingBackend>,
     pub(super) telemetry: GatewayTelemetry,

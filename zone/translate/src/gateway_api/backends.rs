@@ -3,9 +3,10 @@
 
 use std::sync::Arc;
 
-use torii_gateway_api::{BackendTarget, BackendUse};
+use torii_gateway_api::{BackendTarget, BackendUse, FailoverScope, ServicePortUse};
 use torii_index::GatewayGroupView;
 use torii_ir::Target;
+use torii_resource::edge::ZoneList;
 use torii_resource::tags::{SERVICE, Tags};
 
 use crate::upstream::backend::{UpstreamKind, destination_info};
@@ -51,10 +52,30 @@ pub(crate) fn cluster_name(backend: &BackendTarget) -> Option<Arc<str>> {
         BackendUse::TlsPassthrough => "tls",
         BackendUse::Udp => "udp",
     };
-    let variant = match (kind, usage) {
+    let mut variant = match (kind, usage) {
         ("Service", BackendUse::Http) => Tags::new(),
         _ => Tags::from([(kind.to_owned(), protocol.to_owned())]),
     };
+    if let BackendTarget::Service(port) = backend {
+        let zones = match &port.scope {
+            FailoverScope::Gateway => None,
+            FailoverScope::Route(zones) => Some(match &**zones {
+                ZoneList::Any => "*".to_owned(),
+                ZoneList::Named(zones) => zones.join(","),
+            }),
+            FailoverScope::Excluded => Some("-".to_owned()),
+        };
+        variant.extend(zones.map(|zones| ("zones".to_owned(), zones)));
+    }
     let destination = destination(backend)?;
     Some(name::cluster(name::service(&destination)?, &destination, &variant).into())
+}
+
+/// Returns the name of the cluster that has only this zone's endpoints of a Service port. All
+/// protocols share it.
+pub(super) fn local_cluster_name(port: &ServicePortUse) -> Arc<str> {
+    let service = port.mesh_name();
+    let destination = Tags::from([(SERVICE.to_owned(), service.clone())]);
+    let variant = Tags::from([("failover".to_owned(), "local".to_owned())]);
+    name::cluster(&service, &destination, &variant).into()
 }

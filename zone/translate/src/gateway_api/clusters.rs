@@ -7,7 +7,7 @@ use imbl::OrdMap;
 use imbl::ordmap::DiffItem;
 
 use torii_gateway_api::{
-    BackendTarget, BackendUse, ResolvedGateway, ResolvedListener, ResolvedService,
+    BackendTarget, BackendUse, ResolvedGateway, ResolvedListener, ResolvedService, ServicePortUse,
 };
 use torii_index::Protocol;
 use torii_ir::{self as ir, Category, DiagnosticLocation, Diagnostics};
@@ -15,7 +15,8 @@ use torii_proto::torii::status::v1::Severity;
 use torii_resource::tags::Tags;
 
 use super::{
-    ApiInput, backends, certificate_name, port, report_tls_options, service, stream, trust_bundle,
+    ApiInput, backends, certificate_name, failover, port, report_tls_options, service, stream,
+    trust_bundle,
 };
 use crate::policy::load_balancer::locality;
 use crate::routing::{ClusterCache, ClusterParts, changed_services};
@@ -24,13 +25,20 @@ use crate::upstream::cluster::ClusterSpec;
 use crate::upstream::name;
 use crate::upstream::policies::PolicySource;
 
-/// Updates `clusters`, which are those of `previous`.
+/// Updates `clusters`, and the cluster of each server name of the failover port in `offered`. Both are
+/// those of `previous`.
 pub(super) fn update(
     clusters: &mut ClusterCache,
+    offered: &mut OrdMap<Arc<str>, Arc<str>>,
     previous: Option<ApiInput<'_>>,
     input: ApiInput<'_>,
 ) {
+    let mut both = previous.into_iter().chain([input]);
+    let has_failover = both.any(|own| own.gateway.failover.is_some());
     for backend in changed_backends(previous, input) {
+        if let (BackendTarget::Service(used), true) = (&backend, has_failover) {
+            update_offered(clusters, offered, input, used);
+        }
         if let Some(name) = backends::cluster_name(&backend) {
             let parts = translate(input, &name, &backend).unwrap_or_default();
             clusters.set(name, parts);
@@ -49,6 +57,51 @@ pub(super) fn update(
     }
     for name in removed {
         clusters.set(name, ClusterParts::default());
+    }
+}
+
+/// Updates the cluster to which the failover port passes the connections for a Service port. It has only
+/// local endpoints, so a request takes one hop at most.
+fn update_offered(
+    clusters: &mut ClusterCache,
+    offered: &mut OrdMap<Arc<str>, Arc<str>>,
+    input: ApiInput<'_>,
+    used: &ServicePortUse,
+) {
+    let Some(server_name) = failover::server_name(input, used) else {
+        return;
+    };
+    let name = backends::local_cluster_name(used);
+    let parts = failover::of(input.view).and_then(|_| {
+        let (used, service) = input
+            .gateway
+            .uses_of(used)
+            .find(|(_, own)| own.is_offered)?;
+        let destination = &backends::destination(&BackendTarget::Service(used.clone()))?;
+        let spec = spec(input, &name, destination, service_info(service), used.usage)?;
+        // The cluster of the routes reports the same problems.
+        let report = &mut Diagnostics::default();
+        Some(failover::offered_parts(
+            (used, service),
+            service::cluster(input, spec, service, report)?,
+            service::endpoints(input, &name, service, report),
+        ))
+    });
+    match parts {
+        Some(_) => offered.insert(server_name.into(), name.clone()),
+        None => offered.remove(server_name.as_str()),
+    };
+    clusters.set(name, parts.unwrap_or_default());
+}
+
+fn service_info(service: &ResolvedService) -> DestinationInfo {
+    DestinationInfo {
+        kind: UpstreamKind::Mesh,
+        protocol: if service.is_http2 {
+            Protocol::Http2
+        } else {
+            Protocol::Http
+        },
     }
 }
 
@@ -102,10 +155,12 @@ fn changed_backends(previous: Option<ApiInput<'_>>, input: ApiInput<'_>) -> Vec<
             .as_deref()
             .map(certificate_name)
     };
-    let has_new_policies = previous.policies != input.policies;
+    let has_new_policies =
+        previous.policies != input.policies || previous.gateway.failover != gateway.failover;
     if has_new_policies
         || before.mesh != after.mesh
         || before.ipv6 != after.ipv6
+        || gateway.failover.is_some() && before.hosts != after.hosts
         || before.local_addresses != after.local_addresses
         || client_certificate(previous) != client_certificate(input)
     {
@@ -139,23 +194,17 @@ fn translate(input: ApiInput<'_>, name: &str, backend: &BackendTarget) -> Option
     match backend {
         BackendTarget::Service(port) => {
             let service = input.gateway.services.get(port)?;
-            let info = DestinationInfo {
-                kind: UpstreamKind::Mesh,
-                protocol: if service.is_http2 {
-                    Protocol::Http2
-                } else {
-                    Protocol::Http
-                },
-            };
-            let spec = spec(input, name, destination, info, port.usage)?;
-            Some(translate_service(input, spec, service))
+            let spec = spec(input, name, destination, service_info(service), port.usage)?;
+            Some(translate_service(input, spec, port, service))
         }
         BackendTarget::Mesh(service, usage) => {
             let key = (service.clone(), *usage);
             input.gateway.mesh_services.get(&key)?;
             let info = destination_info(&input.view.upstreams, destination);
             let spec = spec(input, name, destination, info, *usage)?;
-            Some(ClusterParts::translate(input.view, spec).without_leases(service))
+            let mut parts = ClusterParts::translate(input.view, spec).without_leases(service);
+            failover::confine(input, service, &mut parts);
+            Some(parts)
         }
         BackendTarget::Invalid => None,
     }
@@ -187,15 +236,19 @@ fn spec<'a>(
 fn translate_service(
     input: ApiInput<'_>,
     spec: ClusterSpec<'_>,
+    used: &ServicePortUse,
     service: &ResolvedService,
 ) -> ClusterParts {
     let mut report = Diagnostics::default();
-    let cluster = service::cluster(input, spec, service, &mut report);
+    let mut cluster = service::cluster(input, spec, service, &mut report);
     let is_external = cluster
         .as_ref()
         .is_some_and(|own| matches!(own.upstream, ir::Upstream::External { .. }));
-    let endpoints =
+    let mut endpoints =
         (!is_external).then(|| service::endpoints(input, spec.name, service, &mut report));
+    if let Some(own) = cluster.as_mut().zip(endpoints.as_mut()) {
+        failover::add_zones(input, (used, service), spec.name, own, &mut report);
+    }
     let no_endpoints = endpoints.as_ref().and_then(|own| own.no_endpoints);
     let failure = no_endpoints.map(|reason| {
         let service = name::service(spec.destination).unwrap_or_default();

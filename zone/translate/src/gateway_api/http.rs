@@ -37,7 +37,7 @@ pub(crate) struct HttpChain<'a> {
 }
 
 /// The inputs of the route tables of one Gateway as of the previous translation.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct HttpTables {
     shared: Option<SharedInputs>,
     route_policies: RoutePolicies,
@@ -46,11 +46,13 @@ pub(crate) struct HttpTables {
 }
 
 /// What all routes depend on, other than their listener.
-#[derive(Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq)]
 struct SharedInputs {
     mesh: Arc<MeshSettings>,
     externals: BTreeMap<Arc<str>, Arc<ExternalServiceView>>,
     egresses: Arc<[Egress]>,
+    /// The policy, if this zone may fail over to another.
+    failover: Option<Source>,
 }
 
 /// The inputs of a route table other than its listeners.
@@ -80,6 +82,7 @@ impl HttpTables {
             mesh: view.upstreams.mesh.clone(),
             externals: view.upstreams.externals.clone(),
             egresses: view.upstreams.egresses.clone(),
+            failover: super::failover::sending(view).map(|own| own.source.clone()),
         });
         if self.shared != shared {
             self.shared = shared;

@@ -213,3 +213,17 @@ fn only_producer_policies_are_forwarded_to_other_zones() {
         );
     }
 }
+
+#[test]
+fn failover_port_travels_only_between_torii_peers_under_its_authenticated_zone() {
+    let sent = resource("FailoverPort", "m", "edge.shop", &[(ZONE_LABEL, "west")]);
+    assert!(to_global(Variant::Torii).includes(&sent));
+    assert!(!to_global(Variant::Hashed).includes(&sent));
+    let origin = SyncOrigin::Zone {
+        zone: Arc::from("east"),
+        prefix_names: false,
+    };
+    let stored = origin.import(sent).unwrap();
+    assert!(labels(&TORII.entry(&stored).unwrap()).contains("zone=east"));
+    assert!(!KUMA.includes(&stored) && !LEGACY_KUMA.includes(&stored));
+}

@@ -151,11 +151,7 @@ impl Targets<'_> {
     fn backend_ports(&self, name: &NamespacedName) -> Vec<&ServicePortUse> {
         let mut ports = Vec::new();
         for gateway in self.tables.api_gateways.values() {
-            let first = ServicePortUse {
-                service: name.clone(),
-                port: 0,
-                usage: BackendUse::Http,
-            };
+            let first = ServicePortUse::new(name.clone(), 0, BackendUse::Http);
             let following = gateway.services.range(first..).map(|(port, _)| port);
             ports.extend(following.take_while(|port| port.service == *name));
         }

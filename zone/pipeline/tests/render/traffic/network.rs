@@ -107,8 +107,14 @@ impl Network {
             format!("spiffe://{mesh}/{service}"),
             format!("kuma://kuma.io/service/{service}"),
         ];
+        self.with_uris(resources, &uris)
+    }
+
+    /// Returns the bootstrap for these resources, with an identity that has these URIs.
+    pub(super) fn with_uris(&self, resources: &XdsSnapshot, uris: &[String]) -> Value {
+        let uris = uris.iter().cloned();
         let uris = uris.map(|uri| SanType::URI(uri.try_into().unwrap()));
-        let (certificate, key) = self.issue(uris.into());
+        let (certificate, key) = self.issue(uris.collect());
         let mut config = bootstrap(resources);
         for secret in config["staticResources"]["secrets"].as_array_mut().unwrap() {
             // The secrets of Gateway API objects are real.
@@ -117,7 +123,7 @@ impl Network {
                 continue;
             }
             if secret.get("validationContext").is_some() {
-                secret["validationContext"] = json!({"trustedCa": {"inlineString": self.ca.pem()}});
+                secret["validationContext"]["trustedCa"] = json!({"inlineString": self.ca.pem()});
             } else {
                 secret["tlsCertificate"] = json!({
                     "certificateChain": {"inlineString": certificate.pem()},

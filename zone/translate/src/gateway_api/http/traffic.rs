@@ -8,7 +8,7 @@ use torii_ir::{self as ir, Diagnostics, Source, Sourced};
 use torii_resource::targetref::{Destination, TargetKind};
 
 use super::TableContext;
-use crate::gateway_api::backends;
+use crate::gateway_api::{backends, failover};
 use crate::policy::context::{PolicyContext, PolicyScope, PolicyTarget, RuleValues};
 use crate::policy::{retry, route};
 use crate::upstream::name;
@@ -61,6 +61,7 @@ pub(super) fn translate(
             zone,
         },
     });
+    let policy = failover::of_rule(context.view, rule);
     let context = PolicyContext {
         scope: scope(context),
         backends: &targets.collect::<Vec<_>>(),
@@ -68,12 +69,22 @@ pub(super) fn translate(
         rule: Some(&own),
         xds_name: context.table,
     };
-    route::translate(&context, report)
+    let mut traffic = route::translate(&context, report);
+    if let Some(policy) = policy {
+        let retry = failover::retry(policy, traffic.retry.take());
+        failover::check_retry(&retry, context.xds_name, report);
+        traffic.retry = Some(retry);
+    }
+    traffic
 }
 
 /// Returns the retries of the rules that have no `retry`, unless a policy names their backend.
 pub(super) fn common_retry(context: TableContext<'_>) -> Option<ir::Retry> {
-    retry::for_host(scope(context), Some(&RuleValues::default()))
+    let common = retry::for_host(scope(context), Some(&RuleValues::default()));
+    match failover::sending(context.view) {
+        Some(policy) => Some(failover::retry(policy, common)),
+        None => common,
+    }
 }
 
 fn scope(context: TableContext<'_>) -> PolicyScope<'_> {

@@ -1,0 +1,305 @@
+//! Decides which Services fail over to which zones (decision 047).
+//!
+//! A zone knows of the others only what their FailoverPorts say. The policy decides which of those
+//! count.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use torii_ir::Source;
+use torii_resource::edge::ZoneList;
+use torii_resource::gateway_api::NamespacedName;
+use torii_resource::kinds::{FailoverPort, OfferedService};
+use torii_resource::{ResourceKey, hostname};
+
+use crate::backend::RouteBackends;
+use crate::backend_tls::TlsPolicyTable;
+use crate::dependencies::ResolverInput;
+use crate::edge::table::EdgePolicyTable;
+use crate::edge::{AttachedPolicy, GlobalTraffic, PolicyLevel};
+use crate::model::{BackendUse, ResolvedGateway, ResolvedService, ServicePortUse};
+use crate::objects::ApiObjects;
+
+/// The failover of a global Gateway, as far as it concerns this zone.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ResolvedFailover {
+    /// The policy's `spec.failover`.
+    pub source: Source,
+    /// The failover port, from 1 to 65535.
+    pub port: u32,
+    /// The other zones to which this one may send.
+    pub targets: ZoneList,
+    /// The other zones that may send to this one. Empty if a listener has the port.
+    pub clients: Vec<String>,
+    /// The listener that has the port.
+    pub(crate) conflict: Option<Source>,
+    pub(crate) mesh: Arc<str>,
+}
+
+impl ResolvedFailover {
+    /// Returns whether this zone may send to any other.
+    pub fn sends(&self) -> bool {
+        self.targets != ZoneList::NONE
+    }
+
+    /// Returns the zones that may serve a Service port, or `None` if there are none.
+    pub fn targets_in(&self, scope: &FailoverScope) -> Option<ZoneList> {
+        let zones = match scope {
+            FailoverScope::Gateway => self.targets.clone(),
+            FailoverScope::Route(own) => own.within(&self.targets),
+            FailoverScope::Excluded => ZoneList::NONE,
+        };
+        (zones != ZoneList::NONE).then_some(zones)
+    }
+}
+
+/// Whose policy limits the failover of a Service port. Each value has its own cluster.
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum FailoverScope {
+    /// Only the Gateway's, if it has one.
+    #[default]
+    Gateway,
+    /// Also that of a route, which lists these zones.
+    Route(Arc<ZoneList>),
+    /// The port is the authorization service of a policy. It neither fails over nor is offered.
+    Excluded,
+}
+
+/// Where the traffic of a Service port goes while no local endpoint works.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ServiceZones {
+    /// The zones that the policies allow. Not empty.
+    pub allowed: ZoneList,
+    /// Those that have a ready endpoint and are not drained.
+    pub ready: Vec<RemoteZone>,
+}
+
+/// The failover port of another zone.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RemoteZone {
+    /// Name of the zone.
+    pub zone: Arc<str>,
+    /// From 1, without gaps. Lower values are preferred.
+    pub priority: u32,
+    /// IP addresses or DNS names. Not empty.
+    pub addresses: Arc<[String]>,
+    /// From 1 to 65535.
+    pub port: u32,
+}
+
+impl ResolvedGateway {
+    /// Returns the Service ports that the failover port leads to.
+    pub fn offered_services(&self) -> Vec<OfferedService> {
+        let offered = self.services.iter().filter(|(_, own)| own.is_offered);
+        let offered = offered.map(|(used, own)| OfferedService {
+            name: used.service.to_string(),
+            port: used.port,
+            ready: own.endpoints.iter().any(|own| !own.is_terminating),
+            http2: own.is_http2,
+        });
+        let mut offered: Vec<_> = offered.collect();
+        offered.dedup();
+        offered
+    }
+}
+
+/// The FailoverPort of another zone.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct RemotePort {
+    pub(crate) gateway: NamespacedName,
+    pub(crate) zone: Arc<str>,
+    pub(crate) mesh: Arc<str>,
+    pub(crate) addresses: Arc<[String]>,
+    pub(crate) port: u32,
+    pub(crate) services: BTreeMap<(NamespacedName, u32), OfferedService>,
+}
+
+impl RemotePort {
+    /// Another zone wrote `spec`, so whatever cannot be used is skipped.
+    pub(crate) fn new(spec: FailoverPort, zone: &str, mesh: &str) -> Option<Self> {
+        let is_host = |host: &String| {
+            host.parse::<std::net::IpAddr>().is_ok() || hostname::normalize(host).is_some()
+        };
+        let services = spec.services.into_iter();
+        Some(Self {
+            gateway: NamespacedName::parse(&spec.gateway).filter(|_| spec.port != 0)?,
+            zone: zone.into(),
+            mesh: mesh.into(),
+            addresses: spec.addresses.into_iter().filter(is_host).collect(),
+            port: spec.port.into(),
+            services: services
+                .filter_map(|own| Some(((NamespacedName::parse(&own.name)?, own.port), own)))
+                .collect(),
+        })
+    }
+}
+
+/// The failover of each Gateway, and the failover ports of the other zones.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct FailoverTable {
+    /// The name of this zone. Empty if there are no zones.
+    pub(crate) zone: Arc<str>,
+    pub(crate) drained: BTreeSet<Arc<str>>,
+    pub(crate) gateways: BTreeMap<NamespacedName, Arc<ResolvedFailover>>,
+    pub(crate) ports: BTreeMap<ResourceKey, Arc<RemotePort>>,
+}
+
+impl FailoverTable {
+    /// Returns the ports of a Gateway in `zones`, the preferred one first.
+    pub(crate) fn ports_in(&self, gateway: &NamespacedName, zones: &ZoneList) -> Vec<&RemotePort> {
+        let mesh = self.gateways.get(gateway).map(|own| &own.mesh);
+        let ports = self.ports.values().map(Arc::as_ref).filter(|port| {
+            port.gateway == *gateway && Some(&port.mesh) == mesh && zones.contains(&port.zone)
+        });
+        let mut ports: Vec<_> = ports.collect();
+        if let ZoneList::Named(names) = zones {
+            ports.sort_by_key(|port| names.iter().position(|name| **name == *port.zone));
+        }
+        ports
+    }
+
+    /// Returns the zones that may serve a Service port of a Gateway, and what each says about it.
+    fn offers(
+        &self,
+        gateway: &NamespacedName,
+        used: &ServicePortUse,
+    ) -> Option<(ZoneList, Vec<(&RemotePort, &OfferedService)>)> {
+        let allowed = self.gateways.get(gateway)?.targets_in(&used.scope)?;
+        let key = (used.service.clone(), used.port);
+        let ports = self.ports_in(gateway, &allowed).into_iter();
+        let offers = ports.filter_map(|port| Some((port, port.services.get(&key)?)));
+        Some((allowed, offers.collect()))
+    }
+
+    /// Adds failover to a Service port of a Gateway. `local` is `None` if this zone lacks the Service.
+    pub(crate) fn complete(
+        &self,
+        gateway: &NamespacedName,
+        used: &ServicePortUse,
+        local: Option<ResolvedService>,
+    ) -> Option<ResolvedService> {
+        let failover = self.gateways.get(gateway)?;
+        let offers = self.offers(gateway, used);
+        let mut service = match local {
+            Some(local) => ResolvedService {
+                is_offered: !failover.clients.is_empty(),
+                ..local
+            },
+            None => ResolvedService {
+                source: failover.source.clone(),
+                is_http2: offers.as_ref()?.1.first()?.1.http2,
+                tls: None,
+                endpoints: Vec::new(),
+                external_address: None,
+                ignored: Vec::new(),
+                is_offered: false,
+                failover: None,
+            },
+        };
+        service.failover = offers.map(|(allowed, offers)| {
+            let usable = offers.into_iter().filter(|(port, offer)| {
+                offer.ready && !port.addresses.is_empty() && !self.drained.contains(&port.zone)
+            });
+            let ready = usable.zip(1..).map(|((port, _), rank)| RemoteZone {
+                zone: port.zone.clone(),
+                priority: if allowed == ZoneList::Any { 1 } else { rank },
+                addresses: port.addresses.clone(),
+                port: port.port,
+            });
+            let ready = ready.collect();
+            Box::new(ServiceZones { allowed, ready })
+        });
+        Some(service)
+    }
+}
+
+/// Returns why a Service port or host cannot fail over, as the end of a sentence about it.
+pub(crate) fn obstacle(
+    used: &ServicePortUse,
+    objects: &ApiObjects,
+    policies: &TlsPolicyTable,
+) -> Option<&'static str> {
+    let service = objects.services.find(&used.service, false);
+    if used.scope == FailoverScope::Excluded {
+        Some("is an authorization service")
+    } else if used.usage == BackendUse::Udp {
+        Some("is used by a UDPRoute")
+    } else if used.is_host() || service.is_some_and(|own| own.spec.external_name.is_some()) {
+        Some("is outside the zones")
+    } else if policies.of_service(&used.service).next().is_some() {
+        Some("has a BackendTLSPolicy")
+    } else {
+        None
+    }
+}
+
+impl EdgePolicyTable {
+    /// Like [`Self::attach`], for the GlobalTrafficPolicies, which are needed before backends are resolved.
+    pub(crate) fn traffic_policies(
+        &self,
+        object: &ResourceKey,
+        section: Option<&str>,
+        levels: [PolicyLevel; 2],
+    ) -> Vec<AttachedPolicy> {
+        let all = self.levels(object, section, levels);
+        let own = all.filter(|(policy, _)| policy.resolved.kind == GlobalTraffic::KIND);
+        let attached = own.map(|(policy, level)| AttachedPolicy {
+            policy: policy.resolved.clone(),
+            level,
+            backend: None,
+        });
+        attached.collect()
+    }
+}
+
+impl RouteBackends<'_, '_> {
+    fn failovers(&self) -> impl Iterator<Item = &ResolvedFailover> {
+        let gateways = &self.reader.objects.failover.gateways;
+        let parents = self.parents.iter();
+        parents.filter_map(|parent| gateways.get(&parent.gateway).map(Arc::as_ref))
+    }
+
+    /// Makes the following references those of the rule with this name.
+    pub(crate) fn enter_rule(&mut self, name: Option<&str>) {
+        self.scope = FailoverScope::Gateway;
+        if !self.failovers().any(ResolvedFailover::sends) {
+            return;
+        }
+        let levels = [PolicyLevel::Route, PolicyLevel::Rule];
+        let attached = self.edge.traffic_policies(&self.route.key, name, levels);
+        if let Some(policy) = GlobalTraffic::of_rule(&attached) {
+            // An invalid policy may be meant to keep requests in their zone.
+            let zone = &self.reader.objects.failover.zone;
+            let zones =
+                GlobalTraffic::of(policy).map_or(ZoneList::NONE, |own| own.zones_from(zone));
+            if zones != ZoneList::Any {
+                self.scope = FailoverScope::Route(Arc::new(zones));
+            }
+        }
+    }
+
+    /// Returns the scope of an authorization service.
+    pub(crate) fn policy_scope(&self) -> FailoverScope {
+        match self.failovers().next() {
+            Some(_) => FailoverScope::Excluded,
+            None => FailoverScope::Gateway,
+        }
+    }
+
+    /// Returns whether other zones have a Service port that this one lacks, for all of the route's
+    /// Gateways.
+    pub(crate) fn is_in_other_zones(&mut self, used: &ServicePortUse) -> bool {
+        if self.failovers().next().is_none() {
+            return false;
+        }
+        let inputs = [ResolverInput::Offers, ResolverInput::BackendTls];
+        let inputs = inputs.map(|input| input(used.service.clone()));
+        self.reader.inputs.extend(inputs);
+        let objects = self.reader.objects;
+        obstacle(used, objects, self.policies).is_none()
+            && self.parents.iter().all(|parent| {
+                let offers = objects.failover.offers(&parent.gateway, used);
+                offers.is_some_and(|(_, offers)| !offers.is_empty())
+            })
+    }
+}

@@ -1,0 +1,271 @@
+//! Keeps the failover of each Gateway up to date, and says in the status of its policy what does not
+//! fail over.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use torii_resource::edge::{Failover, ZoneList};
+use torii_resource::gateway_api::status::{ApiCondition, FAILOVER, ObjectStatus, PARTIAL_FAILOVER};
+use torii_resource::gateway_api::{MESH_GROUP, NamespacedName};
+use torii_resource::kinds::FailoverPort;
+use torii_resource::labels::ORIGIN_GLOBAL;
+use torii_resource::meta::label;
+use torii_resource::{JsonKind as _, Resource, ResourceKey};
+
+use super::GatewayResolver;
+use crate::dependencies::ResolverInput;
+use crate::edge::table::CheckedEdgePolicy;
+use crate::edge::{GlobalTraffic, PolicyContent, PolicyLevel};
+use crate::failover::{FailoverScope, RemotePort, ResolvedFailover, obstacle};
+use crate::gateway::GatewayListeners;
+use crate::model::ListenerProtocol;
+use crate::reference::ApiFailure;
+
+/// The most backends that a condition names.
+const MAX_NAMED_BACKENDS: usize = 10;
+
+const UNKNOWN_ZONE: &str = PARTIAL_FAILOVER[0];
+const UNSUPPORTED_BACKEND: &str = PARTIAL_FAILOVER[1];
+
+impl GatewayResolver {
+    /// Creates the resolver of a zone. Without a name, nothing fails over.
+    pub fn new(zone: &str) -> Self {
+        let mut resolver = Self::default();
+        resolver.objects.failover.zone = zone.into();
+        resolver
+    }
+
+    /// Sets the zones that must get no requests. It takes effect at the next [`Self::flush`].
+    pub fn set_drained_zones(&mut self, zones: BTreeSet<Arc<str>>) {
+        let table = &mut self.objects.failover;
+        let ports = table.ports.values();
+        for port in
+            ports.filter(|own| zones.contains(&own.zone) != table.drained.contains(&own.zone))
+        {
+            let services = port.services.keys().map(|(name, _)| name.clone());
+            self.dirty_services.extend(services);
+        }
+        table.drained = zones;
+    }
+
+    /// Like [`Self::put`], for a FailoverPort. The zone's own are ignored.
+    ///
+    /// # Errors
+    /// Returns why the spec cannot be decoded. The resource is then treated as removed.
+    pub fn put_failover_port(
+        &mut self,
+        key: &ResourceKey,
+        resource: Option<&Resource>,
+    ) -> Result<(), String> {
+        let table = &mut self.objects.failover;
+        // The global control plane sets the zone from the stream on which it got the resource.
+        let remote = resource.filter(|own| own.label(label::ORIGIN) == Some(ORIGIN_GLOBAL));
+        let remote = remote.and_then(|own| Some((own, own.label(label::ZONE)?)));
+        let remote = remote.filter(|(_, zone)| **zone != *table.zone);
+        let decoded = remote.map(|(own, zone)| {
+            let spec = FailoverPort::decode(&own.spec).map_err(|error| error.to_string())?;
+            Ok::<_, String>(RemotePort::new(spec, zone, &key.mesh).map(Arc::new))
+        });
+        let decoded = decoded.unwrap_or(Ok(None));
+        let new = decoded.clone().unwrap_or_default();
+        let old = table.ports.remove(key);
+        self.keys.remove(key);
+        self.keys.extend(resource.map(|_| key.clone()));
+        table
+            .ports
+            .extend(new.clone().map(|new| (key.clone(), new)));
+        for (own, other) in [(&old, &new), (&new, &old)] {
+            let Some(own) = own else { continue };
+            let other = other.as_ref();
+            let other =
+                other.filter(|other| (&other.gateway, &other.zone) == (&own.gateway, &own.zone));
+            let has_moved = other
+                .is_none_or(|other| (&other.addresses, other.port) != (&own.addresses, own.port));
+            for (port, offer) in &own.services {
+                let counterpart = other.and_then(|other| other.services.get(port));
+                if counterpart.is_none() {
+                    self.route_inputs
+                        .invalidate(&ResolverInput::Offers(port.0.clone()));
+                }
+                if has_moved || counterpart != Some(offer) {
+                    self.dirty_services.insert(port.0.clone());
+                }
+            }
+            let failover = table.gateways.get(&own.gateway);
+            self.dirty_statuses
+                .extend(failover.map(|own| own.source.resource.key()));
+        }
+        decoded.map(drop)
+    }
+
+    /// Resolves the failover of a Gateway whose listeners or policies may have changed, and marks what
+    /// depends on it.
+    pub(super) fn update_failover(&mut self, name: &NamespacedName) {
+        let gateway = self.gateways.get(name);
+        let new = gateway.and_then(|gateway| self.resolve_failover(gateway));
+        let table = &mut self.objects.failover.gateways;
+        if table.get(name).map(Arc::as_ref) == new.as_ref() {
+            return;
+        }
+        table.remove(name);
+        table.extend(new.map(|new| (name.clone(), Arc::new(new))));
+        for owner in gateway.iter().flat_map(|gateway| &gateway.owners) {
+            let parent = ResolverInput::Parent(owner.kind, owner.meta.name.clone());
+            self.route_inputs.invalidate(&parent);
+        }
+        let users = self.service_users.keys().filter(|(_, user)| user == name);
+        self.dirty_services
+            .extend(users.map(|(used, _)| used.service.clone()));
+        let policies = self.objects.edge_policies.keys();
+        let policies = policies.filter(|key| key.kind.as_str() == GlobalTraffic::KIND);
+        self.dirty_statuses.extend(policies.cloned());
+    }
+
+    /// Marks the policies of the Gateways whose backends may have changed.
+    pub(super) fn mark_failover_statuses(&mut self) {
+        let gateways = &self.objects.failover.gateways;
+        let changed = self.dirty_outputs.iter();
+        let changed = changed.filter_map(|name| gateways.get(name));
+        self.dirty_statuses
+            .extend(changed.map(|own| own.source.resource.key()));
+    }
+
+    fn resolve_failover(&self, gateway: &GatewayListeners) -> Option<ResolvedFailover> {
+        let (meta, zone) = (&gateway.gateway.meta, &*self.objects.failover.zone);
+        let levels = [PolicyLevel::Gateway, PolicyLevel::GatewayListener];
+        let attached = self.edge.traffic_policies(&meta.key, None, levels);
+        let policy = GlobalTraffic::of_gateway(&attached)?;
+        let spec = policy.failover.as_ref().filter(|_| meta.is_global)?;
+        let port = spec.port.unwrap_or(Failover::DEFAULT_PORT);
+        let listeners = gateway.owners.iter().flat_map(|owner| &owner.listeners);
+        let conflict = listeners
+            .filter_map(|listener| listener.served())
+            .find(|own| own.port == port && own.protocol != ListenerProtocol::Udp);
+        let others = |zones: &[String]| -> Vec<String> {
+            zones.iter().filter(|own| *own != zone).cloned().collect()
+        };
+        let accepted = spec.zones.iter().filter(|entry| {
+            conflict.is_none() && entry.to.as_ref().is_some_and(|to| to.contains(zone))
+        });
+        Some(ResolvedFailover {
+            source: policy.source.resource.field("spec.failover"),
+            port,
+            targets: match spec.zones_from(zone) {
+                ZoneList::Any => ZoneList::Any,
+                ZoneList::Named(zones) => ZoneList::Named(others(zones)),
+            },
+            clients: accepted.flat_map(|entry| others(&entry.from)).collect(),
+            conflict: conflict.map(|listener| listener.source.clone()),
+            mesh: gateway.gateway.spec.mesh.clone(),
+        })
+    }
+
+    /// Adds [`FAILOVER`] to each ancestor of a policy for which it does not hold.
+    pub(super) fn add_failover_conditions(
+        &self,
+        policy: &CheckedEdgePolicy,
+        status: &mut ObjectStatus,
+    ) {
+        let content = &policy.resolved.content;
+        if !matches!(content, Ok(PolicyContent::GlobalTraffic(own)) if own.failover.is_some()) {
+            return;
+        }
+        for parent in &mut status.parents {
+            let gateway = NamespacedName::parse(&parent.gateway);
+            let faults = gateway.map(|name| self.failover_faults(policy, &name));
+            let faults = faults.unwrap_or_default();
+            let messages = Vec::from_iter(faults.iter().map(|fault| &*fault.message));
+            parent
+                .conditions
+                .extend(faults.first().map(|first| ApiCondition {
+                    message: messages.join("; "),
+                    ..first.condition(FAILOVER)
+                }));
+        }
+    }
+
+    /// Returns what does not work as a policy's `failover` says on one gateway, the most serious first.
+    fn failover_faults(
+        &self,
+        policy: &CheckedEdgePolicy,
+        name: &NamespacedName,
+    ) -> Vec<ApiFailure> {
+        let table = &self.objects.failover;
+        if &*name.namespace == MESH_GROUP {
+            let message = "spec.failover: has no effect on a MeshGateway, whose backends fail over through zone ingresses: remove it, and use a MeshLoadBalancingStrategy";
+            return vec![ApiFailure::new(UNSUPPORTED_BACKEND, message)];
+        }
+        let failover = table.gateways.get(name);
+        let own = failover.filter(|own| own.source.resource == policy.resolved.source.resource);
+        if let Some(own) = own {
+            let faults = [
+                port_in_use(own),
+                self.unknown_zones(name, own),
+                self.unsupported_backends(name, own),
+            ];
+            return faults.into_iter().flatten().collect();
+        }
+        let is_local = !policy.meta.is_global
+            && policy
+                .targets
+                .iter()
+                .any(|own| own.reference.kind == "Gateway");
+        let message = "spec.failover: applies only to a Gateway of the global control plane: write the Gateway and the policy there, with the class torii-global";
+        Vec::from_iter(is_local.then(|| ApiFailure::new("NotGlobal", message)))
+    }
+
+    fn unknown_zones(&self, name: &NamespacedName, own: &ResolvedFailover) -> Option<ApiFailure> {
+        let ports = self.objects.failover.ports_in(name, &own.targets);
+        let missing = match &own.targets {
+            ZoneList::Any => Vec::from_iter(ports.is_empty().then_some("any other zone")),
+            ZoneList::Named(zones) => {
+                let is_missing = |zone: &&str| !ports.iter().any(|port| *port.zone == **zone);
+                zones
+                    .iter()
+                    .map(String::as_str)
+                    .filter(is_missing)
+                    .collect()
+            }
+        };
+        let message = format!(
+            "spec.failover.zones: the Gateway has no failover port in {}: check the name with `torii get zones`, and that the zone runs this version of Torii and serves the Gateway",
+            missing.join(", ")
+        );
+        (!missing.is_empty()).then(|| ApiFailure::new(UNKNOWN_ZONE, message))
+    }
+
+    fn unsupported_backends(
+        &self,
+        name: &NamespacedName,
+        own: &ResolvedFailover,
+    ) -> Option<ApiFailure> {
+        let backends = self.backends.get(name).filter(|_| own.sends())?;
+        let routed = backends.services.keys();
+        let routed = routed.filter(|used| used.scope != FailoverScope::Excluded);
+        let services = routed.filter_map(|used| {
+            let why = obstacle(used, &self.objects, &self.policies)?;
+            Some(format!("{used} {why}"))
+        });
+        // The mesh reaches other zones too, but does not always keep to a list of them.
+        let in_mesh = backends.mesh_services.keys();
+        let in_mesh = in_mesh.filter(|_| own.targets != ZoneList::Any);
+        let in_mesh = in_mesh.map(|(service, _)| format!("{service} is reached through the mesh"));
+        let all: BTreeSet<_> = services.chain(in_mesh).collect();
+        let more = (all.len() > MAX_NAMED_BACKENDS).then(|| "and more".to_owned());
+        let named = Vec::from_iter(all.into_iter().take(MAX_NAMED_BACKENDS).chain(more));
+        let message = format!(
+            "spec.failover: these backends do not use the failover port: {}",
+            named.join(", ")
+        );
+        (!named.is_empty()).then(|| ApiFailure::new(UNSUPPORTED_BACKEND, message))
+    }
+}
+
+fn port_in_use(failover: &ResolvedFailover) -> Option<ApiFailure> {
+    let listener = failover.conflict.as_ref()?;
+    let message = format!(
+        "spec.failover.port: {} is the port of {} of a {}, so other zones cannot fail over to this one: choose another port",
+        failover.port, listener.field, listener.resource.kind
+    );
+    Some(ApiFailure::new("PortInUse", message))
+}

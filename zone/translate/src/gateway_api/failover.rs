@@ -1,0 +1,294 @@
+//! Translates the failover of Services to other zones, and the port on which other zones fail over to
+//! this one (decision 047).
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use torii_gateway_api::{
+    BackendTarget, BackendUse, ResolvedFailover, ResolvedRule, ResolvedService, ServicePortUse,
+    ServiceZones,
+};
+use torii_index::GatewayGroupView;
+use torii_ir::{
+    self as ir, Category, DiagnosticLocation, Diagnostics, SanMatch, SecretContent, SecretName,
+    Upstream,
+};
+use torii_proto::torii::status::v1::Severity;
+use torii_resource::edge::ZoneList;
+use torii_resource::gateway_api::zone_identity;
+use torii_resource::tags::{Tags, ZONE};
+
+use super::{ApiInput, Secrets};
+use crate::edge::health::connection_probe;
+use crate::policy::tls;
+use crate::routing::ClusterParts;
+use crate::upstream::resolve::EndpointValidator;
+use crate::upstream::sni;
+
+/// In percent. With Envoy's 140, one ejected endpoint of two would send 30% of the requests to another
+/// zone. With this value, a zone keeps them all while one endpoint in a hundred works.
+const OVERPROVISIONING: u32 = 10_000;
+/// The largest priority that Envoy accepts.
+const MAX_PRIORITY: u32 = 128;
+/// Two attempts in this zone, and two in each of the next two.
+const RETRIES: u32 = 5;
+/// The retry conditions under which no backend has received the request.
+const RETRY_ON_UNSENT: [&str; 3] = ["connect-failure", "refused-stream", "reset-before-request"];
+
+/// Returns the failover of the Gateway that a group serves, if it can have any effect.
+pub(super) fn of(view: &GatewayGroupView) -> Option<&ResolvedFailover> {
+    view.upstreams.mesh.mtls()?;
+    view.api.as_ref()?.gateway.failover.as_deref()
+}
+
+/// Like [`of`], if this zone may send to another.
+pub(super) fn sending(view: &GatewayGroupView) -> Option<&ResolvedFailover> {
+    of(view).filter(|failover| failover.sends())
+}
+
+/// Like [`of`], if the policies let a Service of this rule fail over.
+pub(super) fn of_rule<'a>(
+    view: &'a GatewayGroupView,
+    rule: &ResolvedRule,
+) -> Option<&'a ResolvedFailover> {
+    sending(view).filter(|failover| {
+        rule.backends.iter().any(|backend| {
+            matches!(&backend.target, BackendTarget::Service(used)
+                if !used.is_host() && failover.targets_in(&used.scope).is_some())
+        })
+    })
+}
+
+/// Returns the server name of a Service port, which is the one that a zone ingress knows it by.
+pub(super) fn server_name(input: ApiInput<'_>, used: &ServicePortUse) -> Option<String> {
+    sni::sni(&used.mesh_name(), &Tags::new(), &input.gateway.mesh).ok()
+}
+
+/// Returns the failover port, without its clusters. Reports a mesh that cannot have one.
+pub(super) fn port(input: ApiInput<'_>, report: &mut Diagnostics) -> Option<ir::FailoverPort> {
+    let (gateway, failover) = (input.gateway, input.gateway.failover.as_deref()?);
+    let name = format!(
+        "{}:failover:{}",
+        gateway.meta.name.resource_name(),
+        failover.port
+    );
+    if of(input.view).is_none() {
+        let location = DiagnosticLocation {
+            xds_name: &name,
+            resource: &failover.source.resource.key(),
+        };
+        let reason = format!(
+            "failover needs mTLS between the proxies, so nothing fails over: set mtls.enabledBackend in Mesh {}",
+            gateway.mesh
+        );
+        let kind = (Category::NotApplied, Severity::Error);
+        report.note_in(kind, location, &*failover.source.field, reason);
+        return None;
+    }
+    (!failover.clients.is_empty()).then(|| ir::FailoverPort {
+        source: failover.source.clone(),
+        name,
+        port: failover.port,
+        clients: SecretName::failover_clients(&gateway.mesh),
+        limits: tls::limits(&input.policies.matched),
+        clusters: imbl::OrdMap::new(),
+    })
+}
+
+/// Adds the secret that names the clients of a failover port. `secrets` has the CA of the mesh.
+pub(crate) fn add_clients(view: &GatewayGroupView, port: &ir::FailoverPort, secrets: &mut Secrets) {
+    let ca = secrets.get(&SecretName::ca(&view.upstreams.mesh.name));
+    if let (Some(input), Some(failover)) = (ApiInput::of(view), of(view))
+        && let Some(SecretContent::TrustBundle(pem)) = ca.map(|ca| &ca.content)
+    {
+        let secret = ir::Secret {
+            source: port.source.clone(),
+            content: SecretContent::PeerTrust(pem.clone(), identities(input, &failover.clients)),
+        };
+        secrets.insert(port.clients.clone(), Arc::new(secret));
+    }
+}
+
+fn identities(input: ApiInput<'_>, zones: &[String]) -> Vec<SanMatch> {
+    let identity = |zone: &String| zone_identity(&input.gateway.meta.name, zone);
+    zones.iter().map(identity).map(SanMatch::Exact).collect()
+}
+
+/// Lets the cluster of a Service port use the failover ports of other zones, after its own endpoints.
+pub(super) fn add_zones(
+    input: ApiInput<'_>,
+    (used, service): (&ServicePortUse, &ResolvedService),
+    name: &str,
+    (cluster, endpoints): (&mut ir::Cluster, &mut ir::Endpoints),
+    report: &mut Diagnostics,
+) -> Option<()> {
+    let (policy, zones) = (of(input.view)?, service.failover.as_deref()?);
+    let Upstream::Service { failover_tls, .. } = &mut cluster.upstream else {
+        return None;
+    };
+    let gateway = input.gateway;
+    *failover_tls = Some(Box::new(ir::MeshTls {
+        source: policy.source.clone(),
+        own_mesh: gateway.mesh.clone(),
+        peer_mesh: gateway.mesh.clone(),
+        peer_ids: match &zones.allowed {
+            ZoneList::Any => vec![SanMatch::Prefix(zone_identity(&gateway.meta.name, ""))],
+            ZoneList::Named(zones) => identities(input, zones),
+        },
+        sni: server_name(input, used)?,
+        limits: tls::limits(&input.policies.matched),
+    }));
+    let remote = remote_endpoints(input, name, (policy, zones), report);
+    if remote.is_empty() {
+        return None;
+    }
+    // A pod that is shutting down serves only while nothing else can.
+    if is_terminating(service) {
+        endpoints.endpoints.clear();
+    }
+    let priorities = zones.ready.iter();
+    let priorities = priorities.map(|own| (own.zone.to_string(), own.priority.min(MAX_PRIORITY)));
+    endpoints.endpoints.extend(remote);
+    endpoints.endpoints.sort_unstable();
+    endpoints.no_endpoints = None;
+    endpoints.localities = Some(ir::Localities {
+        sources: Vec::new(),
+        affinities: Vec::new(),
+        priorities: BTreeMap::from_iter(priorities),
+        weighs_zones: cluster.weighs_localities,
+        overprovisioning: OVERPROVISIONING,
+    });
+    let zone = endpoints.failover_zone(|_| false)?;
+    let location = DiagnosticLocation {
+        xds_name: name,
+        resource: &service.source.resource.key(),
+    };
+    let reason =
+        format!("Service {used} has no ready endpoint here, so it fails over to zone {zone}");
+    let kind = (Category::Endpoints, Severity::Warning);
+    report.note_in(kind, location, &*service.source.field, reason);
+    Some(())
+}
+
+/// Returns whether the only endpoints of a Service port are shutting down.
+fn is_terminating(service: &ResolvedService) -> bool {
+    service.endpoints.iter().any(|own| own.is_terminating)
+}
+
+fn remote_endpoints(
+    input: ApiInput<'_>,
+    cluster: &str,
+    (policy, zones): (&ResolvedFailover, &ServiceZones),
+    report: &mut Diagnostics,
+) -> Vec<ir::Endpoint> {
+    let upstreams = &input.view.upstreams;
+    let validator = EndpointValidator {
+        local_addresses: &upstreams.local_addresses,
+        cluster,
+    };
+    let mut endpoints = Vec::new();
+    for zone in &zones.ready {
+        let tags = [(ZONE, &*zone.zone), (ir::Endpoint::FAILOVER_TAG, "true")];
+        let addresses = zone.addresses.iter();
+        for host in addresses.flat_map(|address| upstreams.hosts.resolve(address)) {
+            let endpoint = ir::Endpoint {
+                host,
+                port: zone.port,
+                weight: 1,
+                tags: tags.into_iter().collect(),
+                source: policy.source.clone(),
+            };
+            endpoints.extend(validator.check(endpoint, &policy.source.field, report));
+        }
+    }
+    endpoints
+}
+
+/// Turns the cluster and the local endpoints of a Service port into those behind the failover port.
+///
+/// Without a healthy endpoint, Envoy closes a connection before its handshake, and the other zone
+/// retries a request that was not sent. If it tries a dead endpoint, the handshake may finish first. So
+/// panic mode is off, and endpoints are checked, unless their protocol is unknown: some databases block
+/// a client that only connects.
+pub(super) fn offered_parts(
+    (used, service): (&ServicePortUse, &ResolvedService),
+    mut cluster: ir::Cluster,
+    mut endpoints: ir::Endpoints,
+) -> ClusterParts {
+    if is_terminating(service) {
+        endpoints.endpoints.clear();
+    }
+    cluster.circuit_breaker.panic_threshold = Some(0.0);
+    if matches!(used.usage, BackendUse::Http | BackendUse::Grpc) {
+        let check = cluster.health_check.get_or_insert_default();
+        check.probe.get_or_insert_with(connection_probe);
+    }
+    ClusterParts {
+        cluster: Some(cluster),
+        endpoints: Some(endpoints),
+        ..ClusterParts::default()
+    }
+}
+
+/// Keeps the traffic of a mesh service that stands for a Service within the zones of the policy.
+pub(super) fn confine(input: ApiInput<'_>, service: &str, parts: &mut ClusterParts) {
+    let is_service = ServicePortUse::from_mesh_name(service, BackendUse::Http).is_some();
+    let failover = sending(input.view).filter(|_| is_service);
+    let (Some(failover), Some(all)) = (failover, &mut parts.endpoints) else {
+        return;
+    };
+    let own = &*input.view.upstreams.zone;
+    all.endpoints.retain(|endpoint| {
+        let zone = endpoint.zone();
+        zone.is_none_or(|zone| zone == own || failover.targets.contains(zone))
+    });
+    if all.endpoints.is_empty() && all.no_endpoints.is_none() {
+        let reason = "only zones that the GlobalTrafficPolicy does not list have instances";
+        all.no_endpoints = Some(ir::NoEndpointsReason { reason });
+        let failure = format!("service '{service}': {reason}; traffic to it fails");
+        parts.failure = Some((Category::Endpoints, failure));
+    }
+}
+
+/// Makes a route retry the requests that were not sent, in the next zone if need be.
+///
+/// Envoy has one limit for all retries of a request. That of `retry` therefore stays, or requests that
+/// were sent would be repeated more often.
+pub(super) fn retry(failover: &ResolvedFailover, retry: Option<ir::Retry>) -> ir::Retry {
+    let mut retry = retry.unwrap_or_else(|| ir::Retry {
+        sources: Vec::new(),
+        retries: Some(RETRIES),
+        retry_on: Vec::new(),
+        safe_methods: false,
+        zone_failover: true,
+        status_codes: Vec::new(),
+        methods: Vec::new(),
+        per_try_timeout: None,
+        back_off: None,
+        options: ir::RetryOptions::default(),
+    });
+    for condition in RETRY_ON_UNSENT {
+        if !retry.retry_on.iter().any(|own| own == condition) {
+            retry.retry_on.push(condition.to_owned());
+        }
+    }
+    retry.zone_failover = true;
+    if let Some(selection) = &mut retry.options.host_selection {
+        selection.attempts_per_priority.get_or_insert(1);
+    }
+    retry.sources.push(failover.source.clone());
+    retry
+}
+
+/// Warns if a retry policy keeps some unsent requests from moving to another zone.
+pub(super) fn check_retry(retry: &ir::Retry, table: &str, report: &mut Diagnostics) {
+    let is_limited = !retry.methods.is_empty() || !retry.options.request_headers.is_empty();
+    if let Some(source) = retry.sources.first().filter(|_| is_limited) {
+        let location = DiagnosticLocation {
+            xds_name: table,
+            resource: &source.resource.key(),
+        };
+        let reason = "limits all retries to some requests, so the others fail over to another zone only once the local endpoints are ejected: remove the methods and request headers";
+        report.note(location, &*source.field, reason);
+    }
+}
