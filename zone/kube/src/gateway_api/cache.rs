@@ -18,7 +18,7 @@ use super::object::{ApiObject, CachedObject, SyncTarget};
 use super::references::grants_secret;
 use super::selection::{ObjectLinks, Selection, neighbors};
 use super::watches::ClusterEvent;
-use crate::http3::Http3Target;
+use crate::policy_ports::PortTarget;
 
 /// What may be out of date because of changes to the cache.
 #[derive(Debug, Default)]
@@ -39,7 +39,7 @@ pub(super) struct ClusterCache {
     /// Whether a Gateway may have moved to the other control plane since the last selection.
     have_gateways_changed: bool,
     /// The targets of each ClientTrafficPolicy that turns HTTP/3 on.
-    http3: BTreeMap<WatchedKey, Vec<Http3Target>>,
+    port_targets: BTreeMap<WatchedKey, Vec<PortTarget>>,
     objects: BTreeMap<WatchedKey, CachedObject>,
     selection: Selection,
     /// Each Service with its slices, and each address with the slices that list it.
@@ -57,7 +57,7 @@ impl ClusterCache {
             target,
             is_shared,
             have_gateways_changed: false,
-            http3: BTreeMap::new(),
+            port_targets: BTreeMap::new(),
             objects: BTreeMap::new(),
             selection: Selection::default(),
             slices: BTreeSet::new(),
@@ -150,16 +150,16 @@ impl ClusterCache {
         }
     }
 
-    /// Replaces what a resource that is no object of this cluster needs from it: objects, and UDP
+    /// Replaces what a resource that is no object of this cluster needs from it: objects, and
     /// ports.
     pub(super) fn set_global(
         &mut self,
         resource: &ResourceKey,
         references: Vec<WatchedKey>,
-        http3: Vec<Http3Target>,
+        ports: Vec<PortTarget>,
     ) {
         let key = WatchedKind::GlobalResource.key(resource.kind.as_str(), &resource.name);
-        self.set_http3(&key, http3);
+        self.set_port_targets(&key, ports);
         let links = ObjectLinks {
             is_root: !references.is_empty(),
             parents: Vec::new(),
@@ -170,10 +170,10 @@ impl ClusterCache {
 
     pub(super) fn clear_global(&mut self) {
         self.selection.clear(WatchedKind::GlobalResource);
-        let keys = self.http3.keys();
+        let keys = self.port_targets.keys();
         let keys = keys.filter(|key| key.kind == WatchedKind::GlobalResource);
         for key in keys.cloned().collect::<Vec<_>>() {
-            self.set_http3(&key, Vec::new());
+            self.set_port_targets(&key, Vec::new());
         }
     }
 
@@ -342,6 +342,7 @@ impl ClusterCache {
             class_reference: self.class_reference(&spec.gateway_class_name),
             spec,
             ports: listening.copied().chain(http3).collect(),
+            failover_ports: self.failover_ports(key, gateway),
         })
     }
 }

@@ -35,7 +35,7 @@ use crate::cluster::{
 };
 use crate::control_plane::ControlPlaneClient;
 use crate::control_plane::mirror::{self, MirrorEvent};
-use crate::http3::Http3Target;
+use crate::policy_ports::PortTarget;
 use crate::resource_sync::ClusterOrigin;
 use crate::telemetry;
 use crate::writer::{ControlPlaneWriter, FlushReport, ResourceObservation};
@@ -71,7 +71,7 @@ pub(crate) struct GatewayApiContext {
 }
 
 /// Who wrote a resource, and what it turns HTTP/3 on for.
-type ObservedResource = (ResourceOwner, Vec<Http3Target>);
+type ObservedResource = (ResourceOwner, Vec<PortTarget>);
 
 enum ControllerEvent {
     Cluster(ClusterEvent),
@@ -159,7 +159,7 @@ fn new_controller(context: GatewayApiContext) -> Controller {
         WatchedKind::stored().map(WatchedKind::descriptor).collect(),
         move |resource| {
             let owner = ResourceOwner::of(resource, target, &cluster);
-            (owner, Http3Target::of_resource(resource))
+            (owner, PortTarget::of_resource(resource))
         },
         queue.sink(ControllerEvent::Resources),
     ));
@@ -300,14 +300,14 @@ impl Controller {
             self.awaited.remove(&InitialList::Resources);
             self.cache.clear_global();
         }
-        let observed = event.map(|resource, (owner, http3)| {
+        let observed = event.map(|resource, (owner, ports)| {
             let is_own = owner == ResourceOwner::ThisCluster;
             let references = match owner {
                 ResourceOwner::Global(references) => references,
                 _ => Vec::new(),
             };
-            let http3 = if is_own { Vec::new() } else { http3 };
-            self.cache.set_global(resource, references, http3);
+            let ports = if is_own { Vec::new() } else { ports };
+            self.cache.set_global(resource, references, ports);
             ResourceObservation {
                 is_own,
                 is_current: false,

@@ -52,6 +52,8 @@ pub(crate) struct GatewayDefinition {
     pub(crate) class_reference: Option<ObjectRef>,
     /// The ports of its own listeners, and of the accepted listeners of its ListenerSets.
     pub(crate) ports: BTreeSet<GatewayPort>,
+    /// The TCP ports for its proxies in other zones. It serves its clients without them.
+    pub(crate) failover_ports: BTreeSet<u16>,
 }
 
 /// A port that clients connect to.

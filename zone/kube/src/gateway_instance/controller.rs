@@ -36,7 +36,7 @@ use crate::cluster::{
     namespaced_name, trim_metadata, watch_config,
 };
 use crate::control_plane::{ControlPlaneClient, ProxyKeys};
-use crate::http3::Http3Target;
+use crate::policy_ports::PortTarget;
 use crate::telemetry::{self, QueueTicket};
 
 /// Name of this controller in logs and metrics.
@@ -197,7 +197,7 @@ async fn watch_gateways(zone: &ControlPlaneClient, view: &Sender<ZoneView>) {
         let listed = async {
             let (gateways, revision) = zone.list(&MeshGateway::DESCRIPTOR).await?;
             let (policies, _) = zone.list(&ClientTrafficPolicy::DESCRIPTOR).await?;
-            let http3: Vec<_> = policies.iter().flat_map(Http3Target::of_resource).collect();
+            let http3: Vec<_> = policies.iter().flat_map(PortTarget::of_resource).collect();
             let gateways = gateways
                 .into_iter()
                 .filter_map(|gateway| GatewayPorts::from_json(gateway, &http3));

@@ -11,7 +11,7 @@ use torii_resource::meta::label;
 use torii_resource::namespace::{NAMESPACES_LABEL, NamespaceList};
 use torii_resource::tags::{Tags, match_rank};
 
-use crate::http3::Http3Target;
+use crate::policy_ports::PortTarget;
 
 /// The fields of a MeshGateway that determine which proxies serve it and on which ports.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -49,7 +49,7 @@ struct Document {
 
 impl Document {
     /// Returns whether a listener is one for HTTPS that `target` selects.
-    fn serves_http3(&self, listener: &Listener, target: &Http3Target) -> bool {
+    fn serves_http3(&self, listener: &Listener, target: &PortTarget) -> bool {
         let reference = &target.reference;
         let is_global = self
             .labels
@@ -89,7 +89,7 @@ struct Listener {
 
 impl GatewayPorts {
     /// Parses a MeshGateway from its REST representation. Returns `None` if it is malformed.
-    pub(crate) fn from_json(document: Value, http3: &[Http3Target]) -> Option<Self> {
+    pub(crate) fn from_json(document: Value, http3: &[PortTarget]) -> Option<Self> {
         let document: Document = serde_json::from_value(document).ok()?;
         let (mut ports, mut http3_ports) = (Vec::new(), Vec::new());
         for listener in &document.conf.listeners {

@@ -132,14 +132,18 @@ impl<'a> DesiredGateway<'a> {
         if definition.ports.is_empty() {
             return None;
         }
-        let ports = definition
-            .ports
-            .iter()
-            .map(|&GatewayPort { number, is_udp }| {
-                let protocol = if is_udp { "UDP" } else { "TCP" };
-                let name = format!("{}-{number}", protocol.to_lowercase());
-                service_port(name, protocol, number.into())
-            });
+        // They come last, because some load balancers check the health of only the first port.
+        let failover = definition.failover_ports.iter().map(|&number| GatewayPort {
+            number,
+            is_udp: false,
+        });
+        let failover = failover.filter(|port| !definition.ports.contains(port));
+        let ports = definition.ports.iter().copied().chain(failover);
+        let ports = ports.map(|GatewayPort { number, is_udp }| {
+            let protocol = if is_udp { "UDP" } else { "TCP" };
+            let name = format!("{}-{number}", protocol.to_lowercase());
+            service_port(name, protocol, number.into())
+        });
         let (mesh, annotations) = (self.mesh(), &self.proxy_annotations);
         let mut objects =
             self.workload

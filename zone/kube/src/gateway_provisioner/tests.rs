@@ -17,6 +17,7 @@ fn gateway(name: &str, spec: Value) -> GatewayDefinition {
     let metadata = json!({ "name": name, "namespace": "shop", "uid": "u-1" });
     let ports = [(53, true), (53, false), (80, false)];
     GatewayDefinition {
+        failover_ports: [].into(),
         metadata: serde_json::from_value(metadata).unwrap(),
         spec: serde_json::from_value(spec).unwrap(),
         class_reference: None,
@@ -79,6 +80,18 @@ fn names_are_valid_for_services_and_distinct() {
     }
     assert_eq!(object_name("edge"), "edge-torii");
     assert_eq!(object_name(&long(57, 'x')), long(57, 'x') + "-torii");
+}
+
+#[test]
+fn failover_port_is_added_to_service_without_restarting_pods() {
+    let mut definition = gateway("edge", json!({}));
+    let before = objects(&desired(&definition), &ObservedInstance::default());
+    definition.failover_ports = [20, 80].into();
+    let after = objects(&desired(&definition), &ObservedInstance::default());
+    let ports = after.service.spec.unwrap().ports.unwrap();
+    let names = Vec::from_iter(ports.iter().filter_map(|port| port.name.as_deref()));
+    assert_eq!(names, ["tcp-53", "udp-53", "tcp-80", "tcp-20"]);
+    assert_eq!(after.deployment, before.deployment);
 }
 
 #[test]

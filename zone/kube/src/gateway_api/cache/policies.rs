@@ -17,7 +17,7 @@ use crate::gateway_api::object::{ApiObject, CachedObject, SyncTarget};
 use crate::gateway_api::references::{items, kuma_targets, target_key};
 use crate::gateway_api::selection::Selection;
 use crate::gateway_api::status_patch::EntryOwner;
-use crate::http3::Http3Target;
+use crate::policy_ports::PortTarget;
 
 impl ClusterCache {
     /// Records what a new version of an object means for policies, after its links have been set.
@@ -42,11 +42,11 @@ impl ClusterCache {
         if key.kind.resource_type() == ClientTrafficPolicy::DESCRIPTOR.name {
             let targets = match new {
                 Some(CachedObject::Api(policy)) => {
-                    Http3Target::of_spec(&policy.spec(), &key.namespace, false)
+                    PortTarget::of_spec(&policy.spec(), &key.namespace, false)
                 }
                 _ => Vec::new(),
             };
-            self.set_http3(key, targets);
+            self.set_port_targets(key, targets);
         }
     }
 
@@ -117,14 +117,29 @@ impl ClusterCache {
         }
     }
 
-    pub(super) fn set_http3(&mut self, policy: &WatchedKey, mut targets: Vec<Http3Target>) {
+    pub(super) fn set_port_targets(&mut self, policy: &WatchedKey, mut targets: Vec<PortTarget>) {
         targets.retain(|target| target.reference.kind == "Gateway");
-        let old = self.http3.remove(policy).unwrap_or_default();
+        let old = self.port_targets.remove(policy).unwrap_or_default();
         let gateways = old.iter().chain(&targets).map(gateway_of);
         self.changes.definitions.extend(gateways);
         if !targets.is_empty() {
-            self.http3.insert(policy.clone(), targets);
+            self.port_targets.insert(policy.clone(), targets);
         }
+    }
+
+    fn port_targets_of<'a>(
+        &'a self,
+        key: &'a WatchedKey,
+        gateway: &'a ApiObject,
+    ) -> impl Iterator<Item = &'a PortTarget> {
+        let targets = self.port_targets.values().flatten();
+        targets.filter(|target| target.is_global == gateway.is_copy() && gateway_of(target) == *key)
+    }
+
+    /// Returns the failover port of each GlobalTrafficPolicy of a Gateway.
+    pub(super) fn failover_ports(&self, key: &WatchedKey, gateway: &ApiObject) -> BTreeSet<u16> {
+        let targets = self.port_targets_of(key, gateway);
+        targets.filter_map(|target| target.failover_port).collect()
     }
 
     /// Returns the UDP ports of the HTTPS listeners that serve HTTP/3.
@@ -134,11 +149,9 @@ impl ClusterCache {
         gateway: &ApiObject,
         sets: &[&ApiObject],
     ) -> Vec<GatewayPort> {
-        let targets = self.http3.values().flatten();
-        let targets = targets
-            .filter(|target| target.is_global == gateway.is_copy() && gateway_of(target) == *key);
+        let targets = self.port_targets_of(key, gateway);
         let mut ports = Vec::new();
-        for target in targets {
+        for target in targets.filter(|target| target.failover_port.is_none()) {
             let section = target.reference.section_name.as_deref();
             let sets = sets.iter().filter(|_| section.is_none());
             for owner in sets.chain([&gateway]) {
@@ -161,7 +174,7 @@ impl ClusterCache {
     }
 }
 
-fn gateway_of(target: &Http3Target) -> WatchedKey {
+fn gateway_of(target: &PortTarget) -> WatchedKey {
     WatchedKind::Gateway.key(&target.namespace, &target.reference.name)
 }
 

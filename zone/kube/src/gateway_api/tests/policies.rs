@@ -6,7 +6,7 @@ use super::*;
 use crate::cluster::stub_client;
 use crate::gateway_api::forwarder::read_document;
 use crate::gateway_api::order::{ChangeGate, may_protect};
-use crate::http3::Http3Target;
+use crate::policy_ports::PortTarget;
 use crate::resource_sync::ClusterOrigin;
 use crate::writer::ControlPlaneWriter;
 
@@ -428,9 +428,42 @@ fn http3_opens_udp_ports_of_https_listeners() {
         let spec = json!({ "targetRefs": [{ "kind": "Gateway", "name": name }], "http3": {} });
         let policy = json!({ "type": "ClientTrafficPolicy", "labels": labels, "spec": spec });
         let resource = ResourceKey::new("ClientTrafficPolicy", "", "x.a_global");
-        cache.set_global(&resource, Vec::new(), Http3Target::of_resource(&policy));
+        cache.set_global(&resource, Vec::new(), PortTarget::of_resource(&policy));
         assert_eq!(udp(&mut cache, &format!("a/{name}")), expected);
     }
     cache.clear_global();
     assert_eq!(udp(&mut cache, "a/copy"), [0; 0]);
+}
+
+#[test]
+fn only_global_policy_with_failover_opens_its_port() {
+    let mut cache = cluster(SyncTarget::Zone);
+    let labels = |origin| json!({ "kuma.io/origin": origin, "k8s.kuma.io/namespace": "a" });
+    put_with(
+        &mut cache,
+        Kind::Gateway,
+        "a/copy",
+        "{ gatewayClassName: torii, listeners: [{ name: b, port: 443, protocol: HTTPS }] }",
+        json!({ "metadata": { "labels": labels("global") } }),
+    );
+    for (origin, failover, expected) in [
+        ("global", json!({}), vec![15_443]),
+        ("global", json!({ "port": 9443 }), vec![9443]),
+        ("global", json!(null), vec![]),
+        ("zone", json!({}), vec![]),
+    ] {
+        let targets = json!([{ "kind": "Gateway", "name": "copy" }]);
+        let spec = json!({ "targetRefs": targets, "failover": failover });
+        let policy =
+            json!({ "type": "GlobalTrafficPolicy", "labels": labels(origin), "spec": spec });
+        let resource = ResourceKey::new("GlobalTrafficPolicy", "", "x.a_global");
+        cache.set_global(&resource, Vec::new(), PortTarget::of_resource(&policy));
+        let definition = cache.definition(&key(Kind::Gateway, "a/copy")).unwrap();
+        assert_eq!(
+            Vec::from_iter(definition.failover_ports),
+            expected,
+            "{policy}"
+        );
+        assert_eq!(definition.ports.len(), 1);
+    }
 }
