@@ -80,22 +80,27 @@ pub fn why_not_drainable(zone: &ReportedZone) -> Option<&'static str> {
     }
 }
 
-/// Returns the hostnames of `table` that may be healthy in `zone`, and are not healthy in any of the other
-/// zones that `remain` undrained. Draining a zone in which a hostname already fails takes nothing away.
+/// Returns the hostnames that `zone` may be serving, and that are not healthy in any of the other zones of
+/// `table` that `remain` undrained. Draining a zone in which a hostname already fails takes nothing away.
 pub fn hostnames_only_in<'a>(
     table: &'a [HostnameInZone],
-    zone: &str,
+    zone: &'a ReportedZone,
     remain: impl Fn(&str) -> bool,
 ) -> Vec<&'a str> {
-    let (own, others): (Vec<_>, Vec<_>) = table.iter().partition(|entry| entry.zone == zone);
-    let healthy: BTreeSet<&str> = others
-        .into_iter()
-        .filter(|entry| entry.state == HostnameState::Healthy && remain(&entry.zone))
-        .map(|entry| &*entry.hostname)
-        .collect();
-    own.into_iter()
-        .filter(|entry| matches!(entry.state, HostnameState::Healthy | HostnameState::Unknown))
-        .map(|entry| &*entry.hostname)
-        .filter(|hostname| !healthy.contains(hostname))
-        .collect()
+    // The table has only the worst listener, and a balancer may probe another one.
+    let reported = zone.hostnames.iter().flatten();
+    let own = reported
+        .flat_map(|gateway| &gateway.hostnames)
+        .filter(|entry| entry.state == HostnameState::Healthy);
+    let possible = table.iter().filter(|entry| {
+        entry.failover_zones.contains(&zone.name)
+            || entry.zone == zone.name && entry.state == HostnameState::Unknown
+    });
+    let mut lost: BTreeSet<&str> = own.chain(possible).map(|entry| &*entry.hostname).collect();
+    for entry in table {
+        if entry.state == HostnameState::Healthy && entry.zone != zone.name && remain(&entry.zone) {
+            lost.remove(&*entry.hostname);
+        }
+    }
+    Vec::from_iter(lost)
 }

@@ -6,7 +6,9 @@ use prost::Message as _;
 
 use torii_api::resources::system_change;
 use torii_api::{PlannedWrite, Problem};
-use torii_api_types::status::{ControlPlaneRole, HostnameState};
+use torii_api_types::status::{
+    ControlPlaneRole, HostnameState, ProxyState, ReportedProxyType, ReportedZone,
+};
 use torii_proto::kuma::system::v1alpha1::Zone as ZoneSpec;
 use torii_proto::kuma::system::v1alpha1::zone::Drain;
 use torii_resource::kinds::Zone;
@@ -20,6 +22,18 @@ const MAX_NAMED_HOSTNAMES: usize = 10;
 
 fn drain_of(spec: &[u8]) -> Option<Drain> {
     ZoneSpec::decode(spec).ok()?.drain
+}
+
+/// A zone that has restarted knows no hostnames until one of its gateways reconnects.
+fn knows_hostnames(zone: &ReportedZone) -> bool {
+    let proxies = zone.proxies.iter();
+    let mut gateways = proxies.filter(|proxy| proxy.r#type == ReportedProxyType::BuiltinGateway);
+    let has_none = gateways.clone().next().is_none();
+    zone.hostnames.as_ref().is_some_and(|reported| {
+        !reported.is_empty()
+            || has_none
+            || gateways.any(|proxy| proxy.state != ProxyState::Disconnected)
+    })
 }
 
 /// Checks the write of a Zone. Returns the changes that make it fail if another drain commits first.
@@ -45,18 +59,18 @@ pub(super) fn check(
     if drain.force {
         return Ok(Vec::new());
     }
-    if own.is_none_or(|zone| zone.hostnames.is_none()) {
+    let Some(own) = own.filter(|zone| knows_hostnames(zone)) else {
         return Err(Problem::conflict(format!(
-            "zone {name} has not reported which hostnames it serves, so one may have no healthy zone left: wait until it is connected, or use --force (drain.force)"
+            "zone {name} has not reported which hostnames it serves, so one may have no healthy zone left: wait until it and its gateways are connected, or use --force (drain.force)"
         )));
-    }
+    };
     let table = hostname_table(&zones, ControlPlaneRole::Global);
     let remaining: BTreeSet<&str> = specs
         .iter()
         .filter(|(_, spec)| drain_of(spec).is_none())
         .map(|(key, _)| key.name.as_str())
         .collect();
-    let lost = hostnames_only_in(&table, name, |zone| remaining.contains(zone));
+    let lost = hostnames_only_in(&table, own, |zone| remaining.contains(zone));
     if !lost.is_empty() {
         let mut names = lost[..lost.len().min(MAX_NAMED_HOSTNAMES)].join(", ");
         if lost.len() > MAX_NAMED_HOSTNAMES {

@@ -31,7 +31,7 @@ zones stop sending to it. After --close-connections-after, its gateways ask thei
 serving every request that arrives, and closes no WebSocket or TCP connection. A drain lasts until `torii zone undrain`.
 
 Examples:
-  torii zone drain east --reason \"cluster upgrade\" --wait
+  torii zone drain east --reason upgrade --wait
   torii zone drain east --context east    drain a zone that has lost the global control plane
 
 Exit codes:
@@ -152,6 +152,20 @@ impl Drain {
             &zone.name,
             &order.report.hostnames,
         ))?;
+        let mut proxies = zone.proxies.iter();
+        if let Some(proxy) = proxies.find(|proxy| {
+            proxy.r#type == ReportedProxyType::BuiltinGateway
+                && proxy.state == ProxyState::Disconnected
+        }) {
+            let message = format!(
+                "proxy {} is not connected. If it is running, it still passes health checks, and its traffic is unknown: stop or reconnect it, or delete its Dataplane. The zone stays drained",
+                proxy.id
+            );
+            error::warn(&message, terminal);
+            if self.wait {
+                return order.finish(Exit::NotServed);
+            }
+        }
         let (Some(drain), true) = (&zone.drain, self.wait) else {
             if let Some(drain) = &zone.drain {
                 let time = drain.close_connections_at;

@@ -61,15 +61,21 @@ fn hostname_is_healthy_only_with_current_report_and_serving_proxy() {
 
 #[test]
 fn only_healthy_undrained_zone_lets_another_be_drained() {
-    let failing = serving("c", ProxyState::Acknowledged, &[HostnameState::FailingOver]);
-    let table = hostname_table(
-        &[healthy("a"), healthy("b"), failing],
-        ControlPlaneRole::Global,
-    );
-    assert_eq!(hostnames_only_in(&table, "a", |_| true), [""; 0]);
-    assert_eq!(
-        hostnames_only_in(&table, "a", |zone| zone != "b"),
-        ["shop.example"]
-    );
-    assert_eq!(hostnames_only_in(&table, "c", |_| false), [""; 0]);
+    use HostnameState::{FailingOver, Healthy, Unhealthy};
+    let with = |name, states| serving(name, ProxyState::Acknowledged, states);
+    let zones = [
+        healthy("a"),
+        healthy("b"),
+        with("failing", &[FailingOver]),
+        with("two-listeners", &[Healthy, Unhealthy]),
+        with("backend-only", &[]),
+    ];
+    let mut table = hostname_table(&zones, ControlPlaneRole::Global);
+    table[2].failover_zones = vec!["backend-only".to_owned()];
+    let loses = |index: usize, remaining: &str| {
+        !hostnames_only_in(&table, &zones[index], |zone| zone == remaining).is_empty()
+    };
+    assert!(!loses(0, "b") && !loses(2, "") && !loses(3, "a") && !loses(4, "a"));
+    assert!(loses(0, "a") && loses(0, "failing") && loses(0, "two-listeners"));
+    assert!(loses(3, "") && loses(4, ""));
 }
