@@ -33,7 +33,7 @@ Samples have a method, host and path, and only admins may see them. Other users 
 A zone that does not answer, a Kuma zone and a proxy without samples are listed as unknown.
 
 Exit codes:
-  0  no request that was served would fail, and every zone answered
+  0  no sampled request that was served would fail, and every zone answered
   1  a document would be rejected, or the control plane is unreachable
   2  the command line is invalid, or the files have no resources
   3  a request that was served would fail, or a zone is unknown

@@ -20,7 +20,7 @@ use torii_api_types::status::original_key;
 use torii_ir::{self as ir, Action, Traffic};
 
 use crate::headers::Headers;
-use crate::{Observations, evaluate_request, normalize, select};
+use crate::{Observations, certificate, evaluate_request, normalize, select};
 use answer::{Answer, SettingsCache};
 use conditions::RouteMatcher;
 
@@ -92,12 +92,20 @@ fn locate<'a>(gateway: &'a ir::Gateway, request: &GatewayRequest) -> Option<Loca
 
 /// Returns how the answers to `samples` change from `before` to `after`, in the zone of `before`.
 ///
-/// Only the samples whose path a changed route matches are evaluated in full.
-pub fn replay(before: &ir::Gateway, after: &ir::Gateway, samples: &[Sample<'_>]) -> Replay {
+/// Only the samples whose path a changed route matches are evaluated in full. `now` is in seconds
+/// since the Unix epoch, for the dates of certificates.
+pub fn replay(
+    before: &ir::Gateway,
+    after: &ir::Gateway,
+    samples: &[Sample<'_>],
+    now: i64,
+) -> Replay {
     let mut changed_clusters = changed_names(&before.clusters, &after.clusters);
     changed_clusters.extend(changed_names(&before.endpoints, &after.endpoints));
     let mut comparison = Comparison {
         gateways: [before, after],
+        now,
+        newly_rejected: BTreeMap::new(),
         changed_clusters,
         changed_routes: BTreeMap::new(),
         by_authority: BTreeMap::new(),
@@ -224,6 +232,9 @@ type ChangedRoutes<'a> = Option<Arc<[&'a ir::Route]>>;
 /// Two versions of a gateway, and what has been computed about them.
 struct Comparison<'a> {
     gateways: [&'a ir::Gateway; 2],
+    now: i64,
+    /// The results of [`Self::is_newly_rejected`], by the address of the new chain and the server name.
+    newly_rejected: BTreeMap<(usize, Option<String>), bool>,
     changed_clusters: BTreeSet<&'a str>,
     /// By the addresses of both chains and hosts.
     changed_routes: BTreeMap<[usize; 4], ChangedRoutes<'a>>,
@@ -234,10 +245,10 @@ struct Comparison<'a> {
 }
 
 impl<'a> Comparison<'a> {
-    /// Returns the domains of the virtual hosts that may differ, or `*` if the listeners do.
+    /// Returns the domains of the virtual hosts that may differ, or `*` if the listeners or secrets do.
     fn changed_domains(&self) -> BTreeSet<&'a str> {
         let [before, after] = self.gateways;
-        if before.listeners != after.listeners {
+        if before.listeners != after.listeners || before.secrets != after.secrets {
             return BTreeSet::from(["*"]);
         }
         let tables = before.route_tables.iter().chain(&after.route_tables);
@@ -270,7 +281,9 @@ impl<'a> Comparison<'a> {
         };
         let request = root.request(self.gateways[0]);
         let changed = match self.gateways.map(|own| locate(own, &request)) {
-            [Some(old), Some(new)] => self.changed_routes(&old, &new),
+            [Some(old), Some(new)] if !self.is_newly_rejected(&request, &old, &new) => {
+                self.changed_routes(&old, &new)
+            }
             _ => None,
         };
         let by_port = self.by_authority.entry(sample.host.to_owned()).or_default();
@@ -302,7 +315,28 @@ impl<'a> Comparison<'a> {
         self.changed_routes.entry(key).or_insert(changed).clone()
     }
 
+    /// Returns whether the client accepts the certificate before the change, and not after it.
+    fn is_newly_rejected(
+        &mut self,
+        request: &GatewayRequest,
+        old: &Located<'_>,
+        new: &Located<'_>,
+    ) -> bool {
+        let (name, now) = (request.server_name.as_deref(), Some(self.now));
+        let rejects =
+            |own: &Located<'_>| certificate::rejection(own.gateway, own.chain, name, now).is_some();
+        let key = (address(new.chain), request.server_name.clone());
+        *self
+            .newly_rejected
+            .entry(key)
+            .or_insert_with(|| rejects(new) && !rejects(old))
+    }
+
     fn has_changed_backend(&self, route: &ir::Route) -> bool {
+        let mut of_policies = route.rule.policies.clusters();
+        if of_policies.any(|name| self.changed_clusters.contains(&**name)) {
+            return true;
+        }
         let Action::Forward(forward) = &route.rule.action else {
             return false;
         };
@@ -326,7 +360,7 @@ impl<'a> Comparison<'a> {
         let before = old.map_or_else(unrouted_before, |old| {
             self.settings.answer(old, known.route)
         });
-        let (after, others) = match new {
+        let (mut after, mut others) = match new {
             None => (unrouted_after(), Vec::new()),
             Some(new) => {
                 let (route, others) = self.matcher.predict(new, &known);
@@ -335,13 +369,21 @@ impl<'a> Comparison<'a> {
                     let answer = self.settings.answer(new, Some(route));
                     (answer != after).then_some((answer, unknown))
                 });
-                let others = others.collect();
+                let others = Vec::from_iter(others);
                 (after, others)
             }
         };
-        let mut change = before
-            .change_to(&after)
-            .or_else(|| before.change_to(&others.first()?.0))?;
+        if old
+            .zip(new)
+            .is_some_and(|(old, new)| self.is_newly_rejected(request, old, new))
+        {
+            after.fail("certificate rejected");
+            others.clear();
+        }
+        // One change stands for all possible answers, and must not hide one that breaks.
+        let answers = std::iter::once(&after).chain(others.iter().map(|(answer, _)| answer));
+        let changes = answers.filter_map(|answer| before.change_to(answer));
+        let mut change = changes.min_by_key(|own| !own.breaking)?;
         let unknown = others.into_iter().flat_map(|(_, unknown)| unknown);
         change.depends_on.extend(BTreeSet::from_iter(unknown));
         if let Some(route) = known.route {

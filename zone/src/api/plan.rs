@@ -7,6 +7,7 @@ mod effects;
 mod problems;
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures::future::BoxFuture;
 use prost::Message as _;
@@ -31,6 +32,8 @@ use crate::storage::replica;
 use crate::traffic::TrafficCounters;
 
 const TITLE: &str = "Could not plan the change";
+/// How long a plan waits for the others. Meanwhile it occupies a slot of the query stream.
+const MAX_WAIT: Duration = Duration::from_secs(10);
 
 /// Evaluates plans, one at a time, because each holds a clone of the index. Cheap to clone.
 #[derive(Clone, Debug)]
@@ -85,7 +88,8 @@ impl ZonePlanner {
         batch: Option<Batch>,
         parameters: PlanParameters,
     ) -> Result<PlanEffects, Problem> {
-        let permit = self.permit.clone().acquire_owned().await;
+        let permit = tokio::time::timeout(MAX_WAIT, self.permit.clone().acquire_owned()).await;
+        let permit = permit.map_err(|_| Problem::unavailable("it is busy with other plans"))?;
         // The changes are relative to the store, which the engine may be behind.
         let (mut progress, revision) = (self.engine.progress(), view.revision());
         let caught_up = progress.wait_for(|own| own.local_revision >= revision);

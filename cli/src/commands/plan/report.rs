@@ -52,7 +52,13 @@ impl Report {
         }
         match &effects.replay {
             _ if effects.gateways.is_empty() => {}
-            Some(replay) => report.add(&replay_title(replay), describe_replay(replay)),
+            Some(replay) => {
+                let mut title = replay_title(replay);
+                if !effects.unknown.is_empty() {
+                    title += ", without those that are unknown";
+                }
+                report.add(&title, describe_replay(replay));
+            }
             None => report.add("Requests were not replayed", []),
         }
         let unknown = effects.unknown.iter().map(|own| match &*own.proxy {

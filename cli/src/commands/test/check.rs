@@ -84,7 +84,12 @@ pub(super) fn mismatches(
         check.add("closed", expected, None::<bool>);
     }
     // A route can match although an error keeps it from being served.
-    if check.found.is_empty() && matches!(outcome, RequestOutcome::NotServed { .. }) {
+    let has_error =
+        outcome.backends().iter().any(is_invalid) || status(&outcome).is_some_and(|own| own >= 500);
+    let expects_error =
+        expect.status.is_some() || expect.denied_by.is_some() || !expect.backends.is_empty();
+    let is_unserved = matches!(outcome, RequestOutcome::NotServed { .. });
+    if check.found.is_empty() && (is_unserved || has_error && !expects_error) {
         check.add("route", "a route that is served", None::<bool>);
     }
     check.found

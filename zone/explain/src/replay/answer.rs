@@ -13,7 +13,9 @@ use crate::action::MatchedRoute;
 use crate::{Observations, backend_name, evaluate_request, gateway};
 
 /// The policies whose effect on a request depends on something that a sample lacks.
-const UNDECIDED: [(&str, &str); 4] = [
+const UNDECIDED: [(&str, &str); 6] = [
+    ("allowedClients", "the client's identity"),
+    ("clientCertificates", "the client's certificate"),
     ("addresses", "the client's address"),
     ("authentication", "credentials"),
     ("externalAuthorization", "credentials"),
@@ -21,8 +23,8 @@ const UNDECIDED: [(&str, &str); 4] = [
 ];
 const BACKEND_SETTINGS: &str = "backendSettings";
 
-/// Parts of the IR by camel-case name, without their sources. Their serialized form covers every
-/// field, including future ones. Only the names are ever shown.
+/// Parts of the IR by camel-case name, without their sources. Their serialized form includes
+/// future fields, but omits credentials and bodies. Only the names are ever shown.
 type Settings = Arc<Map<String, Value>>;
 
 /// What a gateway does with a request, assuming that the policies admit it.
@@ -34,6 +36,8 @@ pub(super) struct Answer {
     failing: f64,
     /// Those of the request, the virtual host and the route.
     settings: [Settings; 3],
+    /// Compared apart, because the settings lack the accepted keys and passwords.
+    authentication: Option<Arc<ir::edge::Authentication>>,
 }
 
 impl Answer {
@@ -63,17 +67,25 @@ impl Answer {
             }
             _ => ("connection closed".to_owned(), json!({})),
         };
+        let is_error = matches!(outcome, RequestOutcome::Answered(reply) if reply.status >= 400);
         let backends = outcome.backends().iter();
         let failing = backends.filter(|backend| backend.problem.is_some());
         Self {
             summary,
-            failing: if outcome.is_served() {
+            authentication: None,
+            failing: if outcome.is_served() && !is_error {
                 failing.map(|backend| backend.percentage).sum()
             } else {
                 100.0
             },
             settings: [settings([own]), Settings::default(), Settings::default()],
         }
+    }
+
+    /// Makes all requests fail for a reason that the route does not show.
+    pub(super) fn fail(&mut self, summary: &str) {
+        summary.clone_into(&mut self.summary);
+        self.failing = 100.0;
     }
 
     /// Returns `None` if a client and a backend would notice no difference.
@@ -86,15 +98,20 @@ impl Answer {
                 let differing = keys.filter(|key| old.get(*key) != new.get(*key));
                 names.extend(differing.map(String::as_str));
             }
+            let old = self.authentication.as_ref().map(|own| &own.method);
+            if old != after.authentication.as_ref().map(|own| &own.method) {
+                names.insert("authentication");
+            }
         }
         if self.summary != after.summary {
             names.remove(BACKEND_SETTINGS);
-        } else if names.is_empty() {
+        } else if names.is_empty() && after.failing <= self.failing {
             return None;
         }
+        let is_set = |name: &str| after.settings.iter().any(|own| own.contains_key(name));
         let undecided = UNDECIDED
             .into_iter()
-            .filter(|(name, _)| names.contains(name) && after.settings[2].contains_key(*name));
+            .filter(|(name, _)| names.contains(name) && is_set(name));
         let undecided = BTreeSet::from_iter(undecided.map(|(_, input)| input.to_owned()));
         Some(AnswerChange {
             route: String::new(),
@@ -153,9 +170,23 @@ impl SettingsCache {
         };
         let outcome = matched.evaluate(&mut located.headers.clone(), &mut Vec::new());
         let mut answer = Answer::new(&outcome);
-        let pages = route.rule.policies.error_pages.as_ref();
+        let policies = &route.rule.policies;
+        answer.authentication.clone_from(&policies.authentication);
+        let of_route = route.traffic().and_then(|traffic| traffic.fault.as_ref());
+        for fault in located.host.faults.iter().chain(of_route) {
+            if let Some(abort) = fault.abort.as_ref().filter(|own| own.value >= 400) {
+                answer.failing += (100.0 - answer.failing) * abort.percentage.get() / 100.0;
+            }
+        }
+        let mut services = policies.external_authorization.iter();
+        if services
+            .any(|own| !own.fails_open && located.gateway.endpoints_of(&own.cluster).is_empty())
+        {
+            answer.fail("refused (no authorization service)");
+        }
+        let pages = policies.error_pages.as_ref();
         if pages.is_some_and(|pages| pages.maintenance.is_some()) {
-            (answer.summary, answer.failing) = ("503 (maintenance)".to_owned(), 100.0);
+            answer.fail("503 (maintenance)");
         }
         let key = [address(located.gateway), address(&*route.rule)];
         let of_rule = self.routes.entry(key);

@@ -57,7 +57,7 @@ fn replayed(before: &str, rule: usize, change: &str) -> String {
         path: "/a/1",
         requests: 7,
     };
-    let result = replay(&before, &after, &[sample]);
+    let result = replay(&before, &after, &[sample], 0);
     let lines = result.groups.iter().map(|group| {
         let change = &group.change;
         let breaking = if change.breaking { "breaking" } else { "" };
@@ -89,6 +89,12 @@ fn conditions_of_matched_route_hold_and_others_are_open() {
         ),
         (split, 0, &["/b blue", "/a green x=on", "/a blue"], ""),
         (split, 1, &["/b blue", "/a green x=on", "/a blue"], ""),
+        (
+            plain,
+            0,
+            &["/a green x=on", "/a gone y=on", "/a blue"],
+            "gone (fails with 503); the header x+the header y; breaking",
+        ),
         (split, 0, plain, "blue"),
         (split, 1, plain, ""),
         (split, 0, &["/a green x=off", "/a blue"], "blue"),

@@ -167,7 +167,8 @@ impl ZonePlanner {
         effect.gateway = key.map_or_else(String::new, |key| original_key(&key).to_string());
         effect.zones.push(self.zone.to_string());
         if parameters.replay {
-            let replay = torii_explain::replay(&before.gateway, &after.gateway, &samples);
+            let now = torii_runtime::clock::now().as_second();
+            let replay = torii_explain::replay(&before.gateway, &after.gateway, &samples, now);
             effects.replay = Some(replay);
             let unknown = group.proxies.iter().filter_map(|id| {
                 Some(UnknownEffect {
