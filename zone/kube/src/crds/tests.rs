@@ -131,6 +131,11 @@ fn tenant_role_has_exactly_kinds_that_are_safe() {
 #[test]
 fn edge_schemas_have_types_and_descriptions_and_prune_nothing() {
     fn check(path: &str, schema: &Value) {
+        // A list or `Any`. The API server accepts a field without a type only if it is not pruned.
+        if path == "GlobalTrafficPolicy.failover.zones.to" {
+            assert_eq!(schema["x-kubernetes-preserve-unknown-fields"], true);
+            return;
+        }
         let has_type = schema["type"].is_string() || schema["x-kubernetes-int-or-string"] == true;
         assert!(has_type, "{path} has no type");
         let keeps_fields = schema["x-kubernetes-preserve-unknown-fields"] == true
