@@ -29,10 +29,10 @@ pub struct ResolvedFailover {
     pub port: u32,
     /// The other zones to which this one may send.
     pub targets: ZoneList,
-    /// The other zones that may send to this one. Empty if a listener has the port.
+    /// The other zones that may send to this one. Empty if the port is in use.
     pub clients: Vec<String>,
-    /// The listener that has the port.
-    pub(crate) conflict: Option<Source>,
+    /// What else has the port.
+    pub(crate) conflict: Option<String>,
     pub(crate) mesh: Arc<str>,
 }
 
@@ -61,7 +61,8 @@ pub enum FailoverScope {
     Gateway,
     /// Also that of a route, which lists these zones.
     Route(Arc<ZoneList>),
-    /// The port is the authorization service of a policy. It neither fails over nor is offered.
+    /// The port is the backend of a zone's own route, or the authorization service of a policy. It
+    /// neither fails over nor is offered.
     Excluded,
 }
 
@@ -221,7 +222,7 @@ pub(crate) fn obstacle(
 ) -> Option<&'static str> {
     let service = objects.services.find(&used.service, false);
     if used.scope == FailoverScope::Excluded {
-        Some("is an authorization service")
+        Some("is not used by a global route")
     } else if used.usage == BackendUse::Udp {
         Some("is used by a UDPRoute")
     } else if used.is_host() || service.is_some_and(|own| own.spec.external_name.is_some()) {
@@ -261,8 +262,8 @@ impl RouteBackends<'_, '_> {
 
     /// Makes the following references those of the rule with this name.
     pub(crate) fn enter_rule(&mut self, name: Option<&str>) {
-        self.scope = FailoverScope::Gateway;
-        if !self.failovers().any(ResolvedFailover::sends) {
+        self.scope = self.route_scope();
+        if !self.route.is_global || !self.failovers().any(ResolvedFailover::sends) {
             return;
         }
         let levels = [PolicyLevel::Route, PolicyLevel::Rule];
@@ -275,6 +276,16 @@ impl RouteBackends<'_, '_> {
             if zones != ZoneList::Any {
                 self.scope = FailoverScope::Route(Arc::new(zones));
             }
+        }
+    }
+
+    /// Returns the scope of the route's backends without its policies. Other zones lack a zone's own route,
+    /// and so the authentication that it has or leaves out.
+    pub(crate) fn route_scope(&self) -> FailoverScope {
+        if self.route.is_global {
+            FailoverScope::Gateway
+        } else {
+            self.policy_scope()
         }
     }
 

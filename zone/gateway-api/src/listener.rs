@@ -18,7 +18,7 @@ use crate::reference::{ApiFailure, CertificateRole, ObjectReader, resolved_refs,
 
 /// The TCP port on which the pods of a Gateway answer probes. It is reserved in every zone, so that a
 /// Gateway has the same listeners in all of them.
-const PROBE_PORT: u32 = 9902;
+pub(crate) const PROBE_PORT: u32 = 9902;
 
 /// What decides whether a route attaches to a listener.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -18,6 +18,7 @@ use crate::edge::table::CheckedEdgePolicy;
 use crate::edge::{GlobalTraffic, PolicyContent, PolicyLevel};
 use crate::failover::{FailoverScope, RemotePort, ResolvedFailover, obstacle};
 use crate::gateway::GatewayListeners;
+use crate::listener::PROBE_PORT;
 use crate::model::ListenerProtocol;
 use crate::reference::ApiFailure;
 
@@ -140,7 +141,9 @@ impl GatewayResolver {
         let listeners = gateway.owners.iter().flat_map(|owner| &owner.listeners);
         let conflict = listeners
             .filter_map(|listener| listener.served())
-            .find(|own| own.port == port && own.protocol != ListenerProtocol::Udp);
+            .find(|own| own.port == port && own.protocol != ListenerProtocol::Udp)
+            .map(|own| format!("{} of a {}", own.source.field, own.source.resource.kind))
+            .or_else(|| (port == PROBE_PORT).then(|| "the probes of the proxies".to_owned()));
         let others = |zones: &[String]| -> Vec<String> {
             zones.iter().filter(|own| *own != zone).cloned().collect()
         };
@@ -155,7 +158,7 @@ impl GatewayResolver {
                 ZoneList::Named(zones) => ZoneList::Named(others(zones)),
             },
             clients: accepted.flat_map(|entry| others(&entry.from)).collect(),
-            conflict: conflict.map(|listener| listener.source.clone()),
+            conflict,
             mesh: gateway.gateway.spec.mesh.clone(),
         })
     }
@@ -239,8 +242,8 @@ impl GatewayResolver {
         name: &NamespacedName,
         own: &ResolvedFailover,
     ) -> Option<ApiFailure> {
-        let backends = self.backends.get(name).filter(|_| own.sends())?;
-        let routed = backends.services.keys();
+        let backends = self.backends.get(name)?;
+        let routed = backends.services.keys().filter(|_| own.sends());
         let routed = routed.filter(|used| used.scope != FailoverScope::Excluded);
         let services = routed.filter_map(|used| {
             let why = obstacle(used, &self.objects, &self.policies)?;
@@ -262,10 +265,10 @@ impl GatewayResolver {
 }
 
 fn port_in_use(failover: &ResolvedFailover) -> Option<ApiFailure> {
-    let listener = failover.conflict.as_ref()?;
+    let user = failover.conflict.as_ref()?;
     let message = format!(
-        "spec.failover.port: {} is the port of {} of a {}, so other zones cannot fail over to this one: choose another port",
-        failover.port, listener.field, listener.resource.kind
+        "spec.failover.port: {} is the port of {user}, so other zones cannot fail over to this one: choose another port",
+        failover.port
     );
     Some(ApiFailure::new("PortInUse", message))
 }

@@ -156,6 +156,7 @@ impl GatewayResolver {
             used: BTreeSet::new(),
             failures: Vec::new(),
         };
+        backends.scope = backends.route_scope();
         let mut rules = CheckedRules::new(&route.spec.rules, &mut backends);
         let failures = std::mem::take(&mut backends.failures);
         // A BackendTLSPolicy applies to the route only on the listeners that terminate TLS.
@@ -276,7 +277,7 @@ fn references(failures: &[ApiFailure], remote: &BTreeSet<NamespacedName>) -> Api
         return resolved_refs(failures);
     }
     let messages = remote.iter().map(|service| {
-        format!("Service {service} not found in this zone; its traffic fails over to another zone")
+        format!("Service {service} not found in this zone; its traffic fails over to another zone while one is ready")
     });
     let message = Vec::from_iter(messages).join("; ");
     ApiCondition::new(RESOLVED_REFS, true, "FailingOver", message)

@@ -301,6 +301,47 @@ fn port_offers_only_services_of_routes_with_only_local_endpoints() {
 }
 
 #[test]
+fn own_route_of_zone_neither_fails_over_nor_is_offered() {
+    let mut zone = Zone::new();
+    zone.change(false, &route("app", "app", ""));
+    zone.put("type: HTTPRoute\nname: own.ns\nspec: {parentRefs: [{name: edge}], rules: [{backendRefs: [{name: app, port: 80}, {name: remote, port: 80}]}]}");
+    let gateway = zone.ir();
+    let endpoints = gateway.endpoints.values().flat_map(|all| &all.endpoints);
+    let ports = BTreeSet::from_iter(endpoints.map(|own| own.port));
+    assert_eq!(ports, BTreeSet::from([7000]));
+    assert!(zone.offered().is_empty());
+}
+
+#[test]
+fn mesh_service_that_stands_for_service_stays_in_listed_zones() {
+    let mut zone = Zone::new();
+    zone.put(
+        "type: ZoneIngress
+name: b
+zone: b
+networking: {address: 10.2.0.2, port: 10001, advertisedAddress: 10.2.0.2, advertisedPort: 10001}
+availableServices: [{mesh: default, instances: 1, tags: {kuma.io/service: cart_ns_svc_80, kuma.io/zone: b}}]",
+    );
+    zone.put(&route("cart", "cart", ""));
+    for (zones, expected) in [
+        ("[a], to: [b]", 1),
+        ("[a], to: [c]", 0),
+        ("[b], to: [a]", 0),
+    ] {
+        zone.put(&policy(
+            "Gateway",
+            "edge",
+            &format!("zones: [{{from: {zones}}}]"),
+        ));
+        let gateway = zone.ir();
+        let mut all = gateway.endpoints.iter();
+        let (_, cart) = all.find(|(name, _)| name.starts_with("cart_")).unwrap();
+        assert_eq!(cart.endpoints.len(), expected, "{zones}");
+        assert!(zone.fault().ends_with("through the mesh"), "{zones}");
+    }
+}
+
+#[test]
 fn service_with_backend_tls_policy_stays_in_its_zone_and_is_named() {
     let mut zone = Zone::new();
     zone.put("type: BackendTLSPolicy\nname: tls.ns\nspec: {targetRefs: [{group: '', kind: Service, name: app}], validation: {hostname: app.example.com, wellKnownCACertificates: System}}");
@@ -333,6 +374,8 @@ fn bad_input_is_reported_and_no_change_of_policy_touches_another_listener() {
         before
     );
 
+    zone.put(&policy("Gateway", "edge", &format!("port: 9902, {ZONES}")));
+    assert_eq!(zone.ir().failover_port, None);
     zone.put(&policy("Gateway", "edge", &format!("port: 8080, {ZONES}")));
     assert!(zone.fault().starts_with("PortInUse"), "{}", zone.fault());
     assert_eq!(zone.ir().failover_port, None);

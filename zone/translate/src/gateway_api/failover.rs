@@ -233,7 +233,7 @@ pub(super) fn offered_parts(
 /// Keeps the traffic of a mesh service that stands for a Service within the zones of the policy.
 pub(super) fn confine(input: ApiInput<'_>, service: &str, parts: &mut ClusterParts) {
     let is_service = ServicePortUse::from_mesh_name(service, BackendUse::Http).is_some();
-    let failover = sending(input.view).filter(|_| is_service);
+    let failover = of(input.view).filter(|_| is_service);
     let (Some(failover), Some(all)) = (failover, &mut parts.endpoints) else {
         return;
     };
