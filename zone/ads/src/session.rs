@@ -76,6 +76,8 @@ pub struct Session {
     startup: Startup,
     dns_barrier: DnsTableBarrier,
     pending_removals: PendingRemovals,
+    /// The indexes of large hosts that stay unsent while Envoy rejects one of their tables.
+    held_indexes: BTreeSet<Arc<str>>,
     tracker: ProgressTracker,
     timers: SessionTimers,
     stall: StallState,
@@ -104,6 +106,7 @@ impl Session {
             startup: Startup::default(),
             dns_barrier: DnsTableBarrier::default(),
             pending_removals: PendingRemovals::default(),
+            held_indexes: BTreeSet::new(),
             tracker: ProgressTracker::default(),
             timers: SessionTimers::default(),
             stall: StallState::default(),

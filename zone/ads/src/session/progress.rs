@@ -133,18 +133,16 @@ impl Session {
             return false;
         };
         let snapshot = &desired.snapshot;
-        let pending = self.types.iter().map(|state| state.pending.as_ref());
         let in_flight = self.types.iter().any(|state| !state.in_flight.is_empty());
         let rejected = self.types.iter().any(|state| !state.quarantine.is_empty());
         // Dependencies of a rejected resource's last known good version cannot be removed, so do
         // not wait for them.
         let stuck = rejected && !in_flight;
-        let mut pending = pending.map(|pending| {
-            pending.is_some_and(|pending| {
-                pending.upserts.is_empty() && (stuck || pending.removals.is_empty())
-            })
+        let idle = TypeUrl::ALL.into_iter().all(|type_url| {
+            let pending = self.types[type_url as usize].pending.as_ref();
+            pending.is_some_and(|pending| stuck || pending.removals.is_empty())
+                && self.are_upserts_sent(type_url)
         });
-        let idle = pending.all(|done| done);
         let subscribed = [TypeUrl::Cluster, TypeUrl::Listener]
             .into_iter()
             .all(|type_url| {
@@ -211,5 +209,6 @@ impl Session {
         let version = state.subscription.version(&resource.name);
         version.is_some_and(|version| version.as_ref() == resource.version.as_str())
             || state.is_quarantined(&resource.name, Some(resource))
+            || self.is_held(type_url, &resource.name)
     }
 }

@@ -75,12 +75,9 @@ impl Session {
             return Vec::new();
         }
         let states = ROUTING_TYPES.map(|type_url| &self.types[type_url as usize]);
-        let all_sent = states.iter().all(|state| {
-            state
-                .pending
-                .as_ref()
-                .is_none_or(|pending| pending.upserts.is_empty())
-        });
+        let mut types = ROUTING_TYPES.into_iter();
+        let all_sent = types.all(|type_url| self.are_upserts_sent(type_url));
+        let selected = self.scopes_of_old_indexes(removals, snapshot);
         if all_sent && self.listener_dependencies_sent(snapshot) {
             for name in removals {
                 self.pending_removals
@@ -92,9 +89,8 @@ impl Session {
         let oldest = unacked.map(|response| response.nonce).min();
         let barriers = std::mem::take(&mut self.pending_removals);
         let removed = self.take_removals(TypeUrl::ScopedRoute, |name| {
-            barriers
-                .get(name)
-                .is_some_and(|last| oldest.is_none_or(|oldest| oldest > *last))
+            let barrier = barriers.get(name).filter(|_| !selected.contains(name));
+            barrier.is_some_and(|last| oldest.is_none_or(|oldest| oldest > *last))
         });
         self.pending_removals = barriers;
         removed

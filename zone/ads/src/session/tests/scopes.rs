@@ -269,22 +269,50 @@ fn second_filter_chain_switches_to_scopes_after_they_arrive() {
     envoy.expect_one("L+l");
 }
 
-/// Builds a large host whose index selects one table.
-fn indexed(revision: u64, table: &str) -> Arc<DesiredConfig> {
-    let (type_url, index) = route("index", table, &[]);
-    let index = (type_url, index.with_routes([table.into()]));
+/// Builds a large host whose index selects `tables`, beside `others`.
+fn indexed(revision: u64, tables: &[(&str, &str)], others: &[TypedResource]) -> Arc<DesiredConfig> {
+    let names = Vec::from_iter(tables.iter().map(|(name, _)| *name));
+    let (type_url, index) = route("index", &names.concat(), &[]);
+    let index = (type_url, index.with_routes(arcs(&names)));
     let mut resources = vec![scoped_listener("l", ""), scope("index", "index"), index];
-    resources.extend(host_resources(&[(table, "", "blue")]));
-    config(revision, &resources)
+    for (name, content) in tables {
+        resources.extend(host_resources(&[(name, content, "blue")]));
+    }
+    config(revision, &[&resources[..], others].concat())
 }
 
-/// Returns an Envoy that has the table `old`, and the response with the table `new`.
-fn with_new_path_table() -> (ScriptedEnvoy, SessionResponse) {
-    let mut envoy = started(
-        &hosts(1, &[("index", "", "blue"), ("old", "", "blue")]),
-        &["index", "old"],
-    );
-    envoy.desired(&indexed(2, "new"));
+fn other_host() -> Vec<TypedResource> {
+    vec![scope("other", "other"), route("other", "", &["blue"])]
+}
+
+/// Text that [`SlotFilters`](torii_render::slot::SlotFilters) takes for a protected route.
+const PROTECTED: &str = "torii.policy.login";
+
+/// Returns an Envoy that has the tables `kept` and `old`, and the response with the table `new`.
+fn with_new_path_table(
+    content: &str,
+    others: &[TypedResource],
+) -> (ScriptedEnvoy, SessionResponse) {
+    let before = indexed(1, &[("kept", PROTECTED), ("old", "")], others);
+    let mut envoy = ScriptedEnvoy::new(XdsVariant::Delta);
+    envoy.desired(&before);
+    let tables = before.snapshot.of_type(R).map(|table| &*table.name);
+    let tables = Vec::from_iter(tables);
+    let names = [(C, &[][..]), (E, &["blue"]), (X, &["unused"]), (L, &[])];
+    for (type_url, names) in names.into_iter().chain([(H, &[][..]), (R, &tables[..])]) {
+        envoy.subscribe(type_url, names);
+        // The index follows its tables.
+        for _ in 0..2 {
+            for response in envoy.sent() {
+                envoy.ack(&response);
+            }
+        }
+    }
+    envoy.desired(&indexed(
+        2,
+        &[("kept", PROTECTED), ("new", content)],
+        others,
+    ));
     let scopes = envoy.expect_one("H+new");
     envoy.subscribe(R, &["new"]);
     let table = envoy.expect_one("R+new");
@@ -295,22 +323,49 @@ fn with_new_path_table() -> (ScriptedEnvoy, SessionResponse) {
 
 #[test]
 fn path_index_is_sent_after_new_tables_and_before_removal_of_old_ones() {
-    let (mut envoy, table) = with_new_path_table();
+    let (mut envoy, table) = with_new_path_table("", &[]);
     envoy.ack(&table);
     let index = envoy.expect_one("R+index");
     envoy.ack(&index);
     envoy.expect_one("H-old");
     // Envoy may have dropped the table that is needed again.
-    envoy.desired(&indexed(3, "old"));
+    envoy.desired(&indexed(3, &[("kept", PROTECTED), ("old", "")], &[]));
     assert!(!envoy.summaries().iter().any(|sent| sent.contains("index")));
 }
 
 #[test]
 fn old_path_index_keeps_serving_while_new_table_is_rejected() {
-    let (mut envoy, table) = with_new_path_table();
+    let (mut envoy, table) = with_new_path_table("", &other_host());
     envoy.nack(&table);
     envoy.expect_none();
     assert_eq!(envoy.progress().rejections[0].resource, "new");
+    assert_eq!(envoy.progress().sent, Revision(2));
+    // Other hosts do not wait for the index.
+    envoy.desired(&indexed(3, &[("kept", PROTECTED), ("new", "")], &[]));
+    let retry = envoy.expect_one("R+new");
+    envoy.nack(&retry);
+    envoy.expect_one("H-other");
+}
+
+#[test]
+fn rejected_path_index_keeps_tables_of_its_old_version() {
+    let (mut envoy, table) = with_new_path_table("", &[]);
+    envoy.ack(&table);
+    let index = envoy.expect_one("R+index");
+    envoy.nack(&index);
+    envoy.expect_none();
+}
+
+#[test]
+fn path_index_waits_for_login_secrets_of_new_table() {
+    let name = "login:a:client";
+    let (mut envoy, table) = with_new_path_table(name, &[secret(name)]);
+    envoy.ack(&table);
+    envoy.expect_none();
+    envoy.subscribe(S, &[name]);
+    let secrets = envoy.expect_one("S+login:a:client");
+    envoy.ack(&secrets);
+    envoy.expect_one("R+index");
 }
 
 #[test]
