@@ -247,6 +247,10 @@ impl ReportFilter {
             self.hide_suggestion(problem);
             self.shows_problem(problem, &problem.zone)
         });
+        // A zone's refusal may name one of its own resources.
+        for unknown in &mut effects.unknown {
+            "only an admin's plan shows the cause".clone_into(&mut unknown.reason);
+        }
         for effect in &mut effects.gateways {
             let key = parse_title(&effect.gateway);
             if !key.is_some_and(|key| effect.zones.iter().all(|zone| self.shows(&key, zone))) {
