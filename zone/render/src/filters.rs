@@ -135,6 +135,7 @@ pub(crate) fn is_builtin(name: &str) -> bool {
 pub(crate) fn is_configured_by_routes(name: &str, config: &Any) -> bool {
     find(name)
         .is_some_and(|kind| kind.is_disabled_by_default() || *config != filter_config::disabled())
+        || crate::slot::health::is_slot(name)
 }
 
 /// Returns the names of the filters that run only if a route or its virtual host configures them.

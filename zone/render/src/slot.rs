@@ -82,7 +82,7 @@ const FILTERS: [SlotFilter; 20] = [
 /// The slots of a chain, in order, each with its part of [`FILTERS`]. Every slot costs every request a
 /// little, and every idle filter in a filled one about five times as much.
 const GROUPS: [(&str, Range<usize>); 5] = [
-    ("health", 0..1),
+    (health::HEALTH.name, 0..1),
     ("responses", 1..5),
     ("addresses", 5..7),
     ("authentication", 7..12),

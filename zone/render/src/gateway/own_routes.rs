@@ -14,9 +14,9 @@ use torii_proto::envoy::config::route::v3::{
 };
 use torii_proto::envoy::extensions::formatter::cel::v3::Cel;
 
-use crate::{header, route_match, slot, wire};
+use crate::{filter_config, header, route_match, slot, wire};
 
-pub(super) fn for_host(host: &ir::VirtualHost) -> impl Iterator<Item = Route> {
+pub(super) fn for_host(table: &str, host: &ir::VirtualHost) -> impl Iterator<Item = Route> {
     let challenges = host
         .challenges
         .iter()
@@ -42,7 +42,7 @@ pub(super) fn for_host(host: &ir::VirtualHost) -> impl Iterator<Item = Route> {
         });
     let health = host.health.iter().flat_map(move |endpoint| {
         let hostnames = endpoint.by_specificity().into_iter();
-        hostnames.map(move |(name, condition)| health(host, endpoint, name, condition))
+        hostnames.map(move |(name, condition)| health(table, host, endpoint, name, condition))
     });
     challenges.chain(health).chain(logins)
 }
@@ -73,6 +73,7 @@ fn escape(text: &str) -> String {
 }
 
 fn health(
+    table: &str,
     host: &ir::VirtualHost,
     endpoint: &ir::HealthEndpoint,
     name: &str,
@@ -98,7 +99,10 @@ fn health(
     };
     if let (HealthCondition::Requires(rules), false) = (condition, endpoint.is_drained) {
         let (filter, config) = slot::health::config(rules, endpoint.min_healthy_percent);
-        route.typed_per_filter_config.insert(filter, config);
+        let slot = (slot::health::slot(table), filter_config::enabled());
+        route
+            .typed_per_filter_config
+            .extend([slot, (filter, config)]);
     }
     route
 }

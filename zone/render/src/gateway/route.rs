@@ -23,7 +23,7 @@ use crate::gateway::action::HostContext;
 use crate::gateway::{action, own_routes, redirect, tags};
 use crate::policy::retry;
 use crate::route_match;
-use crate::{header, slot, unsent, wire};
+use crate::{filter_config, header, slot, unsent, wire};
 
 /// Field number of `RouteConfiguration.virtual_hosts`.
 pub(crate) const VIRTUAL_HOSTS: u32 = 2;
@@ -66,18 +66,25 @@ pub(crate) fn decode_config_head(config: &bytes::Bytes) -> Option<RouteConfigura
 }
 
 /// Encodes a virtual host without its routes, but with its fallback route (gateway-xds §3.2).
-/// `retry` is the policy for routes that set none.
-pub(super) fn encode_host_head(host: &ir::VirtualHost, retry: Option<&RetryPolicy>) -> Vec<u8> {
+/// `table` names its route configuration, and `retry` is the policy for routes that set none.
+pub(super) fn encode_host_head(
+    table: &str,
+    host: &ir::VirtualHost,
+    retry: Option<&RetryPolicy>,
+) -> Vec<u8> {
+    // Only the routes of the health endpoint pay for its filter.
+    let health = host.health.iter();
+    let health = health.map(|_| (slot::health::slot(table), filter_config::disabled()));
     let require_tls = if host.require_tls {
         TlsRequirementType::All
     } else {
         TlsRequirementType::None
     };
     let mut message = VirtualHost {
-        typed_per_filter_config: filters::for_host(host).collect(),
+        typed_per_filter_config: filters::for_host(host).chain(health).collect(),
         name: host.domain.clone(),
         domains: vec![host.domain.clone()],
-        routes: own_routes::for_host(host)
+        routes: own_routes::for_host(table, host)
             .chain(host.fallback.map(fallback_route))
             .collect(),
         request_headers_to_add: header::options(&host.request.values),

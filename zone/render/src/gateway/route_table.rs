@@ -77,7 +77,7 @@ impl EncodedTable {
                 Some(old) if Arc::ptr_eq(&old.host, host) => {
                     (self.body.slice(old.range), old.offsets)
                 }
-                old => self.encode_host(host, old.as_ref(), &table.tags_header),
+                old => self.encode_host(name, host, old.as_ref(), &table.tags_header),
             };
             wire::append(&mut body, route::VIRTUAL_HOSTS, &message);
             let range = body.len() - message.len()..body.len();
@@ -108,6 +108,7 @@ impl EncodedTable {
     /// Encodes a virtual host whose previous version is `old`. Returns the message and its offsets.
     fn encode_host(
         &mut self,
+        table: &str,
         host: &ir::VirtualHost,
         old: Option<&EncodedHost>,
         tags: &str,
@@ -139,7 +140,7 @@ impl EncodedTable {
                 (&[][..], &[][..], Bytes::new())
             }
         };
-        let mut message = route::encode_host_head(host, context.retry);
+        let mut message = route::encode_host_head(table, host, context.retry);
         message.reserve(old_message.len());
         let mut offsets = Vec::with_capacity(host.routes.len() + 1);
         // Both lists are in order of precedence, so one pass finds the routes that they share.

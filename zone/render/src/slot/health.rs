@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use torii_ir::RequiredRule;
+use torii_ir::name::SLOT_PREFIX;
 use torii_proto::envoy::config::common::mutation_rules::v3::HeaderMutation as Mutation;
 use torii_proto::envoy::config::common::mutation_rules::v3::header_mutation::Action;
 use torii_proto::envoy::extensions::filters::http::header_mutation::v3::{
@@ -17,6 +18,16 @@ use crate::wire;
 
 /// Only the routes of the health endpoint configure it. Without it, they answer 503.
 pub(super) const HEALTH: SlotFilter = composite::filter("health", false, |_| None);
+
+/// Returns the name of the filter's slot in the chains that use this route table.
+pub(crate) fn slot(route_table: &str) -> String {
+    format!("{SLOT_PREFIX}{route_table}:{}", HEALTH.name)
+}
+
+/// Returns whether an HTTP filter is that slot. Hosts disable it only to save its cost.
+pub(crate) fn is_slot(name: &str) -> bool {
+    super::is_slot(name) && name.rsplit(':').next() == Some(HEALTH.name)
+}
 
 /// Returns the name of the filter, and the configuration that answers 200 while `rules` are healthy.
 pub(crate) fn config(rules: &[RequiredRule], min_healthy_percent: u32) -> (String, Any) {
