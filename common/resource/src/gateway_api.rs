@@ -57,6 +57,9 @@ pub use torii_core::gateway_api::{
 pub const GROUP: &str = "gateway.networking.k8s.io";
 /// The API group of [`EDGE_KINDS`] and [`HOST_KIND`].
 pub const EDGE_GROUP: &str = "torii.io";
+/// The TCP port on which the pods of a Gateway answer probes. It is reserved in every zone, so that a
+/// Gateway has the same listeners in all of them.
+pub const PROBE_PORT: u32 = 9902;
 /// The only version of [`EDGE_KINDS`].
 pub const EDGE_VERSION: &str = "v1alpha1";
 /// The API group of backends in the mesh: `MeshService` and `ExternalService`.

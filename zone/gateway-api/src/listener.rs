@@ -9,16 +9,12 @@ use torii_resource::edge::{ACME_OPTION, ACMECertificate};
 use torii_resource::gateway_api::status::{
     ACCEPTED, ApiCondition, CONFLICTED, ListenerStatus, PROGRAMMED,
 };
-use torii_resource::gateway_api::{self as api, NamespaceSelection, NamespacedName};
+use torii_resource::gateway_api::{self as api, NamespaceSelection, NamespacedName, PROBE_PORT};
 use torii_resource::hostname;
 
 use crate::model::{ClientValidation, ListenerProtocol, ResolvedListener, RouteKind};
 use crate::objects::{ApiObject, MeshedGateway};
 use crate::reference::{ApiFailure, CertificateRole, ObjectReader, resolved_refs, target};
-
-/// The TCP port on which the pods of a Gateway answer probes. It is reserved in every zone, so that a
-/// Gateway has the same listeners in all of them.
-pub(crate) const PROBE_PORT: u32 = 9902;
 
 /// What decides whether a route attaches to a listener.
 #[derive(Clone, Debug, PartialEq, Eq)]

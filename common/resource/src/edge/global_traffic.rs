@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::TargetReference;
+use crate::gateway_api::PROBE_PORT;
 use crate::hostname;
 use crate::validation::FieldChecker;
 
@@ -164,6 +165,8 @@ impl Failover {
 
     fn check(&self, checker: &mut FieldChecker<'_>) {
         checker.json_port("port", self.port);
+        let reason = "is reserved for the probes of the proxies: use another port";
+        checker.reject_if(self.port == Some(PROBE_PORT), "port", reason);
         let mut sources = BTreeSet::new();
         checker.entries("zones", &self.zones, 0, |entry, checker| {
             check_zones("from", &entry.from, &mut sources, checker);

@@ -52,6 +52,7 @@ GlobalTrafficPolicy spec.targetRefs[0].sectionName {targetRefs: [{kind: Gateway,
 GlobalTrafficPolicy spec.health {targetRefs: [{kind: HTTPRoute, name: a}], health: {}, failover: {}}
 GlobalTrafficPolicy spec.failover {targetRefs: [{kind: HTTPRoute, name: a}]}
 GlobalTrafficPolicy spec.failover.port {targetRefs: [{kind: HTTPRoute, name: a}], failover: {port: 1}}
+GlobalTrafficPolicy spec.failover.port {targetRefs: [{kind: Gateway, name: a}], failover: {port: 9902}}
 GlobalTrafficPolicy spec.failover.zones[0].to {targetRefs: [{kind: Gateway, name: a}], failover: {zones: [{from: [a]}]}}
 GlobalTrafficPolicy spec.failover.zones[0].to[0] {targetRefs: [{kind: Gateway, name: a}], failover: {zones: [{from: [a], to: [Any]}]}}
 GlobalTrafficPolicy spec.failover.zones[1].from[0] {targetRefs: [{kind: Gateway, name: a}], failover: {zones: [{from: [a], to: Any}, {from: [a], to: [b]}]}}

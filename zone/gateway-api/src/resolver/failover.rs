@@ -18,7 +18,6 @@ use crate::edge::table::CheckedEdgePolicy;
 use crate::edge::{GlobalTraffic, PolicyContent, PolicyLevel};
 use crate::failover::{FailoverScope, RemotePort, ResolvedFailover, obstacle};
 use crate::gateway::GatewayListeners;
-use crate::listener::PROBE_PORT;
 use crate::model::ListenerProtocol;
 use crate::reference::ApiFailure;
 
@@ -142,8 +141,7 @@ impl GatewayResolver {
         let conflict = listeners
             .filter_map(|listener| listener.served())
             .find(|own| own.port == port && own.protocol != ListenerProtocol::Udp)
-            .map(|own| format!("{} of a {}", own.source.field, own.source.resource.kind))
-            .or_else(|| (port == PROBE_PORT).then(|| "the probes of the proxies".to_owned()));
+            .map(|own| format!("{} of a {}", own.source.field, own.source.resource.kind));
         let others = |zones: &[String]| -> Vec<String> {
             zones.iter().filter(|own| *own != zone).cloned().collect()
         };

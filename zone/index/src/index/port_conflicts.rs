@@ -1,4 +1,4 @@
-//! Detects different MeshGateways that listen on the same address and port. The kernel lets each
+//! Detects different gateways that listen on the same address and port. The kernel lets each
 //! Envoy bind its own socket and distributes connections between them, so each gateway receives
 //! some of the other's clients.
 
@@ -6,20 +6,21 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use torii_gateway_api::ListenerProtocol;
 use torii_resource::ResourceKey;
 
 use crate::index::Index;
 use crate::index::group::GatewayGroup;
-use crate::model::{Gateway, ProxyId};
+use crate::model::ProxyId;
 
-/// An address and port on which two MeshGateways listen.
+/// An address and port on which two gateways listen.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PortConflict {
     /// The shared address.
     pub address: IpAddr,
     /// The shared port.
     pub port: u32,
-    /// The two proxies, each with the MeshGateway that it serves.
+    /// The two proxies, each with the Gateway or MeshGateway that it serves.
     pub proxies: [(ProxyId, ResourceKey); 2],
 }
 
@@ -70,7 +71,7 @@ impl GatewaysByAddress {
 }
 
 impl Index {
-    /// Returns the first conflicting port for each pair of MeshGateways that are served at the same
+    /// Returns the first conflicting port for each pair of gateways that are served at the same
     /// address. Only proxies for which `is_connected` returns true count.
     pub fn port_conflicts(&self, is_connected: impl Fn(&ProxyId) -> bool) -> Vec<PortConflict> {
         let mut conflicts = Vec::new();
@@ -84,19 +85,19 @@ impl Index {
             let gateways = groups.filter_map(|((mesh, group), _)| {
                 let group = self.meshes.get(mesh)?.group(group)?;
                 let proxy = group.members_at(*address).find(|id| is_connected(id))?;
-                Some((proxy, group.gateway()?))
+                let (key, ports) = group.tcp_ports()?;
+                Some((proxy, key, ports))
             });
-            let gateways: Vec<(&ProxyId, &Arc<Gateway>)> = gateways.collect();
-            for (index, (proxy, gateway)) in gateways.iter().enumerate() {
-                let others = gateways[..index]
-                    .iter()
-                    .filter(|(_, other)| other.key != gateway.key);
-                conflicts.extend(others.filter_map(|(other, others)| {
+            let gateways = Vec::from_iter(gateways);
+            for (index, (proxy, key, ports)) in gateways.iter().enumerate() {
+                let others = gateways[..index].iter();
+                let others = others.filter(|(_, other, _)| other != key);
+                conflicts.extend(others.filter_map(|(other, other_key, other_ports)| {
                     Some(PortConflict {
                         address: *address,
-                        port: common_port(gateway, others)?,
-                        proxies: [(other, others), (proxy, gateway)]
-                            .map(|(proxy, gateway)| ((*proxy).clone(), gateway.key.clone())),
+                        port: *ports.intersection(other_ports).next()?,
+                        proxies: [(other, other_key), (proxy, key)]
+                            .map(|(proxy, key)| ((*proxy).clone(), (*key).clone())),
                     })
                 }));
             }
@@ -105,17 +106,23 @@ impl Index {
     }
 }
 
-fn common_port(gateway: &Gateway, other: &Gateway) -> Option<u32> {
-    let ports: BTreeSet<u32> = other
-        .listeners
-        .iter()
-        .map(|listener| listener.port)
-        .collect();
-    let mut gateway_ports = gateway.listeners.iter().map(|listener| listener.port);
-    gateway_ports.find(|port| ports.contains(port))
-}
-
 impl GatewayGroup {
+    /// Returns the gateway that the group serves, and the TCP ports on which its proxies listen.
+    fn tcp_ports(&self) -> Option<(&ResourceKey, BTreeSet<u32>)> {
+        if let Some(gateway) = self.gateway() {
+            let ports = gateway.listeners.iter().map(|listener| listener.port);
+            return Some((&gateway.key, ports.collect()));
+        }
+        let gateway = self.api_gateway()?;
+        let listeners = gateway.listeners.iter();
+        let listeners = listeners.filter(|own| own.protocol != ListenerProtocol::Udp);
+        let failover = gateway.failover.iter();
+        let failover = failover.filter(|own| !own.clients.is_empty());
+        let ports = listeners.map(|own| own.port);
+        let ports = ports.chain(failover.map(|own| own.port));
+        Some((&gateway.meta.key, ports.collect()))
+    }
+
     fn members_at(&self, address: IpAddr) -> impl Iterator<Item = &ProxyId> {
         let is_at_address = move |host: &str| crate::model::parse_ip(host) == Some(address);
         let members = self

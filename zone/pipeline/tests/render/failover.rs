@@ -374,8 +374,6 @@ fn bad_input_is_reported_and_no_change_of_policy_touches_another_listener() {
         before
     );
 
-    zone.put(&policy("Gateway", "edge", &format!("port: 9902, {ZONES}")));
-    assert_eq!(zone.ir().failover_port, None);
     zone.put(&policy("Gateway", "edge", &format!("port: 8080, {ZONES}")));
     assert!(zone.fault().starts_with("PortInUse"), "{}", zone.fault());
     assert_eq!(zone.ir().failover_port, None);
@@ -418,4 +416,18 @@ fn own_retry_of_rule_keeps_its_attempts_and_gains_only_unsent_conditions() {
     zone.put(&route("app", "app", "retry: {attempts: 1, codes: [500]}"));
     let own = "connect-failure,refused-stream,reset,retriable-status-codes,reset-before-request";
     assert_eq!(retry(&zone), (1, own.to_owned()));
+}
+
+#[test]
+fn two_gateways_on_one_host_with_same_failover_port_conflict() {
+    let mut zone = Zone::new();
+    let second = gateway("{name: http, port: 8081, protocol: HTTP}");
+    zone.put(&second.replace("edge", "other").replace("gw", "second"));
+    let ports = |zone: &Zone| {
+        let conflicts = zone.index.port_conflicts(|_| true);
+        Vec::from_iter(conflicts.iter().map(|conflict| conflict.port))
+    };
+    assert_eq!(ports(&zone), [0; 0]);
+    zone.put(&policy("Gateway", "other", ZONES));
+    assert_eq!(ports(&zone), [15_443]);
 }
