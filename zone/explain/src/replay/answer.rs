@@ -253,7 +253,12 @@ fn settings(parts: impl IntoIterator<Item = Value>) -> Settings {
 
 /// Removes empty fields, and every [`ir::Source`], which changes when a rule or policy only moves.
 fn remove_sources(value: &mut Value) {
-    let is_source = |value: &Value| value.get("resource").and(value.get("field")).is_some();
+    let is_source = |value: &Value| {
+        value
+            .get("resource")
+            .and_then(|_| value.get("field"))
+            .is_some()
+    };
     match value {
         Value::Object(fields) => fields.retain(|_, field| {
             remove_sources(field);
