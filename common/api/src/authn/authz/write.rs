@@ -395,6 +395,8 @@ impl<'a> Checker<'a> {
         }
         if cascade::is_mesh(key) {
             let kinds = KINDS.iter().map(|kind| &kind.descriptor);
+            // No rule can name an internal kind.
+            let kinds = kinds.filter(|kind| kind.access != Access::Internal);
             for kind in kinds.filter(|kind| kind.scope == Scope::Mesh) {
                 let contents = Target::all(kind.name).in_mesh(&key.name);
                 if !self.allows(AccessVerb::Delete, &contents) {
