@@ -20,6 +20,8 @@ spec:
 
 /// Leaves a route `/limited` whose rate limit is used up.
 pub(super) async fn apply_and_check(deployment: &LocalDeployment) {
+    // First, because a patch of listeners changes the route tables, which refills the limit.
+    check_unmatched_patch(deployment).await;
     let (timeout, limit) = (
         "http: {requestTimeout: 77s}",
         "local: {http: {requestRate: {num: 1, interval: 1h}}}",
@@ -70,7 +72,6 @@ pub(super) async fn apply_and_check(deployment: &LocalDeployment) {
     )
     .await
     .unwrap();
-    check_unmatched_patch(deployment).await;
 }
 
 /// A patch for the whole mesh is reported although `west`, which has no gateway, cannot try it.
