@@ -56,8 +56,10 @@ class Process:
         self.start()
 
     def start(self):
+        # With its own `group`, Popen would use fork() instead of vfork(), and run the fork handlers of gRPC in the child.
+        command = ["setpriv", f"--regid={self.group}", "--keep-groups", *self.command]
         with self.log.open("a") as log:
-            self.child = subprocess.Popen(self.command, stdout=log, stderr=log, env=self.environment, group=self.group, start_new_session=True)
+            self.child = subprocess.Popen(command, stdout=log, stderr=log, env=self.environment, start_new_session=True)
 
     def stop(self, signal_number=signal.SIGTERM):
         if self.child.poll() is None:
