@@ -71,7 +71,10 @@ make test-NAME   run a longer test suite:
   edge           the edge policies with Chromium, an OpenID Connect provider, oauth2-proxy and Pebble (needs root; CASE=text)
   failover       health endpoints, drains and failover in three zones, with PowerDNS, unbound and Chromium
                  (needs root and apt; CASE=text; MINUTES=10 without the global control plane)
-  rollout        route tests, and plans with the requests of real Envoys in two zones
+  rollout        route tests, plans and staged rollouts with real Envoys in two zones (needs root; CASE=text; MINUTES=2 of
+                 backend outage). test-kubernetes and test-console have the rollouts of Kubernetes and the console
+  rollout-upgrade
+                 only its test with a version that has no rollouts (builds it, unless TORII_UPGRADE_FROM=binary)
   telemetry      scrape proxies with Prometheus, receive their OTLP traces and logs, and evaluate the dashboard
                  and the alerts against the demo (installs the tools)
   kuma           run Kuma 2.14.3's programs against Torii (needs root; skipped without TORII_KUMA_BIN=directory)
@@ -102,7 +105,8 @@ make bench-NAME  run one benchmark:
   status         apply --wait of one route among 5,000 against one among 10 (BIN_DIR=directory)
   edge           a request with no policy, an address rule and a token, and a route change under a policy (BIN_DIR=directory)
   failover       failed requests while a Service fails over or a zone is drained, the time to recover, and the cost of the policy
-  rollout        the instructions that samples add to a request, and a plan among 5,000 routes (needs root; BIN_DIR=directory)
+  rollout        the times and rates of the health gate, the instructions that samples add to a request, and a plan among
+                 5,000 routes (needs root; BIN_DIR=directory)
   first-run      the start and idle memory of torii run, against Caddy and Traefik (needs root and micromamba; BIN_DIR=directory)
   services       the CPU cost of a new Kubernetes Service, with 100 and with 1,000 Services
   targetref      a changed MeshHTTPRoute among 500, and a policy for one service among 1,000 sidecars
@@ -226,7 +230,12 @@ test-status = $(BUILD) && $(if $(SEED),TORII_STATUS_SEED=$(SEED)) \
 test-status-changes = $(BUILD) && $(if $(SEED),TORII_STATUS_SEED=$(SEED)) \
 	$(CARGO) test --workspace --test status generated_scenarios -- --ignored --nocapture
 test-load = TORII_LOAD_SECONDS=$(or $(TORII_LOAD_SECONDS),60) $(CARGO) test --workspace --test e2e load:: -- --include-ignored --nocapture
-test-rollout = $(CARGO) test --workspace --test e2e rollout:: -- --include-ignored --nocapture
+# CASE=EXPRESSION runs only the tests of chaos/rollout that it selects, as `pytest -k` does. Their logs are in target/edge.
+test-rollout = $(if $(CASE),,$(CARGO) test --workspace --test e2e rollout:: -- --include-ignored --nocapture &&) \
+	$(if $(BIN_DIR),,$(BUILD) &&) $(if $(MINUTES),TORII_ROLLOUT_MINUTES=$(MINUTES)) \
+	chaos/edge/run $(or $(BIN_DIR),$(OUT)/debug)/torii rollout -k '$(CASE)' $(if $(CASE),,&& $(test-rollout-upgrade))
+# This is the oldest commit that can be upgraded.
+test-rollout-upgrade = CARGO='$(CARGO)' cli/tests/e2e/upgrade/run.sh 24807157 rollouts
 test-upgrade = CARGO='$(CARGO)' cli/tests/e2e/upgrade/run.sh $(OLD)
 # SHORT=1 is the form for CI: longer lifetimes for a slow host, fewer of them, and no release builds.
 test-unattended = $(if $(SHORT),TORII_UNATTENDED_LIFETIME=150 TORII_UNATTENDED_LIFETIMES=2 TORII_UNATTENDED_RELOADS=3) \
@@ -289,8 +298,9 @@ bench-edge = $(call against,02e41c70) && $(if $(BIN_DIR),,$(BUILD_RELEASE) &&) \
 	chaos/edge/run $(or $(BIN_DIR),$(OUT)/release)/torii bench target/bench/edge.json
 bench-failover = $(if $(BIN_DIR),,$(BUILD) &&) \
 	chaos/edge/run $(or $(BIN_DIR),$(OUT)/debug)/torii bench-failover target/bench/failover.json
-bench-rollout = $(if $(BIN_DIR),,$(BUILD_RELEASE) &&) \
-	chaos/edge/run $(or $(BIN_DIR),$(OUT)/release)/torii bench-rollout target/bench/rollout.json
+bench-rollout = $(if $(BIN_DIR),,$(BUILD_RELEASE) &&) mkdir -p target/tmp && \
+	$(CARGO) run -q -p torii-rollout --example gate_simulation > target/tmp/gate.json && \
+	chaos/edge/run $(or $(BIN_DIR),$(OUT)/release)/torii bench-rollout target/bench/rollout.json target/tmp/gate.json
 bench-first-run = $(if $(BIN_DIR),,$(BUILD_RELEASE) &&) \
 	chaos/bench/first-run $(or $(BIN_DIR),$(OUT)/release)/torii target/bench/first-run.json
 bench-xds = $(BUILD_RELEASE) && $(BENCH) -p torii-bench --bench xds

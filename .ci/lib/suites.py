@@ -39,6 +39,12 @@ def scenarios(name, groups, needs=CLUSTER):
     return Suite(f"kubernetes-{name}", f"make test-kubernetes SCENARIOS='{groups}'", f"kubernetes-{name}", needs)
 
 
+def rollouts(name, case):
+    """Returns a suite of the tests in chaos/rollout that `case` selects."""
+    command = f"make test-rollout CASE='{case}'"
+    return Suite(f"rollout-{name}", command, f"rollout-{name}", ("root", "nftables"), short=f"{command} MINUTES=0")
+
+
 # Each of these runs for every fourth commit. The number of turns must be odd, or some would always meet the same group.
 GROUPS = [
     [
@@ -118,8 +124,13 @@ SUITES = [
     Suite("acme", "make test-edge CASE=test_certificates", "acme", EDGE, short="make test-edge CASE=test_certificates MINUTES=2"),
     Suite("failover", "make test-failover", "failover", ("root", "nftables", "chromium"), short="make test-failover MINUTES=0"),
     scenarios("failover", "gateway_api_failover", (*CLUSTER, "Go")),
+    rollouts("gate", "test_gate"),
+    rollouts("changes", "test_changes"),
+    rollouts("faults", "not (test_gate or test_changes)"),
+    scenarios("rollouts", "rollouts", (*CLUSTER, "Go")),
     # On a new host, this first builds the old version, and overruns the slot.
     Suite("upgrade", "make test-upgrade", "upgrade"),
+    Suite("rollout-upgrade", "make test-rollout-upgrade", "upgrade"),
     # `.ci/run` has the short forms of these in `make test`, `make test-slow` and `make chaos-ci`.
     Suite("isolation", "make test-isolation", None),
     Suite("system", "make chaos-system MINUTES=5", None, FAULTS),

@@ -1,5 +1,6 @@
 """A global control plane with the zones east and west, in which each zone has a Gateway's proxy and a MeshGateway's."""
 
+import contextlib
 import itertools
 import json
 import os
@@ -21,7 +22,7 @@ PROXIES = {
 DRAIN_SECONDS = 1
 
 
-def wait_until(check, seconds=60):
+def wait_until(check, seconds=60, interval=0.05):
     """Calls `check` until it returns something true, and returns that. It may fail with an OSError or an assertion."""
     deadline = time.monotonic() + seconds
     while True:
@@ -32,7 +33,7 @@ def wait_until(check, seconds=60):
         except (OSError, AssertionError):
             if time.monotonic() > deadline:
                 raise
-        time.sleep(0.05)
+        time.sleep(interval)
 
 
 def clear_directory():
@@ -113,22 +114,38 @@ class Deployment:
         assert result.returncode == 0, f"torii {arguments}: {result.returncode}\n{result.stdout}{result.stderr}"
         return result.stdout.strip()
 
+    @contextlib.contextmanager
+    def cut(self, process, address, port):
+        """Drops the packets from a process to a port."""
+        rule = f"meta skgid {process.group} ip daddr {address} tcp dport {port} drop"
+        subprocess.run(["nft", f"table ip cut {{ chain output {{ type filter hook output priority 0; {rule}; }}; }}"], check=True)
+        try:
+            yield
+        finally:
+            subprocess.run(["nft", "delete table ip cut"], check=True)
+
     def leader(self):
         members = json.loads(self.torii("global", "members", "-o=json"))["members"]
-        return next(member["name"] for member in members if member["leader"])
+        return next((member["name"] for member in members if member["leader"]), None)
 
     def add_proxy(self, kind, zone, address, *flags):
         """Starts a proxy of a kind in PROXIES, and returns once it has registered."""
-        name = proxy_name(address)
         networking = {"address": address, "gateway": {"type": "BUILTIN", "tags": PROXIES[kind][0]}}
-        file = self.write(f"{name}.json", json.dumps({"type": "Dataplane", "mesh": "default", "name": name, "networking": networking}))
-        token = self.write(f"{name}.token", self.torii("generate", "dataplane-token", "--dataplane-file", file))
+        self.start_proxy(zone, {"type": "Dataplane", "mesh": "default", "name": proxy_name(address), "networking": networking}, *flags)
+
+    def start_proxy(self, zone, document, *flags):
+        """Like `add_proxy`, for any Dataplane, ZoneIngress or ZoneEgress."""
+        name, kind = document["name"], document["type"].lower()
+        file = self.write(f"{name}.json", json.dumps(document))
+        for_zone_proxy = ["zone-token", "--zone", zone, "--scope", kind.removeprefix("zone")]
+        arguments = ["dataplane-token", "--dataplane-file", file] if kind == "dataplane" else for_zone_proxy
+        token = self.write(f"{name}.token", self.torii("generate", *arguments))
         self.start(
             *(name, "dp", "run", "--dns-enabled=false", "--concurrency=1", f"--drain-time={DRAIN_SECONDS}s"),
             *("--cp-address", f"https://{self.zones[zone]}:5678", "--ca-cert-file", DIR / zone / "ca.crt"),
             *("--dataplane-file", file, "--dataplane-token-file", token, "--state-dir", DIR / name, *flags),
         )
-        wait_until(lambda: self.run("get", "dataplane", name, zone=zone).returncode == 0, 300)
+        wait_until(lambda: self.run("get", kind, name, zone=zone).returncode == 0, 300)
 
     def remove_proxy(self, zone, address):
         self.processes.pop(proxy_name(address)).stop()

@@ -8,7 +8,6 @@ import json
 import re
 import signal
 import socket
-import subprocess
 import tempfile
 import threading
 import time
@@ -215,16 +214,6 @@ class Shop(Deployment):
     def count(self, zone, pattern):
         """Returns the sum of the statistics of a zone's Envoy whose names match."""
         return sum(map(int, re.findall(rf"(?m)^{pattern}: (\d+)$", self.admin(zone, "/stats?usedonly"))))
-
-    @contextlib.contextmanager
-    def cut(self, process, address, port):
-        """Drops the packets from a process to a port."""
-        rule = f"meta skgid {process.group} ip daddr {address} tcp dport {port} drop"
-        subprocess.run(["nft", f"table ip cut {{ chain output {{ type filter hook output priority 0; {rule}; }}; }}"], check=True)
-        try:
-            yield
-        finally:
-            subprocess.run(["nft", "delete table ip cut"], check=True)
 
     def status(self):
         return json.loads(self.torii("status", "-o=json"))

@@ -19,6 +19,7 @@ from chart import (
 )
 from clients import http_get
 from cluster import REPO_ROOT
+from gateway_api import download
 from network import DualStackNetwork
 
 PODS = [f"torii-control-plane-{number}" for number in range(3)]
@@ -61,7 +62,25 @@ def install_zones(clusters, replicated, with_mesh_traffic=True):
     return Zones(global_cluster, east, west)
 
 
-def install_zone(global_cluster, zone, name, global_address, replicas):
+def install_zone_with_standby(clusters):
+    """Installs Gateway API, one global node, and only the zone east, which has a MeshGateway and its backend."""
+    global_cluster, east = clusters.start(), clusters.start()
+    for cluster in (global_cluster, east):
+        cluster.kubectl(["apply", "--server-side", "-f", download("crds")])
+        cluster.kubectl("wait --for=condition=Established crds --all --timeout=5m")
+    run_script(global_cluster, documented("mode=global"), "controlPlane.replicas=1")
+    run_script(global_cluster, documented("-c global -- torii status"))
+    global_address = run_script(global_cluster, documented("GLOBAL=") + 'echo "$GLOBAL"').strip()
+    apply_when_available(global_cluster, "---\n".join([MESH, GATEWAY, ROUTE]))
+    values = "ingress.enabled=false", "egress.enabled=false", "dataPlane.sidecarContainer.resources.requests.cpu=10m"
+    install_zone(global_cluster, east, "east", global_address, 2, *values)
+    east.wait_until("the zone control plane is ready", lambda: all(is_pod_ready(east, pod) for pod in PODS[:2]))
+    apply_when_available(east, "---\n".join([*APPLICATION, INSTANCE]))
+    east.wait_until("the gateway responds", lambda: http_get(gateway_address(east)) == "first")
+    return Zones(global_cluster, east, None)
+
+
+def install_zone(global_cluster, zone, name, global_address, replicas, *values):
     """Installs a zone control plane with an ingress and an egress, and connects it to the global control plane."""
     run_script(global_cluster, documented("global ca --bundle").replace("east", name))
     token = torii(global_cluster, f"generate zone-token --zone {name} --scope egress")
@@ -71,6 +90,7 @@ def install_zone(global_cluster, zone, name, global_address, replicas):
         "egress.enabled=true",
         "egress.tokenSecretName=egress-token",
         *(f"{kind}.replicas={replicas}" for kind in ("controlPlane", "ingress", "egress")),
+        *values,
     )
     zone.kubectl(f"create secret generic egress-token -n {SYSTEM_NAMESPACE} --from-literal=token={token}")
 

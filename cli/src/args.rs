@@ -8,8 +8,8 @@ use torii_client::context::without_empty_variables;
 use crate::commands::{
     api_resources, apply, audit, auth, completions, console, context, create, delete, demo,
     demo_app, describe, diff, dp, edit, exec_child, explain, generate, get, global, inspect,
-    install, login, migrate, plan, run, status, test, tokens, top, translate, undo, uninstall,
-    version, zone,
+    install, login, migrate, plan, rollout, run, status, test, tokens, top, translate, undo,
+    uninstall, version, zone,
 };
 
 const EXAMPLES: &str = "\
@@ -22,6 +22,7 @@ Work with a control plane:
   torii diff -f gateway.yaml                 preview the changes in a file
   torii plan -f gateway.yaml                 show what they would do to the gateways and to recent requests
   torii apply -f gateway.yaml --wait         apply resources and wait until every gateway serves them
+  torii apply -f gateway.yaml --rollout      serve them from a few replicas first, and roll back on errors
   torii get meshgateways                     list stored resources
   torii status                               show each proxy's revision and any problems
   torii top routes                           show the request rate, errors and latency of each route
@@ -55,7 +56,7 @@ Exit codes:
   2  invalid command line
   3  not served: Envoy rejected the change or --wait timed out, `status --check` found a problem,
      `explain` found no matching route, a `test` failed, a `plan` breaks requests or misses a zone,
-     or `migrate compare` or `verify` found a difference";
+     a rollout did not complete, or `migrate compare` or `verify` found a difference";
 
 /// A multi-zone control plane for Envoy gateways.
 ///
@@ -86,6 +87,7 @@ pub(crate) enum Command {
     Edit(edit::Edit),
     Diff(diff::ShowDiff),
     Plan(plan::ShowPlan),
+    Rollout(rollout::Rollout),
     Undo(undo::Undo),
     Delete(delete::Delete),
     Status(status::ShowStatus),
@@ -150,7 +152,7 @@ mod tests {
     #[test]
     fn wait_accepts_duration_with_or_without_equals_sign() {
         let wait = |line: &str| match parse(line).unwrap().command {
-            Command::Apply(apply) => apply.submit.wait.timeout.map(|span| span.to_string()),
+            Command::Apply(apply) => apply.submit.wait.timeout().map(|span| span.to_string()),
             other => panic!("{other:?}"),
         };
         assert_eq!(wait("torii apply -f a.yaml"), None);
@@ -168,6 +170,10 @@ mod tests {
     fn invalid_command_lines_exit_with_code_2() {
         for line in [
             "torii apply",
+            "torii apply a.yaml --expect refused",
+            "torii apply a.yaml --rollout --expect refused,late",
+            "torii apply a.yaml --rollout --dry-run",
+            "torii undo 12 --emergency=",
             "torii delete",
             "torii delete -f a.yaml meshgateway edge",
             "torii get",

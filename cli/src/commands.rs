@@ -38,6 +38,7 @@ pub(crate) mod migrate;
 pub(crate) mod plan;
 mod proxy_arg;
 mod resource_arg;
+pub(crate) mod rollout;
 pub(crate) mod run;
 mod server_flags;
 pub(crate) mod status;

@@ -24,7 +24,8 @@ pub enum Exit {
     /// 3: with `--wait`, Envoy rejected the change or the wait timed out; with `status --check`,
     /// there is a problem; with `explain`, the request fails; with `migrate verify`, answers differ;
     /// with `auth can-i`, the answer is no; with `migrate status --check`, a step remains; with
-    /// `test`, a test fails; with `plan`, requests would fail or a zone is unknown.
+    /// `test`, a test fails; with `plan`, requests would fail or a zone is unknown; with a rollout, it
+    /// did not complete.
     NotServed,
     /// 3: with `diff -f`, applying the files would change something; with `migrate compare`, a
     /// difference is blocking.
@@ -93,6 +94,9 @@ pub enum Failure {
     /// The change was stored but is not served everywhere. The details have already been printed.
     #[error("the change is stored, but not every gateway serves it")]
     NotServed,
+    /// A rollout was rolled back, or the wait for it ended early.
+    #[error("{0}")]
+    NotRolledOut(String),
 }
 
 impl Failure {
@@ -100,7 +104,7 @@ impl Failure {
     pub fn exit(&self) -> Exit {
         match self {
             Self::Usage(_) => Exit::Usage,
-            Self::NotServed => Exit::NotServed,
+            Self::NotServed | Self::NotRolledOut(_) => Exit::NotServed,
             // The reader closed the pipe on purpose (`torii get … | head -1`).
             Self::Output(error) if error.kind() == io::ErrorKind::BrokenPipe => Exit::Success,
             _ => Exit::Error,

@@ -9,6 +9,7 @@ pub(crate) mod format;
 pub(crate) mod issue;
 pub(crate) mod progress;
 pub(crate) mod resource_status;
+pub(crate) mod rollout;
 pub(crate) mod status;
 pub(crate) mod table;
 pub(crate) mod terminal;

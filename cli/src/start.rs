@@ -71,6 +71,7 @@ async fn dispatch(command: Command, terminal: Terminal) -> Result<Exit, Failure>
         Command::Edit(command) => Box::pin(command.run(terminal)).await,
         Command::Diff(command) => command.run(terminal).await,
         Command::Plan(command) => command.run(terminal).await,
+        Command::Rollout(command) => Box::pin(command.run(terminal)).await,
         Command::Undo(command) => command.run(terminal).await,
         Command::Delete(command) => command.run(terminal).await,
         Command::Status(command) => command.run(terminal).await,

@@ -72,6 +72,7 @@ pub(crate) fn global_routes() -> Routes {
         .merge(members::routes())
         .merge(inspect::routes())
         .merge(torii_api::status::routes())
+        .merge(torii_api::rollouts::routes())
         .merge(proxy_query::routes())
         .merge(crate::zone_query::routes())
         .merge(ca_rotation::routes())

@@ -11,6 +11,7 @@ use torii_api::admin::last_backup;
 use torii_api::inspect::InsightSource;
 use torii_api::inspect::proxy_query::ProxyQueries;
 use torii_api::rest_certificate::{self, CertificateRole, RestCertificateError};
+use torii_api::rollouts::RolloutReconciler;
 use torii_api::status::StatusEvaluator;
 use torii_api::{
     Api, OidcConfigError, OidcProviders, ServerInfo, TokenKeys, admin::admin_socket, router_with,
@@ -298,6 +299,14 @@ pub async fn run(
         .with_traffic(shared.traffic.all.clone())
         .with_audit_log(audit_log.clone())
         .with_stop(shutdown.token());
+    let reports = InsightSource(Arc::<GlobalRouteState>::clone(&route_state));
+    let rollouts = RolloutReconciler::new(api.clone(), reports);
+    let rollouts = run_reconciler(
+        store.clone(),
+        rollouts,
+        route_state.reconcile_status.clone(),
+    );
+    tasks.spawn_loop("reconciler rollouts", rollouts);
     let evaluator = StatusEvaluator::new(Arc::<GlobalRouteState>::clone(&route_state));
     let planner = torii_api::Planner::new(queries.clone());
     let global_routes = || {

@@ -21,6 +21,7 @@ mod registry;
 mod rejection;
 mod report_check;
 mod resync;
+mod rollout;
 mod scope_filter;
 mod secret_filter;
 mod secret_placement;

@@ -15,6 +15,7 @@ pub(crate) mod problems;
 mod publish;
 mod render;
 pub(crate) mod resolver;
+mod rollouts;
 pub(crate) mod snapshot_cache;
 mod status;
 mod zone_proxies;
@@ -48,6 +49,8 @@ pub(crate) use candidate::Candidate;
 pub(crate) use handle::EngineHandle;
 use handle::EngineRequest;
 use render::GroupRenderers;
+pub(crate) use rollouts::ServedRollout;
+use rollouts::StagedVersion;
 pub(crate) use status::EngineStatus;
 
 /// Maximum number of newly connected proxies rendered together, as after a zone restart. Batching
@@ -82,6 +85,8 @@ pub(crate) struct Engine {
     snapshots: SnapshotCache,
     index: Index,
     groups: GroupRenderers,
+    /// The candidates of the running rollouts: at most one of the global, and one of the zone.
+    staged: Vec<StagedVersion>,
     interner: XdsInterner,
     certificates: ProxyCertificates,
     endpoint_health: EndpointHealthTracker,
@@ -119,6 +124,7 @@ impl Engine {
             snapshots,
             index: Index::new(zone),
             groups: GroupRenderers::default(),
+            staged: Vec::new(),
             interner: XdsInterner::default(),
             certificates,
             endpoint_health,
@@ -168,6 +174,7 @@ impl Engine {
         self.index
             .set_host_addresses(resolver::stored_addresses(&view));
         self.rebuild(&view).await;
+        drop(view);
         let certificates = self.certificates.clone();
         loop {
             tokio::select! {
@@ -211,7 +218,7 @@ impl Engine {
         }
         self.traffic_health.record_changes(&batch.changes);
         self.endpoint_health.record_changes(keys, clock::now());
-        let mut affected = candidate::apply_to_index(&mut self.index, batch);
+        let mut affected = self.update_indexes(|index| candidate::apply_to_index(index, batch));
         self.update_disconnected(replica::changed_registrations(batch), &mut affected);
         let mut progress = self.progress.borrow().clone();
         progress.local_revision = progress.local_revision.max(batch.revision);
@@ -265,6 +272,7 @@ impl Engine {
         affected
             .sidecars
             .extend(self.index.set_disconnected(disconnected));
+        self.restage(&mut affected);
         self.expect_recorded(view);
         let stored = replica::checkpoint(view);
         let idle = self.idle_checkpoint.as_ref();
@@ -315,7 +323,8 @@ impl Engine {
                     .iter()
                     .map(|key| (key.clone(), last_known_good::version(&view, key)));
                 let resources = keys.iter().map(|key| (key.clone(), view.get(key).cloned()));
-                let affected = self.index.apply_with(versions, resources);
+                let affected = self
+                    .update_indexes(|index| index.apply_with(versions.clone(), resources.clone()));
                 self.process_affected(affected, progress).await;
             }
             EngineRequest::Checkpoint(idle_checkpoint) => {
@@ -324,22 +333,27 @@ impl Engine {
                     .await;
             }
             EngineRequest::Resolved(addresses) => {
-                let affected = self.index.set_host_addresses(addresses);
+                let affected =
+                    self.update_indexes(|index| index.set_host_addresses(addresses.clone()));
                 self.process_affected(affected, progress).await;
             }
             EngineRequest::RefreshProblems => {
                 self.refresh_problems(false);
                 self.publish_hostnames();
             }
-            EngineRequest::Query(query) => query.run(&self.index),
+            EngineRequest::Query(None, query) => query.run(&self.index),
+            EngineRequest::Query(Some(id), query) => query.run(self.version_of(&id).0),
             EngineRequest::Candidate(reply) => {
-                let (index, groups) = (self.index.clone(), self.groups.clone());
                 // The caller may have been cancelled.
-                let _ = reply.send(Box::new(Candidate { index, groups }));
+                let _ = reply.send(Box::new(self.candidate()));
+            }
+            EngineRequest::Rollouts(served, statuses) => {
+                self.serve_rollouts(served, statuses).await
             }
             EngineRequest::Gateway(id, reply) => {
-                let group = self.index.view(&id).map(|view| {
-                    let rendered = self.groups.current_gateway(&view.group).cloned();
+                let (index, groups) = self.version_of(&id);
+                let group = index.view(&id).map(|view| {
+                    let rendered = groups.current_gateway(&view.group).cloned();
                     (view.group, rendered)
                 });
                 // The caller may have been cancelled.
@@ -393,8 +407,7 @@ impl Engine {
             // route to them, without waiting for other proxies.
             let ingresses = sidecars.extract_if(.., |id| id.is_ingress()).collect();
             self.render_and_publish(ingresses, &progress).await;
-            self.advertised_services
-                .set(self.index.available_services());
+            self.advertised_services.set(self.available_services());
             // The reconciler that this wakes runs on the same thread. Yield, or it would wait until
             // all other proxies are rendered.
             tokio::task::yield_now().await;

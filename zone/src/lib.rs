@@ -21,6 +21,7 @@ mod ports;
 mod problem;
 mod proxies;
 mod reconcilers;
+mod rollouts;
 mod start;
 mod storage;
 #[cfg(test)]

@@ -19,6 +19,7 @@ use torii_api::authn::authn_layer::require_authentication;
 use torii_api::inspect::InsightSource;
 use torii_api::inspect::proxy_query::ProxyQueries;
 use torii_api::rest_certificate::{self, CertificateRole, RestCertificateError};
+use torii_api::rollouts::RolloutReconciler;
 use torii_api::status::StatusEvaluator;
 use torii_api::{
     Api, OidcConfigError, OidcProviders, ServerInfo, TokenKeys, admin::admin_socket, router_with,
@@ -78,6 +79,7 @@ use crate::reconcilers::failover_ports::FailoverPortReconciler;
 use crate::reconcilers::mesh_services::MeshServiceReconciler;
 use crate::reconcilers::vips::ZoneVipReconciler;
 use crate::reconcilers::zone_ingress::ZoneIngressReconciler;
+use crate::rollouts::RolloutRunner;
 use crate::storage::local_state::{self, LocalStateError};
 use crate::storage::replica;
 use crate::traffic::{ProxyRateLimitService, ProxyTrafficService, TrafficCounters};
@@ -254,6 +256,17 @@ pub async fn run(
     let api = components
         .api(&shutdown)
         .with_oidc_providers(oidc_providers.clone());
+    let reports = InsightSource(Arc::<ZoneRouteState>::clone(&route_state));
+    let rollouts = RolloutReconciler::new(api.clone(), reports);
+    let rollouts = run_reconciler(store.clone(), rollouts, components.reconcile_status.clone());
+    let kds_client = components.kds_client.clone();
+    tasks.spawn_loop("reconciler rollouts", async move {
+        // A zone that has taken over has its rollouts before the resources that they change.
+        if !replica::has_synced(&kds_client.store.view()) {
+            kds_client.wait_until_serving().await;
+        }
+        rollouts.await;
+    });
     let plain = api.clone().without_tls();
     let console = WebConsole::new((*api.mode).clone())
         .with_audit_log(components.audit_log.clone())
@@ -400,6 +413,13 @@ impl Components {
             admin_streams: AdminStreams::default(),
             access: Arc::new(ZoneAccess::new(config, &identity.ca_pem)),
         };
+        let rollouts = RolloutRunner {
+            store: store.clone(),
+            proxies: queries.clone(),
+            inventory: inventory.clone(),
+            traffic: traffic.by_proxy.clone(),
+        };
+        tasks.spawn_loop("rollouts", rollouts.run());
         let dns = DnsChecker {
             tracker: endpoint_health.dns(),
             admin_streams: queries.admin_streams.clone(),

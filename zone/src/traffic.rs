@@ -2,6 +2,7 @@
 //! publishes them to status, REST, Prometheus and the global control plane (decision 025). Also
 //! counts requests for the rate limits that the replicas of a gateway share (decision 041).
 
+mod by_proxy;
 mod failures;
 mod health;
 pub(crate) mod prometheus;
@@ -24,6 +25,7 @@ use torii_api_types::traffic::STEP;
 use torii_proto::torii::traffic::v1::ReceivedTraffic;
 use torii_runtime::clock;
 
+pub(crate) use by_proxy::{CountsByProxy, ProxyCollector};
 pub(crate) use health::TrafficHealth;
 pub(crate) use rate_limit_service::ProxyRateLimitService;
 use rate_limits::RateLimitTable;
@@ -41,6 +43,7 @@ pub(crate) struct TrafficCounters {
     rate_limits: Arc<Mutex<RateLimitTable>>,
     samples: Arc<Mutex<SampleTable>>,
     started: Instant,
+    pub(crate) by_proxy: ProxyCollector,
     /// Has the zone's own report, as of the last step.
     pub(crate) reports: ZoneTrafficReports,
 }
@@ -54,6 +57,7 @@ impl TrafficCounters {
             rate_limits: Arc::default(),
             samples: Arc::default(),
             started: Instant::now(),
+            by_proxy: ProxyCollector::default(),
             reports: ZoneTrafficReports::default(),
         }
     }

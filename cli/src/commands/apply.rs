@@ -1,17 +1,24 @@
 //! `torii apply`.
 
+use std::collections::BTreeSet;
+
 use clap::Args;
 use serde::Serialize;
+use torii_api_types::rollout::{RolloutParameters, RolloutStatus};
 use torii_api_types::status::PropagationStatus;
 
 use crate::error::{Exit, Failure};
-use crate::output::{OutputFormat, Terminal, print, print_document};
-use torii_client::BatchResponse;
+use crate::output::rollout::headline;
+use crate::output::{OutputFormat, Terminal, error, print, print_document};
 use torii_client::context::ConnectionFlags;
+use torii_client::{BatchResponse, RestClient};
+use torii_resource::ResourceKey;
 
 use super::batch_arg::BatchArgs;
 use super::manifests::Manifests;
-use super::wait::{EXIT_CODES, WaitArgs};
+use super::rollout::flags::{EmergencyArg, RolloutArgs};
+use super::rollout::follow::require_completed;
+use super::wait::{EXIT_CODES, WaitArgs, WaitResult};
 use super::{connect, diff};
 
 const EXAMPLES: &str = "\
@@ -21,10 +28,15 @@ Examples:
   torii apply -f gateway.yaml --dry-run       preview the result; `torii diff` shows the changed lines
   torii apply -f gateways/ -f routes.yaml --wait=2m
   torii apply -f shop/ --prune --owner shop   also delete what this owner applied earlier and shop/ no longer has
+  torii apply -f shop/ --rollout --wait       serve the change from a few replicas first, and roll back on errors
+  torii apply -f login.yaml --rollout=careful --expect refused
   kustomize build . | torii apply -f -
 
 All documents are applied atomically and stay stored even if --wait fails. --wait skips zones that have been
-disconnected for over a minute and Kuma zones, which do not report propagation. A warning names them.";
+disconnected for over a minute and Kuma zones, which do not report propagation. A warning names them.
+
+With --rollout, the change is stored only after its last stage, and --wait has no time limit unless you give one. The
+command exits with 3 if the same change was rolled back before, or if it waits and the rollout does not complete.";
 
 /// Create, update or prune resources from files
 #[derive(Args, Debug)]
@@ -32,6 +44,9 @@ disconnected for over a minute and Kuma zones, which do not report propagation. 
 pub(crate) struct Apply {
     #[command(flatten)]
     batch: BatchArgs,
+
+    #[command(flatten)]
+    rollout: RolloutArgs,
 
     #[command(flatten)]
     pub(crate) submit: SubmitArgs,
@@ -47,6 +62,9 @@ pub(crate) struct SubmitArgs {
     #[command(flatten)]
     pub(crate) wait: WaitArgs,
 
+    #[command(flatten)]
+    emergency: EmergencyArg,
+
     /// Output format
     #[arg(short, long, value_name = "FORMAT", value_enum, default_value_t)]
     pub(super) output: OutputFormat,
@@ -60,46 +78,113 @@ struct ApplyOutput<'a> {
     #[serde(flatten)]
     applied: &'a BatchResponse,
     #[serde(skip_serializing_if = "Option::is_none")]
+    rollout: Option<RolloutStatus>,
+    #[serde(skip_serializing_if = "Option::is_none")]
     receipt: Option<&'a PropagationStatus>,
 }
 
 impl Apply {
     pub(crate) async fn run(self, terminal: Terminal) -> Result<Exit, Failure> {
         let manifests = self.batch.read(terminal)?;
-        self.submit.run(&self.batch, &manifests, terminal).await
+        let rollout = self.rollout.parameters();
+        self.submit
+            .run(&self.batch, &manifests, rollout, terminal)
+            .await
     }
 }
 
 impl SubmitArgs {
-    /// Applies or previews `manifests`, prints the outcome, and waits if asked to.
+    /// Applies, previews or stages `manifests`, prints the outcome, and waits if asked to.
     pub(super) async fn run(
         self,
         batch: &BatchArgs,
         manifests: &Manifests,
+        staging: Option<RolloutParameters>,
         terminal: Terminal,
     ) -> Result<Exit, Failure> {
         let client = connect(&self.connection, terminal)?;
+        let client = client.with_emergency(self.emergency.reason.clone());
         let wait = self.wait.prepare(&client).await;
-        let sent = batch.send(&client, manifests, self.dry_run, terminal);
-        let applied = diff::redact_secrets(sent.await?);
+        let (applied, mut rollout) = if let Some(parameters) = &staging {
+            let started = batch.start_rollout(&client, manifests, parameters, terminal);
+            started.await?
+        } else {
+            let sent = batch.send(&client, manifests, self.dry_run, terminal);
+            (sent.await?, None)
+        };
+        let mut applied = diff::redact_secrets(applied);
         let is_table = self.output == OutputFormat::Table;
         if is_table {
-            print(&render(&applied, self.dry_run))?;
+            print(&match &rollout {
+                Some(rollout) => render_staged(&applied, rollout),
+                None => render(&applied, self.dry_run),
+            })?;
         }
-        let waited = match wait {
-            Some(wait) => Some(wait.for_batch(&client, &applied, terminal).await),
-            None => None,
+        if staging.is_some() && rollout.is_none() {
+            error::note(
+                "no rollout was started: nothing needs to be staged",
+                terminal,
+            );
+        }
+        let waited = match (&mut rollout, wait) {
+            (Some(rollout), _) => self.report_rollout(&client, rollout, terminal).await,
+            (None, Some(wait)) => Ok(Some(wait.for_batch(&client, &applied, terminal).await)),
+            (None, None) => Ok(None),
         };
-        let receipt = waited.as_ref().map(|waited| &waited.status);
         if !is_table {
+            // Scripts pass this revision to `torii undo`.
+            if let Some(rollout) = &rollout {
+                applied.revision = rollout.revision.map_or(0, |revision| revision.0);
+            }
             let document = ApplyOutput {
                 applied: &applied,
-                receipt,
+                rollout,
+                receipt: waited.iter().flatten().next().map(|waited| &waited.status),
             };
             print_document(&document, self.output)?;
         }
-        waited.map_or(Ok(Exit::Success), |waited| waited.finish(is_table))
+        waited?.map_or(Ok(Exit::Success), |waited| waited.finish(is_table))
     }
+
+    /// Waits for a rollout if asked to, and prints its state. Fails if it was rolled back.
+    async fn report_rollout(
+        &self,
+        client: &RestClient,
+        rollout: &mut RolloutStatus,
+        terminal: Terminal,
+    ) -> Result<Option<WaitResult>, Failure> {
+        if rollout.phase.is_finished() {
+            let warning = "no rollout was started: an earlier one has the same change";
+            error::warn(warning, terminal);
+        }
+        let waited = self.wait.for_rollout(client, rollout, terminal).await;
+        if self.output == OutputFormat::Table {
+            print(&headline(rollout))?;
+        }
+        for text in &rollout.unverified {
+            error::warn(&format!("not verified: {text}"), terminal);
+        }
+        if rollout.phase.is_finished() {
+            require_completed(rollout)?;
+        } else if self.wait.timeout().is_none() {
+            let hint = format!(
+                "to follow it, run `torii rollout status {} --wait`",
+                rollout.name
+            );
+            error::note(&hint, terminal);
+        }
+        waited
+    }
+}
+
+/// Tells the documents that are stored at completion from those that are stored already.
+fn render_staged(applied: &BatchResponse, rollout: &RolloutStatus) -> String {
+    let staged = BTreeSet::from_iter(rollout.resources.iter().map(|own| &own.resource));
+    let lines = applied.outcomes.iter().map(|own| {
+        let is_staged = staged.contains(&ResourceKey::new(&own.kind, &own.mesh, &own.name));
+        format!("{own}{}\n", if is_staged { " (staged)" } else { "" })
+    });
+    lines.collect()
 }
 
 pub(super) fn render(applied: &BatchResponse, dry_run: bool) -> String {

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 use torii_api::Api;
+use torii_api_types::rollout::{RolloutParameters, RolloutStatus};
 use torii_client::{ApplyOptions, BatchResponse, RestClient};
 use torii_resource::format::{ParseMode, yaml};
 use torii_resource::labels::OwnerName;
@@ -110,12 +111,37 @@ impl BatchArgs {
         let options = self.options(dry_run);
         let locate = |number, field: &str| manifests.locate(number, field);
         let body = manifests.body.clone();
-        let mut response = client.apply_with(body, &options, locate).await?;
-        for warning in &response.warnings {
-            error::warn(warning, terminal);
-        }
-        // These were printed when the files were read.
-        response.warnings.extend(manifests.skipped_files());
-        Ok(response)
+        let response = client.apply_with(body, &options, locate).await?;
+        Ok(report_warnings(response, manifests, terminal))
     }
+
+    /// Like [`Self::send`], as a rollout. There is none if the files have nothing to stage.
+    pub(super) async fn start_rollout(
+        &self,
+        client: &RestClient,
+        manifests: &Manifests,
+        parameters: &RolloutParameters,
+        terminal: Terminal,
+    ) -> Result<(BatchResponse, Option<RolloutStatus>), Failure> {
+        let (body, options) = (manifests.body.clone(), self.options(false));
+        let locate = |number, field: &str| manifests.locate(number, field);
+        let started = client
+            .start_rollout(body, &options, parameters, locate)
+            .await?;
+        let response = report_warnings(started.resources.into(), manifests, terminal);
+        Ok((response, started.rollout))
+    }
+}
+
+fn report_warnings(
+    mut response: BatchResponse,
+    manifests: &Manifests,
+    terminal: Terminal,
+) -> BatchResponse {
+    for warning in &response.warnings {
+        error::warn(warning, terminal);
+    }
+    // These were printed when the files were read.
+    response.warnings.extend(manifests.skipped_files());
+    response
 }

@@ -81,7 +81,7 @@ impl Create {
             return Ok(Exit::Success);
         }
         let batch = BatchArgs::default();
-        submit.run(&batch, &manifests, terminal).await
+        submit.run(&batch, &manifests, None, terminal).await
     }
 }
 

@@ -18,6 +18,7 @@ use torii_client::{ClientError, RestClient};
 use super::get::target::GetTarget;
 use super::manifests::Manifests;
 use super::resource_arg::{ResourceArg, ScopeArgs};
+use super::rollout::flags::EmergencyArg;
 use super::wait::{EXIT_CODES, WaitArgs};
 use super::{connect, kind_arg};
 
@@ -72,6 +73,9 @@ pub(crate) struct Delete {
     wait: WaitArgs,
 
     #[command(flatten)]
+    emergency: EmergencyArg,
+
+    #[command(flatten)]
     connection: ConnectionFlags,
 }
 
@@ -104,6 +108,7 @@ impl Delete {
             } else {
                 (self.keys(terminal)?, connect(&self.connection, terminal)?)
             };
+        let client = client.with_emergency(self.emergency.reason.clone());
         keys.sort_by_key(deletion_order);
         if self.dry_run {
             for warning in client.preview_delete(&keys).await? {

@@ -22,12 +22,14 @@ mod activity;
 mod check;
 mod cross_mesh;
 pub(super) mod hints;
+mod rollout;
 mod shop;
 
 const EXAMPLES: &str = "\
 Starts a three-node global control plane and the zones east and west, each with an application and an Envoy gateway.
 They serve a shop: one Gateway and three HTTPRoutes, with a redirect and a traffic split that crosses zones over mTLS.
 One Service fails over to the other zone, and the demo's clients follow the health endpoint, so you can drain a zone.
+It also prepares a bad route, which a staged rollout rolls back.
 Every component is a separate process on a loopback address. Ctrl-C stops them all and removes their files.
 The demo sends a few requests per second to each gateway, and prints a login link for the web console.
 

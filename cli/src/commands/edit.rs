@@ -18,6 +18,7 @@ use torii_client::context::ConnectionFlags;
 
 use super::kind_arg::read_failure;
 use super::resource_arg::{ResourceArg, ScopeArgs};
+use super::rollout::flags::EmergencyArg;
 use super::wait::{EXIT_CODES, WaitArgs};
 use super::{connect, kind_arg};
 
@@ -44,6 +45,9 @@ pub(crate) struct Edit {
     wait: WaitArgs,
 
     #[command(flatten)]
+    emergency: EmergencyArg,
+
+    #[command(flatten)]
     connection: ConnectionFlags,
 }
 
@@ -51,7 +55,7 @@ impl Edit {
     pub(crate) async fn run(self, terminal: Terminal) -> Result<Exit, Failure> {
         let (kind, key) = self.resource.find(&self.scope)?;
         let title = kind_arg::title(kind, &key.mesh, &key.name);
-        let client = connect(&self.connection, terminal)?;
+        let client = connect(&self.connection, terminal)?.with_emergency(self.emergency.reason);
         let found = client.get_with_etag(kind, &key.mesh, &key.name).await;
         let (resource, etag) = found.map_err(|error| read_failure(error, kind, &key))?;
         let before = to_yaml(&as_written(strip_generated_fields(resource)))?;

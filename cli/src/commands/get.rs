@@ -119,6 +119,10 @@ impl Get {
             return Err(Failure::Usage(reason.to_owned()));
         }
         let kind = kind.to_ascii_lowercase();
+        if ["rollout", "rollouts"].contains(&kind.as_str()) {
+            let reason = "rollouts are not resources; run `torii rollout list`";
+            return Err(Failure::Usage(reason.to_owned()));
+        }
         if hostnames::KIND_ALIASES.contains(&kind.as_str()) {
             let mesh = self.scope.mesh_arg.explicit().filter(|_| !self.all_meshes);
             let (client, format) = self.prepare_derived("hostnames", mesh, terminal).await?;

@@ -6,6 +6,7 @@ use crate::error::{Exit, Failure};
 use crate::output::{Terminal, error, print};
 use torii_client::context::ConnectionFlags;
 
+use super::rollout::flags::EmergencyArg;
 use super::wait::{EXIT_CODES, WaitArgs};
 use super::{apply, connect, diff};
 
@@ -35,12 +36,15 @@ pub(crate) struct Undo {
     wait: WaitArgs,
 
     #[command(flatten)]
+    emergency: EmergencyArg,
+
+    #[command(flatten)]
     connection: ConnectionFlags,
 }
 
 impl Undo {
     pub(crate) async fn run(self, terminal: Terminal) -> Result<Exit, Failure> {
-        let client = connect(&self.connection, terminal)?;
+        let client = connect(&self.connection, terminal)?.with_emergency(self.emergency.reason);
         let wait = self.wait.prepare(&client).await;
         let applied = client.undo(&self.revision, self.dry_run).await?;
         for warning in &applied.warnings {

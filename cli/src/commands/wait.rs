@@ -1,7 +1,10 @@
 //! `--wait`: asks the control plane whether a change is in effect, and prints its answer
 //! (decision 034).
 
+use std::time::Duration;
+
 use clap::Args;
+use torii_api_types::rollout::RolloutStatus;
 use torii_api_types::status::{
     ProblemCode, PropagationStatus, ProxyState, ReportedProblem, WaitRequest,
 };
@@ -14,6 +17,8 @@ use crate::output::error::{note, print_stderr};
 use crate::output::progress::Progress;
 use crate::output::{Terminal, issue, print};
 
+use super::rollout::follow::{follow, require_completed};
+
 /// Help text for the exit codes, shared by all commands with `--wait`.
 pub(super) const EXIT_CODES: &str = "\
 Exit codes with --wait:
@@ -22,6 +27,8 @@ Exit codes with --wait:
   3  the change was stored, but one of its listeners, routes, certificates or backends does not work, a proxy that it
      affects does not have it, or it caused another error; the output gives the details";
 
+const DEFAULT_TIMEOUT: DurationArg = DurationArg(Duration::from_secs(30));
+
 /// Maximum number of proxies that the success message names.
 const MAX_NAMED_PROXIES: usize = 8;
 
@@ -29,8 +36,14 @@ const MAX_NAMED_PROXIES: usize = 8;
 #[derive(Args, Debug)]
 pub(crate) struct WaitArgs {
     /// Wait until the change is in effect, for at most this long (30s if no value is given)
-    #[arg(id = "wait", long = "wait", value_name = "DURATION", num_args = 0..=1, require_equals = true, default_missing_value = "30s")]
-    pub(crate) timeout: Option<DurationArg>,
+    #[arg(
+        id = "wait",
+        long = "wait",
+        value_name = "DURATION",
+        require_equals = true
+    )]
+    #[allow(clippy::option_option, reason = "clap's type for an optional value")]
+    limit: Option<Option<DurationArg>>,
 
     /// With --wait, fail instead of skipping a zone that is disconnected or runs Kuma
     #[arg(long, requires = "wait")]
@@ -38,10 +51,48 @@ pub(crate) struct WaitArgs {
 }
 
 impl WaitArgs {
+    /// Returns how long to wait for a revision, or `None` without `--wait`.
+    pub(crate) fn timeout(&self) -> Option<DurationArg> {
+        Some(self.limit?.unwrap_or(DEFAULT_TIMEOUT))
+    }
+
+    /// Updates `rollout` until it ends, and then waits for its revision. Returns `None` without `--wait`.
+    ///
+    /// # Errors
+    /// Fails if the rollout does not complete.
+    pub(super) async fn for_rollout(
+        &self,
+        client: &RestClient,
+        rollout: &mut RolloutStatus,
+        terminal: Terminal,
+    ) -> Result<Option<WaitResult>, Failure> {
+        let Some(limit) = self.limit else {
+            return Ok(None);
+        };
+        follow(client, rollout, limit, terminal).await?;
+        require_completed(rollout)?;
+        let Some(revision) = rollout.revision.map(|revision| revision.0) else {
+            let text = "its revision is from before a restore or failover, so the proxies were not checked; see `torii status`";
+            note(text, terminal);
+            return Ok(None);
+        };
+        // No status from before the rollout, or it would be blamed for every change since then.
+        let change = WaitRequest {
+            require_all_zones: self.require_all_zones,
+            ..WaitRequest::default()
+        };
+        let wait = Wait {
+            timeout: DEFAULT_TIMEOUT,
+            change,
+        };
+        let keys = Vec::from_iter(rollout.resources.iter().map(|own| own.resource.clone()));
+        Ok(Some(wait.run(client, revision, keys, terminal).await))
+    }
+
     /// Records the status before a write, to tell what the write causes. Returns `None` without
     /// `--wait`. A failed status request does not block the write.
     pub(super) async fn prepare(&self, client: &RestClient) -> Option<Wait> {
-        let timeout = self.timeout?;
+        let timeout = self.timeout()?;
         let before = client.status().await.ok();
         let (after, problems) = before
             .map(|status| (status.revision, status.problems))

@@ -37,6 +37,10 @@ pub(crate) fn render(explanation: &Explanation, color: bool) -> String {
     let proxy = format!("as served by {}", explanation.proxy);
     let has_proxy = !explanation.proxy.is_empty();
     writer.line("gateway", gateway, has_proxy.then_some(&proxy));
+    if let Some(rollout) = &explanation.rollout {
+        let version = format!("the candidate of rollout {rollout}");
+        writer.line("version", &version, Some("not stored yet"));
+    }
     writer.step("listener", &explanation.listener);
     writer.step("filter chain", &explanation.filter_chain);
     writer.step("virtual host", &explanation.virtual_host);

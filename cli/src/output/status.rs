@@ -90,7 +90,7 @@ fn render_nodes(nodes: &[ReportedNode], color: bool) -> String {
             (or_unknown(&node.version), None),
         ]);
     }
-    render_unless_empty(&table)
+    table.render_unless_empty()
 }
 
 /// Renders the measurements of a cluster with several nodes.
@@ -145,7 +145,7 @@ fn render_zones(zones: &[ReportedZone], color: bool) -> String {
             token,
         ]);
     }
-    render_unless_empty(&table)
+    table.render_unless_empty()
 }
 
 pub(crate) fn zone_state(zone: &ReportedZone) -> (&'static str, Option<TextStyle>) {
@@ -159,26 +159,27 @@ pub(crate) fn zone_state(zone: &ReportedZone) -> (&'static str, Option<TextStyle
 }
 
 fn render_proxies(zones: &[ReportedZone], color: bool) -> String {
-    let mut table = TextTable::new(
-        &[
-            "ZONE",
-            "PROXY",
-            "TYPE",
-            "STATE",
-            "SENT",
-            "ACKNOWLEDGED",
-            "ENVOY",
-            "AGENT",
-        ],
-        color,
-    );
+    let mut headers = vec![
+        "ZONE",
+        "PROXY",
+        "TYPE",
+        "STATE",
+        "SENT",
+        "ACKNOWLEDGED",
+        "ENVOY",
+        "AGENT",
+    ];
+    let mut proxies = zones.iter().flat_map(|zone| &zone.proxies);
+    let has_canary = proxies.any(|proxy| proxy.rollout.is_some());
+    headers.extend(has_canary.then_some("ROLLOUT"));
+    let mut table = TextTable::new(&headers, color);
     for zone in zones {
         for proxy in &zone.proxies {
             let (sent, acknowledged) = (
                 format_revision(proxy.sent),
                 format_revision(proxy.acknowledged),
             );
-            table.row([
+            let cells = [
                 (zone.name.as_str(), None),
                 (&proxy.id, None),
                 (proxy_type(proxy.r#type), None),
@@ -187,10 +188,12 @@ fn render_proxies(zones: &[ReportedZone], color: bool) -> String {
                 (&acknowledged, None),
                 (or_unknown(&proxy.envoy_version), None),
                 (or_unknown(&proxy.agent_version), None),
-            ]);
+                (proxy.rollout.as_deref().unwrap_or_default(), None),
+            ];
+            table.row(cells.into_iter().take(headers.len()));
         }
     }
-    render_unless_empty(&table)
+    table.render_unless_empty()
 }
 
 fn render_gateways(gateways: &[GatewayInZone], color: bool) -> String {
@@ -210,7 +213,7 @@ fn render_gateways(gateways: &[GatewayInZone], color: bool) -> String {
             (&gateway.addresses.join(", "), None),
         ]);
     }
-    render_unless_empty(&table)
+    table.render_unless_empty()
 }
 
 fn render_drains(zones: &[ReportedZone]) -> String {
@@ -243,7 +246,7 @@ fn render_hostnames(entries: &[HostnameInZone], color: bool) -> String {
         let cells = cells.iter().map(|(text, style)| (text.as_str(), *style));
         table.row([(&*row[0].hostname, None)].into_iter().chain(cells));
     }
-    render_unless_empty(&table)
+    table.render_unless_empty()
 }
 
 fn proxy_type(proxy_type: ReportedProxyType) -> &'static str {
@@ -271,14 +274,6 @@ pub(crate) fn proxy_state(state: ProxyState) -> (&'static str, Option<TextStyle>
         ProxyState::Pending => ("pending", Some(TextStyle::Warning)),
         ProxyState::Rejected => ("rejected", Some(TextStyle::Bad)),
         ProxyState::Disconnected => ("disconnected", Some(TextStyle::Bad)),
-    }
-}
-
-fn render_unless_empty(table: &TextTable) -> String {
-    if table.is_empty() {
-        String::new()
-    } else {
-        table.render()
     }
 }
 

@@ -76,6 +76,15 @@ impl TextTable {
         self.rows == 0
     }
 
+    /// Renders the table, or nothing if it has no rows.
+    pub(crate) fn render_unless_empty(&self) -> String {
+        if self.is_empty() {
+            String::new()
+        } else {
+            self.render()
+        }
+    }
+
     /// Renders the table, with a newline after every line.
     pub(crate) fn render(&self) -> String {
         let mut text = String::new();

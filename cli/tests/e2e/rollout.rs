@@ -1,7 +1,8 @@
-//! Safe delivery: route tests and plans. `make test-rollout` runs these tests.
+//! Safe delivery: route tests, plans and staged rollouts. `make test-rollout` runs these tests.
 
 mod plan;
 mod route_tests;
+pub(crate) mod staged;
 
 use std::path::Path;
 

@@ -2,6 +2,7 @@
 
 mod cluster_version;
 mod rolling;
+mod rollouts;
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -211,7 +212,9 @@ async fn check_backup(archive: &Path) {
     let local = local.unwrap();
 
     let verify = ["global", "snapshot", "verify", &backup, "--key-file", &keys];
-    assert_contains(&local.torii(&verify, "").await.unwrap(), "33 resources");
+    let count = 32 + usize::from(archive.ends_with("v2.tar.gz"));
+    let verified = local.torii(&verify, "").await.unwrap();
+    assert_contains(&verified, &format!("{count} resources"));
     let mut restore = verify.to_vec();
     restore[2] = "restore";
     restore.push("--yes");

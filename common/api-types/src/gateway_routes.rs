@@ -24,6 +24,9 @@ pub struct RouteListParameters {
 pub struct GatewayRouteList {
     /// The MeshGateway or Gateway. Absent if none selects the proxy.
     pub gateway: Option<ListedResource>,
+    /// The rollout whose candidate the proxy serves. Absent if it serves the stored resources.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rollout: Option<String>,
     /// In ascending port order.
     pub listeners: Vec<ListedPort>,
     /// Number of routes on all pages.

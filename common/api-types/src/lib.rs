@@ -27,6 +27,7 @@ pub mod plan;
 pub mod problem;
 pub mod proxy_config;
 pub mod resources;
+pub mod rollout;
 pub mod status;
 pub mod tokens;
 pub mod traffic;

@@ -177,4 +177,8 @@ pub struct WriteHeaders {
     /// With `wait=0`, a zone responds without waiting for the write to be replicated.
     #[param(rename = "Prefer", nullable = false)]
     pub prefer: Option<String>,
+    /// Why a write skips the rollout that a RolloutStrategy requires, in at most 200 bytes of UTF-8. The
+    /// audit log records it.
+    #[param(rename = "Torii-Emergency", nullable = false)]
+    pub emergency: Option<String>,
 }

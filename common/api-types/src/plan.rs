@@ -1,5 +1,7 @@
 //! Parameters and response of `POST /torii/plan`: what a change would do to the gateways.
 
+mod sections;
+
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
@@ -10,6 +12,8 @@ use crate::batch::AppliedBatch;
 use crate::explain::GatewayRequest;
 use crate::is_default;
 use crate::status::ReportedProblem;
+
+pub use sections::PlanSection;
 
 /// Selects the optional parts of a plan.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, IntoParams)]

@@ -14,6 +14,9 @@ pub const MAX_ADMIN_PAGE_BYTES: usize = 16 << 20;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct ProxyConfig {
+    /// The rollout whose candidate the proxy serves. Absent if it serves the stored resources.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rollout: Option<String>,
     /// LDS resources.
     pub listeners: BTreeMap<String, Value>,
     /// RDS resources.

@@ -22,6 +22,7 @@ use torii_auth::Validity;
 use torii_proto::torii::status::v1 as wire;
 use torii_resource::ResourceKey;
 
+use crate::rollout::RolloutZoneStatus;
 use crate::{is_default, known_or_default};
 
 pub use code::ProblemCode;
@@ -258,6 +259,23 @@ pub struct ReportedZone {
     /// drained.
     #[serde(skip)]
     pub hostnames: Option<Vec<GatewayHostnames>>,
+    /// What the zone last reported about rollouts. `None` if it has not reported, or cannot run them.
+    #[serde(skip)]
+    pub rollouts: Option<Vec<RolloutZoneStatus>>,
+}
+
+impl ReportedZone {
+    /// Sets `rollouts`, and the `rollout` of each canary.
+    #[must_use]
+    pub fn with_rollouts(mut self, rollouts: Option<Vec<RolloutZoneStatus>>) -> Self {
+        let canaries = rollouts.iter().flatten();
+        let canaries = canaries.flat_map(|own| own.canaries.iter().map(|id| (id, &own.rollout)));
+        let canaries = BTreeMap::from_iter(canaries);
+        for proxy in &mut self.proxies {
+            proxy.rollout = canaries.get(&proxy.id).map(ToString::to_string);
+        }
+        Self { rollouts, ..self }
+    }
 }
 
 /// Sync state of a proxy, relative to one revision or to everything that its zone has stored.
@@ -338,6 +356,9 @@ pub struct ReportedProxy {
     /// The MeshGateway that it serves, if it is a builtin gateway that one selects.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub gateway: Option<ReportedGateway>,
+    /// The rollout whose candidate it serves. Absent if it serves the stored resources.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rollout: Option<String>,
     /// Response counts and certificate. Only `kumactl inspect` shows them.
     #[serde(skip)]
     pub activity: wire::ProxyActivity,
@@ -414,6 +435,7 @@ impl From<wire::ProxyReport> for ReportedProxy {
             services: report.services,
             tags: report.tags.into_iter().map(|set| set.tags).collect(),
             gateway: report.gateway.map(ReportedGateway::from),
+            rollout: None,
             id: report.id,
             sent: report.sent,
             acknowledged: report.acknowledged,

@@ -74,7 +74,7 @@ impl InspectContext {
 }
 
 /// Returns the name of the local zone, or an empty string on the global control plane.
-fn local_zone(request: &AuthenticatedRequest) -> String {
+pub(crate) fn local_zone(request: &AuthenticatedRequest) -> String {
     match &*request.api.mode {
         Mode::Global => String::new(),
         Mode::Zone(name) => name.clone(),

@@ -12,6 +12,7 @@ pub mod authn;
 pub mod inspect;
 mod login;
 pub mod resources;
+pub mod rollouts;
 mod server;
 pub mod status;
 pub mod tokens;

@@ -310,7 +310,7 @@ impl StatusEvaluator {
 }
 
 /// Returns a response with one line of JSON for each item.
-fn json_lines<T: Serialize>(items: impl Stream<Item = T> + Send + 'static) -> Response {
+pub(crate) fn json_lines<T: Serialize>(items: impl Stream<Item = T> + Send + 'static) -> Response {
     let lines = items.map(|item| {
         let mut line = serde_json::to_vec(&item)?;
         line.push(b'\n');

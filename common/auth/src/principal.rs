@@ -33,8 +33,10 @@ const MAX_CANDIDATE_MESHES: usize = 16;
 pub struct Principal {
     identity: Identity,
     /// `None` if an operator allowed the caller to connect without a token. That approval lasts as
-    /// long as the process.
+    /// long as the process. Also `None` for the author of a rollout.
     credential: Option<Arc<Credential>>,
+    /// The reason that the caller gives for skipping a required rollout.
+    emergency: Option<Arc<str>>,
 }
 
 /// The parts of a verified token that are needed to revalidate it.
@@ -201,13 +203,46 @@ impl Principal {
                 name: zone.to_owned(),
             },
             credential: None,
+            emergency: None,
         })
+    }
+
+    /// Returns the user who was authenticated with the token `token_id` when they started a rollout, or
+    /// `None` if it has been revoked. A rollout can take longer than a token is valid.
+    pub fn rollout_author(
+        name: &str,
+        groups: &[String],
+        token_id: &str,
+        ring: &KeyRing,
+    ) -> Option<Self> {
+        let families = [TokenFamily::User, TokenFamily::GlobalUser];
+        let is_revoked = families.iter().any(|own| ring.is_revoked(own, token_id));
+        (!is_revoked).then(|| Self {
+            identity: Identity::user(name.to_owned(), groups.to_vec()),
+            credential: None,
+            emergency: None,
+        })
+    }
+
+    /// Sets the reason that the caller gives for skipping a required rollout.
+    #[must_use]
+    pub fn with_emergency(self, reason: Option<&str>) -> Self {
+        Self {
+            emergency: reason.map(Arc::from),
+            ..self
+        }
+    }
+
+    /// Returns the reason that the caller gives for skipping a required rollout.
+    pub fn emergency(&self) -> Option<&str> {
+        self.emergency.as_deref()
     }
 
     fn with_credential(identity: Identity, credential: Credential) -> Self {
         Self {
             identity,
             credential: Some(Arc::new(credential)),
+            emergency: None,
         }
     }
 
@@ -389,6 +424,7 @@ impl DataplaneToken {
         Ok(Principal {
             identity,
             credential: Some(Arc::clone(&self.credential)),
+            emergency: None,
         })
     }
 }
@@ -436,6 +472,7 @@ impl ZoneProxyToken {
         Ok(Principal {
             identity,
             credential: Some(Arc::clone(&self.credential)),
+            emergency: None,
         })
     }
 }

@@ -3,7 +3,6 @@
 use std::fmt;
 use std::time::Duration;
 
-use bytes::Bytes;
 use http::Method;
 use http::header::{HeaderValue, IF_MATCH};
 use serde::Serialize;
@@ -141,11 +140,8 @@ impl RestClient {
         options: &ApplyOptions,
         locate: impl Fn(usize, &str) -> String,
     ) -> Result<BatchResponse, ClientError> {
-        let request = HttpRequest {
-            body: Bytes::from(text),
-            content_type: "application/yaml",
-            ..HttpRequest::new(Method::PUT, options.path("/torii/resources", &[]))
-        };
+        let request =
+            HttpRequest::new(Method::PUT, options.path("/torii/resources", &[])).yaml(text);
         decode_batch(&self.request_with_locations(&request, locate).await?)
     }
 

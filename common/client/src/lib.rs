@@ -24,6 +24,7 @@ mod proxy;
 mod request;
 mod rest;
 mod retry;
+mod rollouts;
 pub mod sanitize;
 mod standby;
 mod tokens;

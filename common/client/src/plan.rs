@@ -1,6 +1,5 @@
 //! REST call for plans.
 
-use bytes::Bytes;
 use torii_api_types::plan::{Plan, PlanEffects, PlanParameters};
 
 use super::{ApplyOptions, BatchResponse, ClientError, HttpRequest, RestClient};
@@ -21,11 +20,7 @@ impl RestClient {
     ) -> Result<(BatchResponse, PlanEffects), ClientError> {
         let PlanParameters { replay, tests, xds } = parameters;
         let flags = [("replay", replay), ("tests", tests), ("xds", xds)];
-        let request = HttpRequest {
-            body: Bytes::from(text),
-            content_type: "application/yaml",
-            ..HttpRequest::idempotent_post(options.path("/torii/plan", &flags))
-        };
+        let request = HttpRequest::idempotent_post(options.path("/torii/plan", &flags)).yaml(text);
         let response = self.request_with_locations(&request, locate).await?;
         let plan: Plan = response.decode()?;
         Ok((plan.resources.into(), plan.effects))

@@ -75,6 +75,15 @@ impl HttpRequest {
         })
     }
 
+    /// Sets a body of YAML or JSON documents.
+    pub(super) fn yaml(self, text: String) -> Self {
+        Self {
+            body: text.into(),
+            content_type: "application/yaml",
+            ..self
+        }
+    }
+
     /// Accepts a response of any size, such as a copy of the whole store.
     pub(super) fn without_size_limit(self) -> Self {
         Self {

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 
 use http::{HeaderValue, Method, StatusCode};
 use serde::de::DeserializeOwned;
+use torii_api_types::rollout::EMERGENCY_HEADER;
 
 use crate::context::{ControlPlaneTarget, RedactedString};
 use crate::sanitize;
@@ -39,6 +40,8 @@ pub struct RestClient {
     report_slow: bool,
     /// Ask a zone to acknowledge writes before its standby has them.
     skip_replica_wait: bool,
+    /// Why writes skip a required rollout.
+    emergency: Option<HeaderValue>,
     trust_bundle_updater: Option<TrustBundleUpdater>,
 }
 
@@ -100,6 +103,7 @@ impl RestClient {
             stale: false,
             report_slow: false,
             skip_replica_wait: false,
+            emergency: None,
             trust_bundle_updater: target.origin.clone().map(TrustBundleUpdater::new),
         })
     }
@@ -131,6 +135,14 @@ impl RestClient {
     #[must_use]
     pub fn without_replica_wait(mut self) -> Self {
         self.skip_replica_wait = true;
+        self
+    }
+
+    /// Makes writes skip the rollout that a RolloutStrategy requires, if `reason` is given. The audit log
+    /// records the reason.
+    #[must_use]
+    pub fn with_emergency(mut self, reason: Option<HeaderValue>) -> Self {
+        self.emergency = reason;
         self
     }
 
@@ -167,8 +179,7 @@ impl RestClient {
         let revision = self.revision.map(|revision| format!("revision={revision}"));
         let stale = self.stale.then(|| "consistency=stale".to_owned());
         for parameter in revision.into_iter().chain(stale) {
-            path.push(if path.contains('?') { '&' } else { '?' });
-            path.push_str(&parameter);
+            push_parameter(&mut path, &parameter);
         }
         path
     }
@@ -228,6 +239,9 @@ impl RestClient {
         if self.skip_replica_wait {
             let preference = HeaderValue::from_static("wait=0");
             request.headers.insert("prefer", preference);
+        }
+        if let Some(reason) = &self.emergency {
+            request.headers.insert(EMERGENCY_HEADER, reason.clone());
         }
         request
     }
@@ -346,6 +360,12 @@ impl RestClient {
             }
         }
     }
+}
+
+/// Appends an encoded `NAME=VALUE` to the query of `path`.
+pub(super) fn push_parameter(path: &mut String, parameter: &str) {
+    path.push(if path.contains('?') { '&' } else { '?' });
+    path.push_str(parameter);
 }
 
 fn lock(last_failure: &Mutex<Option<String>>) -> MutexGuard<'_, Option<String>> {

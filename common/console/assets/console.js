@@ -243,8 +243,8 @@ function start() {
   if ($("#editor")) startEditor($("#editor"));
   // The next user of this tab must not see the draft.
   $("#logout")?.addEventListener("submit", () => sessionStorage.removeItem("draft"));
-  // A stored edit leads from the editor to its revision.
-  if (location.pathname === "/gui/revision" && document.referrer.includes("/gui/edit")) sessionStorage.removeItem("draft");
+  // A stored edit leads from the editor to its revision, and a staged one to its rollout.
+  if (["/gui/revision", "/gui/rollout"].includes(location.pathname) && document.referrer.includes("/gui/edit")) sessionStorage.removeItem("draft");
 }
 
 addEventListener("DOMContentLoaded", () => {

@@ -130,15 +130,15 @@ class Demo {
     });
   }
 
-  /** Starts the Envoy of a Dataplane or ZoneIngress that has the address of its zone. */
-  async startProxy(zone, resource) {
+  /** Starts the Envoy of a Dataplane or ZoneIngress. */
+  async startProxy(zone, resource, zoneAddress = resource.networking.address) {
     const [file, token, directory] = ["json", "token", "work"].map((suffix) => path.join(this.dir, `${resource.name}.${suffix}`));
     fs.writeFileSync(file, JSON.stringify(resource));
     const kind = resource.type === "Dataplane" ? ["dataplane-token", "--dataplane-file", file] : ["zone-token", "--zone", zone, "--scope", "ingress"];
     fs.writeFileSync(token, await this.torii(["generate", ...kind]), { mode: 0o600 });
     return this.spawn([
       ...["dp", "run", "--dns-enabled=false", "--concurrency", "1", "--drain-time", "1s", "--work-dir", directory],
-      ...["--cp-address", `https://${resource.networking.address}:5678`, "--ca-cert-file", this.zoneFile(zone, "ca.crt")],
+      ...["--cp-address", `https://${zoneAddress}:5678`, "--ca-cert-file", this.zoneFile(zone, "ca.crt")],
       ...["--dataplane-file", file, "--dataplane-token-file", token],
     ]);
   }

@@ -23,7 +23,11 @@ describe("the demo's shop", () => {
 
   it("prints commands that work", async () => {
     const commands = [...demo.output.matchAll(/^ {2}torii ((?:status|get|explain|apply)[^#\n]*)/gm)];
-    assert.equal(commands.length, 4, demo.output);
+    assert.equal(commands.length, 5, demo.output);
     for (const [, command] of commands) await demo.torii(command.trim().split(" "));
+    // The last one starts the rollout of the bad route, which the demo's own traffic must reveal.
+    await page.goto("/gui/rollouts");
+    await page.locator("main tbody a").click();
+    await page.locator(".card", { hasText: "Alarms" }).locator("td.failing").first().waitFor();
   });
 });

@@ -363,6 +363,8 @@ describe("console", () => {
     await see("Serving", page.locator(".title"));
   });
 
+  require("./rollout.js")(() => ({ demo, page }), { edit, expectStatus, follow, inspect, press, see });
+
   it("shows a killed gateway fail and recover", async () => {
     await page.goto("/gui");
     process.kill(demo.pid("gateway-east"), "SIGKILL");

@@ -43,6 +43,10 @@ pub(crate) fn listed(listed: &ListedResource) -> String {
     resource(&listed.kind, &listed.mesh, &listed.name)
 }
 
+pub(crate) fn rollout(name: &str) -> String {
+    with_query("/gui/rollout", &[("name", name)])
+}
+
 pub(crate) fn revision(revision: u64) -> String {
     format!("/gui/revision?number={revision}")
 }

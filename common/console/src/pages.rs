@@ -1,6 +1,7 @@
 //! The pages. Names are query parameters, because they can contain any character.
 
 mod editor;
+mod emergency;
 mod envoy_admin;
 mod examples;
 mod explain;
@@ -10,6 +11,7 @@ mod overview;
 mod proxy;
 mod resource;
 mod resources;
+mod rollout;
 mod routes;
 mod topology;
 mod zone;
@@ -40,6 +42,8 @@ pub(crate) fn routes() -> Router<Port> {
         )
         .route("/gui/edit", get(editor::open).post(editor::submit))
         .route("/gui/explain", get(explain::page).post(explain::submit))
+        .route("/gui/rollouts", get(rollout::list))
+        .route("/gui/rollout", get(rollout::page).post(rollout::submit))
         .route("/gui/history", get(history::list))
         .route("/gui/revision", get(history::revision))
         .route("/gui/undo", get(history::confirm_undo).post(history::undo))

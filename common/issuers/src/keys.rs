@@ -19,6 +19,7 @@ use torii_resource::edge::{
 };
 use torii_resource::gateway_api::{CABundle, NamespacedName};
 use torii_resource::{JsonKind as _, ResourceKey};
+use torii_rollout::{Record as _, Rollout, RunningRollout};
 use torii_runtime::{Backoff, clock};
 use torii_store::View;
 
@@ -38,6 +39,13 @@ const STARTUP_RETENTION: Duration = Duration::from_secs(600);
 
 const POLICY: &str = AuthenticationPolicy::DESCRIPTOR.name;
 const METADATA: &str = IssuerMetadata::DESCRIPTOR.name;
+const WATCHED_KINDS: [&str; 5] = [
+    POLICY,
+    METADATA,
+    CABundle::DESCRIPTOR.name,
+    Rollout::KIND,
+    RunningRollout::KIND,
+];
 
 /// What to fetch, and the certificates of its `caRef` if they exist.
 type Job = (IssuerRequest, Option<String>);
@@ -60,7 +68,11 @@ async fn run_with_interval(context: IssuerContext, interval: Duration) {
     loop {
         let view = store.view();
         let watch = store.watch(view.revision());
-        let jobs = jobs(&view);
+        // The canaries of a rollout need the keys of its policies before those are stored.
+        let candidates = RunningRollout::in_zone(&view)
+            .filter_map(|rollout| torii_rollout::preview(&view, rollout.changes(&view)));
+        let staged = candidates.flat_map(|(candidate, _)| jobs(&candidate));
+        let jobs = BTreeMap::from_iter(staged.chain(jobs(&view)));
         retained.retain(|key| !jobs.contains_key(key));
         let unused = view
             .list(METADATA)
@@ -76,7 +88,7 @@ async fn run_with_interval(context: IssuerContext, interval: Duration) {
         });
         let has_failed = deleted.await.is_err();
         tokio::select! {
-            is_running = wait_for_change(watch, &[POLICY, METADATA, CABundle::DESCRIPTOR.name]) => if !is_running {
+            is_running = wait_for_change(watch, &WATCHED_KINDS) => if !is_running {
                 return;
             },
             () = sleep_until(retention_end), if !retained.is_empty() => retained.clear(),

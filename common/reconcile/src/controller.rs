@@ -7,7 +7,7 @@ use tokio::sync::Notify;
 use tokio::time::Instant;
 use torii_core::Revision;
 use torii_runtime::{Backoff, clock};
-use torii_store::{Error, Proposal, Store, StoreEvent, View, Watch};
+use torii_store::{Error, Store, StoreEvent, View, Watch};
 
 use crate::metrics;
 use crate::rate_limit::WriteRateLimiter;
@@ -108,10 +108,10 @@ impl<K: Reconciler> Controller<K> {
         if plan.is_empty() {
             return self.wait(&view, plan);
         }
-        let proposal = Proposal {
-            by: format!("reconciler {}", K::NAME),
-            ..plan.proposal.clone()
-        };
+        let mut proposal = plan.proposal.clone();
+        if proposal.by.is_empty() {
+            proposal.by = format!("reconciler {}", K::NAME);
+        }
         match self.store.propose(proposal).await {
             Ok(committed) => self.on_committed(committed.revision, plan),
             // A concurrent write won. The next iteration sees it.

@@ -25,8 +25,8 @@ pub trait Reconciler: Send {
 /// The result of one reconciliation.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ReconcilePlan {
-    /// Changes to commit in one revision. An empty proposal is not committed. The controller sets
-    /// the actor.
+    /// Changes to commit in one revision. An empty proposal is not committed. The actor defaults
+    /// to the reconciler.
     pub proposal: Proposal,
     /// When to reconcile again even if the store has not changed.
     pub requeue_at: Option<Timestamp>,

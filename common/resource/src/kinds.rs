@@ -41,6 +41,7 @@ pub mod mesh_zone_address;
 mod proxy_template;
 mod rate_limit;
 mod retry;
+pub mod rollout_strategy;
 mod secret;
 #[cfg(test)]
 mod telemetry_tests;
@@ -99,6 +100,7 @@ pub use mesh_zone_address::MeshZoneAddress;
 pub use proxy_template::ProxyTemplate;
 pub use rate_limit::RateLimit;
 pub use retry::Retry;
+pub use rollout_strategy::{RolloutStrategy, ZoneRollout};
 pub use secret::Secret;
 pub use timeout::Timeout;
 pub use traffic_log::TrafficLog;

@@ -86,6 +86,7 @@ pub static KINDS: &[KindEntry] = &[
     KindEntry::json::<edge::RateLimitPolicy>(),
     KindEntry::json::<gateway_api::ReferenceGrant>(),
     KindEntry::policy::<kinds::Retry>(),
+    KindEntry::json::<kinds::RolloutStrategy>(),
     KindEntry::new::<kinds::Secret>(),
     KindEntry::json::<edge::SessionPersistencePolicy>(),
     KindEntry::json::<gateway_api::TCPRoute>(),
@@ -102,6 +103,7 @@ pub static KINDS: &[KindEntry] = &[
     KindEntry::new::<kinds::Zone>(),
     KindEntry::new::<kinds::ZoneEgress>(),
     KindEntry::new::<kinds::ZoneIngress>(),
+    KindEntry::json::<kinds::ZoneRollout>(),
 ];
 
 /// Returns the kinds for which [`is_torii_only`] is false.
@@ -112,10 +114,12 @@ pub fn kuma_kinds() -> impl Iterator<Item = &'static KindEntry> {
 }
 
 /// Returns whether a kind has no `kuma.io` CRD and is unknown to Kuma's control planes and tools:
-/// those of Gateway API, failover ports, and roles and their bindings.
+/// those of Gateway API, failover ports, rollouts, and roles and their bindings.
 pub fn is_torii_only(kind: &str) -> bool {
     gateway_api::is_kind(kind)
         || kind == kinds::FailoverPort::DESCRIPTOR.name
+        || kind == kinds::RolloutStrategy::DESCRIPTOR.name
+        || kind == kinds::ZoneRollout::DESCRIPTOR.name
         || kinds::access_role::is_kind(kind)
 }
 

@@ -21,6 +21,8 @@ pub enum ClusterVersion {
     V1,
     /// Adds the entry that discards an unfinished restore, and snapshot format 5.
     V2,
+    /// Allows rollouts, which an earlier leader would not advance. No format changes.
+    V3,
 }
 
 impl ClusterVersion {
@@ -30,7 +32,7 @@ impl ClusterVersion {
         if failpoint::is_enabled("cluster-version-1") {
             Self::V1
         } else {
-            Self::V2
+            Self::V3
         }
     }
 

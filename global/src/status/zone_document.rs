@@ -9,6 +9,9 @@ use torii_proto::torii::status::v1::{ProxyReport, ZoneState};
 use torii_resource::ResourceKey;
 use torii_resource::kinds::Zone;
 
+/// Maximum size of a zone's report about rollouts.
+const MAX_ROLLOUT_BYTES: usize = 1 << 20;
+
 pub(super) fn unknown_zone(name: &str) -> document::ReportedZone {
     document::ReportedZone {
         name: name.to_owned(),
@@ -33,6 +36,12 @@ pub(super) fn zone_document(node: &str, state: ZoneState) -> document::ReportedZ
         .filter(|problem| problem.code == ProblemCode::ReportInvalid)
         .map(|problem| problem.proxy.clone())
         .collect();
+    // A report that is stale or unreadable has no verdict, but its zone can still run rollouts.
+    let rollouts = (!report.rollouts.is_empty()).then(|| {
+        let is_usable = is_current && report.rollouts.len() <= MAX_ROLLOUT_BYTES;
+        let parsed = is_usable.then(|| serde_json::from_slice(&report.rollouts).ok());
+        parsed.flatten().unwrap_or_default()
+    });
     document::ReportedZone {
         name: state.zone,
         connected: Some(state.connected),
@@ -73,8 +82,10 @@ pub(super) fn zone_document(node: &str, state: ZoneState) -> document::ReportedZ
         },
         drain: None,
         hostnames: None,
+        rollouts: None,
     }
     .with_hostnames(report.hostnames.as_ref())
+    .with_rollouts(rollouts)
 }
 
 /// Converts Unix seconds reported by another node. An out-of-range value becomes the Unix epoch.

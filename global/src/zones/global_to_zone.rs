@@ -24,6 +24,7 @@ use super::checkpoint_throttle::CheckpointThrottle;
 use super::hold::{self, HoldState};
 use super::latency::SyncLatency;
 use super::registry::StreamRegistration;
+use super::rollout::ZoneRolloutView;
 use super::session::{ensure_zone, is_new_zone, run_until_closed};
 use super::state::KdsServerState;
 use super::sync_limit::SyncSlot;
@@ -197,14 +198,20 @@ async fn forward_store_events(
         let (view, mut snapshot) = zones.encoder.snapshot(variant, &cluster_id);
         let mut zone_view = ZoneView::for_zone(observer.zone, variant, &view);
         zone_view.adapt_snapshot(&view, &mut snapshot);
+        let rollout = peer
+            .torii
+            .then(|| ZoneRolloutView::for_zone(observer.zone, &view));
+        if let Some(rollout) = &rollout {
+            rollout.adapt_snapshot(&mut snapshot);
+        }
         if is_adopted {
             // The operator accepted the replacement of all kinds. A kind that stayed back would be
             // deleted later and unnoticed, by the first resource of that kind.
             snapshot.complete = Some(Arc::new(encode::zone_kinds(|_| true)));
         }
-        (view, zone_view, snapshot)
+        (view, zone_view, rollout, snapshot)
     };
-    let (view, mut zone_view, mut snapshot) = load();
+    let (view, mut zone_view, mut rollout, mut snapshot) = load();
     let mut watch = zones.store.watch(view.revision());
     if peer.torii && peer.needs_restore {
         let recovered = recovery::recovery_sets(&view, observer.zone);
@@ -247,15 +254,21 @@ async fn forward_store_events(
         };
         if let StoreEvent::Batch(batch) = &event {
             observer.latency.record_arrival(batch.revision);
-            if !zone_view.apply_batch(batch, &zones.store.view()) {
+            let latest = zones.store.view();
+            let rollout = rollout.as_mut().filter(|own| own.depends_on(batch));
+            let has_view = rollout.is_none() || latest.revision() == batch.revision;
+            if has_view && !zone_view.apply_batch(batch, &latest) {
                 let mut changed = zones.encoder.changes(variant, &cluster_id, batch);
                 zone_view.adapt_changes(batch, &mut changed);
+                if let Some(rollout) = rollout {
+                    rollout.adapt_changes(&latest, &mut changed);
+                }
                 next = throttle.submit(changed).map(SenderEvent::Changed);
                 continue;
             }
         }
         let (view, snapshot);
-        (view, zone_view, snapshot) = load();
+        (view, zone_view, rollout, snapshot) = load();
         watch = zones.store.watch(view.revision());
         throttle.record_sent();
         next = Some(SenderEvent::Loaded(snapshot));

@@ -19,13 +19,16 @@ pub(crate) struct ZonePreview {
     /// Whether it includes a resource that the batch does not write, such as the Secret that a new
     /// listener refers to.
     pub(crate) has_stored_resources: bool,
+    /// Whether the batch changes which stored resources the zone receives.
+    pub(crate) changes_filters: bool,
 }
 
 /// Passes `batch`, which leads from `before` to `after`, through the filters of a zone's stream.
 pub(crate) fn preview(zone: &str, before: &View, after: &View, batch: &Batch) -> ZonePreview {
     let scope = scope(Variant::Torii);
     let mut zone_view = ZoneView::for_zone(zone, Variant::Torii, before);
-    let types = if zone_view.apply_batch(batch, after) {
+    let changes_filters = zone_view.apply_batch(batch, after);
+    let types = if changes_filters {
         difference(snapshot(zone, before), snapshot(zone, after))
     } else {
         let mut changed = PeerChanges {
@@ -41,7 +44,10 @@ pub(crate) fn preview(zone: &str, before: &View, after: &View, batch: &Batch) ->
         Some((change.key.kind.clone(), key))
     });
     let written = BTreeSet::from_iter(written);
-    let mut preview = ZonePreview::default();
+    let mut preview = ZonePreview {
+        changes_filters,
+        ..ZonePreview::default()
+    };
     for (kind, Changes { upserts, removals }) in types {
         let is_stored = |key| !written.contains(&(kind.clone(), key));
         preview.has_stored_resources |= upserts.iter().any(|entry| is_stored(entry.key.clone()));

@@ -9,6 +9,7 @@
 
 mod access;
 mod catalog;
+mod destinations;
 mod diff;
 mod host_addresses;
 mod index;

@@ -5,6 +5,7 @@ mod context;
 mod gateway_status;
 mod keys;
 pub(crate) mod mirror;
+mod rollouts;
 mod trust_bundle;
 
 use std::net::IpAddr;
@@ -29,6 +30,7 @@ use crate::cluster::{Leadership, NotLeader};
 
 pub(crate) use context::ConnectedControlPlane;
 pub(crate) use keys::{ProxyKey, ProxyKeys};
+pub(crate) use rollouts::Candidates;
 
 /// Error from a control plane request, worded for logs and conditions instead of the CLI.
 #[derive(Debug, thiserror::Error)]

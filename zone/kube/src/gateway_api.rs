@@ -15,6 +15,7 @@ mod object;
 mod order;
 mod owner;
 mod references;
+mod rollouts;
 mod selection;
 mod status;
 mod status_patch;

@@ -32,9 +32,14 @@ impl ProxyQueryHandler {
         proxy: ProxyId,
         form: ConfigForm,
     ) -> Result<Response, Problem> {
+        let rollout = self.engine.rollout_of(&proxy);
         let document = self.build_document(proxy).await?;
         Ok(match form {
-            ConfigForm::ByName => axum::Json(by_name(document)).into_response(),
+            ConfigForm::ByName => axum::Json(ProxyConfig {
+                rollout,
+                ..by_name(document)
+            })
+            .into_response(),
             ConfigForm::ByType => axum::Json(group_by_type(document)).into_response(),
             ConfigForm::Dump => axum::Json(to_config_dump(document, false)).into_response(),
             ConfigForm::DumpWithEndpoints => {
@@ -79,6 +84,7 @@ fn by_name(document: ConfigDocument) -> ProxyConfig {
         extension_configs,
     } = document;
     ProxyConfig {
+        rollout: None,
         listeners,
         routes,
         clusters,

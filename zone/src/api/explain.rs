@@ -37,10 +37,12 @@ impl ProxyQueryHandler {
     /// Returns 404 if no gateway matches, and 400 if several match or the query is malformed.
     pub(crate) async fn explain(&self, query: &[u8]) -> Result<Response, Problem> {
         let ExplainRequest { selector, request } = parse_query(query)?;
-        let statuses = self.status_table.clone();
+        let (statuses, engine) = (self.status_table.clone(), self.engine.clone());
+        // A canary answers only if it is named, or if no other replica works.
         let is_working = move |id: &ProxyId| {
             let status = statuses.get(id);
             status.is_some_and(|status| proxy_failure(id, &status).is_none())
+                && engine.rollout_of(id).is_none()
         };
         let found = self
             .engine
@@ -56,6 +58,14 @@ impl ProxyQueryHandler {
                 Problem::bad_request(error.to_string())
             }
         })?;
+        let (id, rollout) = (
+            view.proxy.id.clone(),
+            self.engine.rollout_of(&view.proxy.id),
+        );
+        let served = self
+            .engine
+            .query_version(Some(id.clone()), move |index| index.view(&id));
+        let view = served.await.flatten().unwrap_or(view);
         let traffic = self.engine.traffic_health.clone();
         let proxy = view.proxy.id.to_string();
         let missing_reports = traffic
@@ -88,6 +98,7 @@ impl ProxyQueryHandler {
                 route_failure: Some(&|gateway, route| traffic.route_failure(gateway, route)),
             };
             let mut explanation = explain_observed(&view, &request, &observed);
+            explanation.rollout = rollout;
             add_health(&mut explanation, &endpoint_health, &view.proxy.id);
             explanation
         })

@@ -1,35 +1,33 @@
 //! Serves `torii plan`: what a change would do to the gateways of this zone (decision 048).
 //!
-//! The change is applied to a [`Candidate`](crate::engine::Candidate), which is dropped afterward.
+//! The change is applied to a [`Candidate`], which is dropped afterward.
 //! Nothing is stored, and no proxy gets anything.
 
 mod effects;
 mod problems;
+mod rollout;
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use prost::Message as _;
 use tokio::sync::Semaphore;
 
 use torii_api::resources::system_change;
 use torii_api::{PlanSource, Problem, ProposedChange};
 use torii_api_types::plan::{PlanEffects, PlanParameters};
-use torii_kds::WireKey;
 use torii_kds::scope::SyncOrigin;
-use torii_proto::kuma::mesh::v1alpha1::KumaResource;
 use torii_proto::torii::status::v1::{PlanQuery, PlannedChange};
-use torii_resource::format::any::from_kuma_resource;
-use torii_resource::{KindName, Resource, Stamp};
+use torii_resource::Revision;
 use torii_runtime::{blocking_pool, clock};
 use torii_store::{Batch, Change, Proposal, Store, View};
 
 use crate::engine::snapshot_cache::SnapshotCache;
-use crate::engine::{EngineHandle, last_known_good};
+use crate::engine::{Candidate, EngineHandle, last_known_good};
 use crate::kds_client::plan_upsert;
 use crate::storage::replica;
 use crate::traffic::TrafficCounters;
+pub(crate) use rollout::{AffectedGateway, CandidateEffect};
 
 const TITLE: &str = "Could not plan the change";
 /// How long a plan waits for the others. Meanwhile it occupies a slot of the query stream.
@@ -88,10 +86,40 @@ impl ZonePlanner {
         batch: Option<Batch>,
         parameters: PlanParameters,
     ) -> Result<PlanEffects, Problem> {
+        let plan = move |planner: &Self, candidate| {
+            let comparison = planner.compare(candidate, batch.as_ref(), parameters.tests);
+            planner.plan_effects(comparison, parameters)
+        };
+        self.with_candidate(view.revision(), plan).await?
+    }
+
+    /// Returns what the candidate of a rollout changes.
+    ///
+    /// # Errors
+    /// Returns 503 if the zone is busy with plans.
+    pub(crate) async fn candidate_effect(
+        &self,
+        batch: Option<Arc<Batch>>,
+    ) -> Result<CandidateEffect, Problem> {
+        let Some(batch) = batch else {
+            return Ok(CandidateEffect::default());
+        };
+        let compare = move |planner: &Self, own| {
+            CandidateEffect::new(planner.compare(own, Some(&batch), false), &batch)
+        };
+        self.with_candidate(Revision::ZERO, compare).await
+    }
+
+    /// Runs `evaluate` on the blocking pool, with a candidate that has the store's `revision`.
+    async fn with_candidate<T: Send + 'static>(
+        &self,
+        revision: Revision,
+        evaluate: impl FnOnce(&Self, Candidate) -> T + Send + 'static,
+    ) -> Result<T, Problem> {
         let permit = tokio::time::timeout(MAX_WAIT, self.permit.clone().acquire_owned()).await;
         let permit = permit.map_err(|_| Problem::unavailable("it is busy with other plans"))?;
         // The changes are relative to the store, which the engine may be behind.
-        let (mut progress, revision) = (self.engine.progress(), view.revision());
+        let mut progress = self.engine.progress();
         let caught_up = progress.wait_for(|own| own.local_revision >= revision);
         if caught_up.await.is_err() {
             return Err(Problem::internal(TITLE));
@@ -101,9 +129,9 @@ impl ZonePlanner {
         let planner = self.clone();
         let evaluate = move || {
             let _permit = permit;
-            planner.compare(*candidate, batch.as_ref(), parameters)
+            evaluate(&planner, *candidate)
         };
-        blocking_pool::run(blocking_pool::MAX_INLINE_BYTES + 1, evaluate).await?
+        Ok(blocking_pool::run(blocking_pool::MAX_INLINE_BYTES + 1, evaluate).await?)
     }
 }
 
@@ -133,28 +161,18 @@ impl PlanSource for ZonePlanner {
 
 /// Returns the write that KDS would make for a change, if any.
 fn import(view: &View, change: PlannedChange) -> Result<Option<Change>, String> {
-    let name = change.resource.unwrap_or_default();
-    let wire_key = WireKey::new(&name.mesh, &name.name);
-    let key = SyncOrigin::Global.stored_key(&KindName::new(&name.kind), &wire_key);
-    if change.body.is_empty() {
+    let (key, received) = SyncOrigin::Global.decode_planned(change)?;
+    let Some(resource) = received else {
         let stored = view.get(&key).filter(|own| replica::is_from_global(own));
         return Ok(stored.map(|stored| system_change::remove(stored)));
-    }
-    let rejected = |reason: &dyn std::fmt::Display| format!("it would reject {key}: {reason}");
-    let body = KumaResource::decode(&*change.body).map_err(|error| rejected(&error))?;
-    let received = from_kuma_resource(&name.kind, body).map_err(|error| rejected(&error))?;
-    let resource = Resource {
-        key: received.key,
-        labels: received.labels,
-        spec: received.spec,
-        created: received.created.unwrap_or_default(),
-        modified: Stamp::default(),
     };
-    let planned = plan_upsert(view, &resource).map_err(|reason| rejected(&reason))?;
+    let planned = plan_upsert(view, &resource)
+        .map_err(|reason| format!("it would reject {key}: {reason}"))?;
     Ok(planned.1)
 }
 
-fn preview(view: &View, changes: Vec<Change>) -> Result<Option<Batch>, Problem> {
+/// Returns the batch that the zone would store for these changes, or `None` if they change nothing.
+pub(crate) fn preview(view: &View, changes: Vec<Change>) -> Result<Option<Batch>, Problem> {
     let proposal = Proposal {
         metadata: last_known_good::metadata_updates(view, &changes),
         changes,

@@ -31,10 +31,12 @@ impl ProxyQueryHandler {
         let end = query.offset.saturating_add(query.size.min(MAX_PAGE_SIZE));
         let page = query.offset as usize..end as usize;
         let health = self.endpoint_health.clone();
+        let rollout = self.engine.rollout_of(&id);
         let list = blocking_pool::run(blocking_pool::MAX_INLINE_BYTES + 1, move || {
             let gateway =
                 rendered.unwrap_or_else(|| Translator::default().translate(&view).gateway);
             let mut list = torii_explain::list_routes(&gateway, &query.search, page);
+            list.rollout = rollout;
             for route in &mut list.routes {
                 add_backend_health(&mut route.backends, &health, &id);
             }

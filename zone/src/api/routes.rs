@@ -86,6 +86,7 @@ pub(crate) fn zone_routes() -> Routes {
         })
         .merge(standby::routes())
         .merge(torii_api::status::routes())
+        .merge(torii_api::rollouts::routes())
         .merge(proxy_query::routes())
         .merge(inspect::routes())
 }
@@ -180,6 +181,7 @@ impl ZoneRouteState {
     fn reported_zone(&self) -> document::ReportedZone {
         let engine = &self.queries.engine;
         let hostnames = engine.status().borrow().hostnames.clone();
+        let rollouts = engine.status().borrow().rollouts.clone();
         let progress = engine.progress().borrow().clone();
         let proxies = self.inventory.since(0).reports;
         let mut problems = engine.status().borrow().problems.clone();
@@ -227,6 +229,7 @@ impl ZoneRouteState {
             ..document::ReportedZone::default()
         }
         .with_hostnames(Some(&hostnames))
+        .with_rollouts(Some(rollouts))
     }
 
     /// Converts the zone's entry to the revisions of its own store, of which the engine has processed

@@ -16,13 +16,15 @@ impl Engine {
         affected: &mut AffectedProxies,
     ) {
         let view = self.store.view();
-        let states = ids.map(|id| {
+        let states = Vec::from_iter(ids.map(|id| {
             let is_disconnected = replica::is_unready(&view, &id);
             (id, is_disconnected)
+        }));
+        let changed = self.update_indexes(|index| AffectedProxies {
+            sidecars: index.set_disconnected(states.clone()),
+            ..AffectedProxies::default()
         });
-        affected
-            .sidecars
-            .extend(self.index.set_disconnected(states));
+        affected.sidecars.extend(changed.sidecars);
     }
 
     /// Updates the disconnected state outside of a batch, and renders the affected proxies.

@@ -5,10 +5,11 @@ use std::sync::Arc;
 
 use tokio::sync::{mpsc, oneshot, watch};
 
+use torii_api_types::rollout::RolloutZoneStatus;
 use torii_index::{GatewayGroupView, HostAddresses, Index, ProxyId};
 use torii_resource::ResourceKey;
 
-use super::{Candidate, EngineProgress, EngineStatus, IdleCheckpoint};
+use super::{Candidate, EngineProgress, EngineStatus, IdleCheckpoint, ServedRollout};
 use crate::gateway_api::ResolvedStatuses;
 use crate::traffic::TrafficHealth;
 
@@ -38,8 +39,10 @@ pub(super) enum EngineRequest {
     Resolved(HostAddresses),
     /// Endpoint or traffic health changed, or a proxy disconnected.
     RefreshProblems,
-    /// Runs a read-only query on the index.
-    Query(IndexQuery),
+    /// Runs a read-only query on the stable index, or on the version that a proxy serves.
+    Query(Option<ProxyId>, IndexQuery),
+    /// Replaces the rollouts and their statuses.
+    Rollouts(Vec<ServedRollout>, Vec<RolloutZoneStatus>),
     /// Asks for a clone of the index and the renderers.
     Candidate(oneshot::Sender<Box<Candidate>>),
     /// Asks for the group of a builtin gateway.
@@ -104,12 +107,23 @@ impl EngineHandle {
         &self,
         read: impl FnOnce(&Index) -> T + Send + 'static,
     ) -> Option<T> {
+        self.query_version(None, read).await
+    }
+
+    /// Like [`Self::query`], but on the candidate if `proxy` is a canary.
+    pub(crate) async fn query_version<T: Send + 'static>(
+        &self,
+        proxy: Option<ProxyId>,
+        read: impl FnOnce(&Index) -> T + Send + 'static,
+    ) -> Option<T> {
         let (tx, rx) = oneshot::channel();
         let query = IndexQuery(Box::new(move |index| {
             // The caller may have been cancelled.
             let _ = tx.send(read(index));
         }));
-        self.requests.send(EngineRequest::Query(query)).ok()?;
+        self.requests
+            .send(EngineRequest::Query(proxy, query))
+            .ok()?;
         rx.await.ok()
     }
 
@@ -125,6 +139,28 @@ impl EngineHandle {
         let (tx, rx) = oneshot::channel();
         self.requests.send(EngineRequest::Candidate(tx)).ok()?;
         rx.await.ok()
+    }
+
+    /// Serves exactly these rollouts, and then publishes the `statuses`.
+    pub(crate) fn serve_rollouts(
+        &self,
+        served: Vec<ServedRollout>,
+        statuses: Vec<RolloutZoneStatus>,
+    ) {
+        let _ = self
+            .requests
+            .send(EngineRequest::Rollouts(served, statuses));
+    }
+
+    /// Returns the name of the rollout whose candidate a proxy serves.
+    pub(crate) fn rollout_of(&self, id: &ProxyId) -> Option<String> {
+        let status = self.status.borrow();
+        let mut all = status.rollouts.iter();
+        Some(
+            all.find(|own| own.canaries.contains(&id.to_string()))?
+                .rollout
+                .clone(),
+        )
     }
 
     /// Returns a receiver for the engine's progress.

@@ -23,10 +23,11 @@ impl Engine {
         for id in status.gateways.keys() {
             if !self.snapshots.is_connected(id) {
                 disconnected.insert(id.to_string());
-            } else if let Some(view) = self.index.view(id)
-                && let Some(gateway) = self.groups.gateway(&view.group)
+            } else if let (index, renderers) = self.version_of(id)
+                && let Some(view) = index.view(id)
+                && let Some(gateway) = renderers.gateway(&view.group)
             {
-                let group = groups.entry((&id.mesh, view.group.name.clone()));
+                let group = groups.entry((&id.mesh, view.group.name.clone(), self.staged_for(id)));
                 group.or_insert_with(|| (gateway, Vec::new())).1.push(id);
             }
         }

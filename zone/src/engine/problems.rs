@@ -31,6 +31,8 @@ pub(crate) struct ProblemSources {
     pub(crate) excluded: Vec<Problem>,
     /// Routes and gateways whose requests mostly fail, and proxies without traffic counters.
     pub(crate) traffic: Vec<Problem>,
+    /// Resources in place of which canaries serve a candidate.
+    pub(crate) rollouts: Vec<Problem>,
     /// CA errors by mesh name.
     pub(crate) ca_errors: BTreeMap<String, String>,
     /// One proxy for each mesh that has proxies but no Mesh resource.
@@ -80,6 +82,7 @@ impl ProblemSources {
             .chain(self.failing_backends.iter().cloned())
             .chain(errors.problems())
             .chain(self.traffic.iter().cloned())
+            .chain(self.rollouts.iter().cloned())
             .collect();
         all.sort_by_key(|problem| std::cmp::Reverse(problem.severity));
         all

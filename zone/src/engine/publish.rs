@@ -1,6 +1,6 @@
 //! Collects the inputs of connected proxies, renders them and publishes their snapshots.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -71,7 +71,7 @@ impl Engine {
         if with_mtls.len() > 1 {
             self.certificates.prepare(&store_view, with_mtls).await;
         }
-        let (mut gateways, mut results) = (Vec::new(), Vec::new());
+        let (mut gateways, mut results) = (BTreeMap::<_, Vec<_>>::new(), Vec::new());
         for id in connected {
             let identity = || {
                 if !self.index.has_mtls(&id.mesh) {
@@ -81,22 +81,25 @@ impl Engine {
                 let issued = self.certificates.identity(&store_view, &id)?;
                 Some(render::to_proxy_identity(&issued))
             };
-            if let Some(view) = self.index.view(&id) {
+            if let Some(view) = self.version_of(&id).0.view(&id) {
                 let Some(input) = self.snapshots.take_render_input(&id) else {
                     continue;
                 };
-                gateways.push(GatewayJob {
-                    proxy_input: PerProxyInput {
-                        identity: identity(),
-                        log_pipe: input.features.log_pipe,
-                        extra_addresses: input.features.extra_listen_addresses,
-                        system_ca: input.features.system_ca,
-                        telemetry: input.features.telemetry,
-                        proxy: view.proxy,
-                    },
-                    group_view: view.group,
-                    renderer: input.renderer,
-                });
+                gateways
+                    .entry(self.staged_for(&id))
+                    .or_default()
+                    .push(GatewayJob {
+                        proxy_input: PerProxyInput {
+                            identity: identity(),
+                            log_pipe: input.features.log_pipe,
+                            extra_addresses: input.features.extra_listen_addresses,
+                            system_ca: input.features.system_ca,
+                            telemetry: input.features.telemetry,
+                            proxy: view.proxy,
+                        },
+                        group_view: view.group,
+                        renderer: input.renderer,
+                    });
             } else if let Some(view) = self.index.sidecar(&id) {
                 let Some(input) = self.snapshots.take_render_input(&id) else {
                     continue;
@@ -113,7 +116,20 @@ impl Engine {
             }
         }
         let known_groups = self.groups.count();
-        results.extend(self.groups.render(gateways).await);
+        for (staged, jobs) in gateways {
+            let Some(at) = staged else {
+                results.extend(self.groups.render(jobs).await);
+                continue;
+            };
+            // Status describes the stored resources from this IR, even if all members are canaries.
+            for view in jobs
+                .iter()
+                .filter_map(|job| self.index.view(&job.proxy_input.proxy.id))
+            {
+                self.groups.render_shared(&view.group);
+            }
+            results.extend(self.staged[at].candidate.groups.render(jobs).await);
+        }
         if self.groups.count() > known_groups {
             // A gateway whose tags changed may have left its previous group empty.
             let index = &self.index;

@@ -101,6 +101,16 @@ impl GroupRenderers {
         self.keep_states(results.collect())
     }
 
+    /// Renders only what the members of a group share.
+    pub(super) fn render_shared(&mut self, view: &Arc<GatewayGroupView>) {
+        if self.current_gateway(view).is_none() {
+            let key = (view.upstreams.mesh.name.clone(), view.name.clone());
+            Arc::make_mut(self.groups.entry(key).or_default())
+                .renderer
+                .render(view);
+        }
+    }
+
     fn keep_states(
         &mut self,
         results: Vec<(GroupKey, GroupState, Vec<RenderedProxy>)>,

@@ -21,6 +21,7 @@ use torii_resource::kinds::{
     Dataplane, ExternalService, FailoverPort, MeshExternalService, ZoneIngress,
 };
 use torii_resource::{Kind, Resource, ResourceKey};
+use torii_rollout::{Record as _, RunningRollout, is_record_kind};
 use torii_store::{Proposal, Store, StoreEvent, View, Watch};
 
 use crate::engine::EngineHandle;
@@ -64,7 +65,18 @@ struct LookupSet(BTreeMap<ResourceKey, BTreeSet<Lookup>>);
 impl LookupSet {
     /// Updates the hostnames of a resource. Returns whether it gained one.
     fn update(&mut self, key: &ResourceKey, resource: Option<&Resource>) -> bool {
-        let names = resource.map(lookups_for).unwrap_or_default();
+        self.set(key, resource.map(lookups_for).unwrap_or_default())
+    }
+
+    /// Like [`Self::update`], for the candidates of the running rollouts.
+    fn update_candidates(&mut self, view: &View) -> bool {
+        let documents = RunningRollout::in_zone(view).flat_map(|own| own.documents);
+        let candidates = documents.filter_map(|own| Some(own.candidate?.to_resource(&own.key)));
+        let names = candidates.flat_map(|own| lookups_for(&own));
+        self.set(&RunningRollout::key(""), names.collect())
+    }
+
+    fn set(&mut self, key: &ResourceKey, names: BTreeSet<Lookup>) -> bool {
         let before = self.0.remove(key).unwrap_or_default();
         let new = !names.is_subset(&before);
         if !names.is_empty() {
@@ -147,6 +159,7 @@ pub(crate) async fn run(store: Store, engine: EngineHandle) {
     for resource in view.iter() {
         names.update(&resource.key, Some(resource));
     }
+    names.update_candidates(&view);
     // The engine starts from the same stored addresses.
     let mut cached = stored_addresses(&view);
     drop(view);
@@ -165,14 +178,14 @@ pub(crate) async fn run(store: Store, engine: EngineHandle) {
             last_persist = Instant::now();
         }
         persist(&store, &cached, full).await;
-        if !wait_for_work(&mut watch, &mut names).await {
+        if !wait_for_work(&store, &mut watch, &mut names).await {
             return;
         }
     }
 }
 
 /// Waits for a new hostname or the next refresh. Returns false if the store has stopped.
-async fn wait_for_work(watch: &mut Watch, names: &mut LookupSet) -> bool {
+async fn wait_for_work(store: &Store, watch: &mut Watch, names: &mut LookupSet) -> bool {
     let refresh = tokio::time::sleep(REFRESH_INTERVAL);
     tokio::pin!(refresh);
     loop {
@@ -187,14 +200,17 @@ async fn wait_for_work(watch: &mut Watch, names: &mut LookupSet) -> bool {
                     // Do not short-circuit: every change must be recorded.
                     names.update(&change.key, change.after.as_deref())
                 });
-                new.count() > 0
+                let has_new = new.count() > 0;
+                let mut kinds = batch.changes.iter().map(|own| own.key.kind.as_str());
+                kinds.any(is_record_kind) && names.update_candidates(&store.view()) || has_new
             }
             Some(StoreEvent::Snapshot(view)) => {
                 *names = LookupSet::default();
                 let new = view
                     .iter()
                     .filter(|resource| names.update(&resource.key, Some(resource)));
-                new.count() > 0
+                let has_new = new.count() > 0;
+                names.update_candidates(&view) || has_new
             }
         };
         if new {

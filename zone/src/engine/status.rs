@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use torii_api_types::rollout::RolloutZoneStatus;
 use torii_index::ProxyId;
 use torii_proto::torii::status::v1::{HostnameReport, PolicyEffects, Problem, ServedGateway};
 use torii_resource::Revision;
@@ -31,6 +32,8 @@ pub(crate) struct EngineStatus {
     pub(crate) policy_effects: Arc<PolicyEffects>,
     /// The drain and the health of hostnames. It remains the same `Arc` until they change.
     pub(crate) hostnames: Arc<HostnameReport>,
+    /// The state of each rollout in this zone.
+    pub(crate) rollouts: Vec<RolloutZoneStatus>,
 }
 
 impl Engine {
@@ -110,6 +113,7 @@ impl Engine {
                 .port_conflicts(|id| self.snapshots.is_connected(id)),
             excluded: self.excluded.problems().collect(),
             traffic: self.traffic_health.problems(),
+            rollouts: self.rollout_problems(),
             ca_errors,
             missing_meshes: self.proxies_without_mesh(),
             failing_backends: self.failing_backends(&degraded),

@@ -26,11 +26,17 @@ impl Engine {
             .take_render_input(id)
             .unwrap_or_default()
             .features;
-        let (mut rendered, proxy) = if let Some(view) = self.index.ingress(id) {
+        let (mut rendered, proxy) = if let Some(mut view) = self.index.ingress(id) {
+            for candidate in self.candidate_indexes().filter_map(|own| own.ingress(id)) {
+                view.add_destinations(&candidate);
+            }
             let tunnel = self.tunnel.as_ref().map(|identity| &*identity.proxy);
             (render_ingress(&view, tunnel), view.proxy.clone())
         } else {
-            let view = self.index.egress(id)?;
+            let mut view = self.index.egress(id)?;
+            for candidate in self.candidate_indexes().filter_map(|own| own.egress(id)) {
+                view.add_destinations(candidate);
+            }
             let identities = view.meshes.iter().filter_map(|mesh| {
                 let mesh = &mesh.sidecar.mesh.name;
                 let issued = self

@@ -146,7 +146,8 @@ pub(crate) async fn restore(store: &Store, dir: &Path) -> io::Result<Option<Time
 
 /// Restores the cluster's Gateway API objects, into a store that has never synced. `torii-kube`
 /// writes them again, but not the last accepted generation of an object that the zone now rejects.
-/// Also restores which proxies have connected, because the global control plane does not store that.
+/// Also restores which proxies have connected, and the zone's rollouts and verdicts, because the global
+/// control plane does not store those.
 ///
 /// # Errors
 /// Fails if the file cannot be read or the store rejects the write.
@@ -162,7 +163,9 @@ pub(crate) async fn restore_cluster_objects(store: &Store, dir: &Path) -> io::Re
         .collect();
     // The snapshot has no other Gateway API objects of the zone's own.
     snapshot.resources.retain(|resource| {
-        gateway_api::is_kind(resource.key.kind.as_str()) && !replica::is_from_global(resource)
+        let kind = resource.key.kind.as_str();
+        (gateway_api::is_kind(kind) || torii_rollout::is_record_kind(kind))
+            && !replica::is_from_global(resource)
     });
     snapshot.restore(store).await
 }

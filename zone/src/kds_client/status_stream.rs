@@ -88,6 +88,7 @@ async fn send_reports(kds: &KdsClient, queue: mpsc::Sender<ZoneReport>) {
         proxies.mark_unchanged();
         // Read these first, so that the proxies that lack a reported drain are pending.
         let hostnames = engine_status.borrow_and_update().hostnames.clone();
+        let rollouts = engine_status.borrow().rollouts.clone();
         // Read the zone's revision before proxy status, so that no proxy is reported at a revision
         // that it has not been sent.
         let current_progress = progress.borrow_and_update().clone();
@@ -102,6 +103,7 @@ async fn send_reports(kds: &KdsClient, queue: mpsc::Sender<ZoneReport>) {
         let current = kds.gateway_api.current().unwrap_or_default();
         problems.extend(current.local_errors());
         let mut base = base_report(kds, current_progress, problems, &current_status);
+        base.rollouts = serde_json::to_vec(&rollouts).unwrap_or_default();
         let effects = engine_status.borrow().policy_effects.clone();
         if delta.full
             || sent_effects

@@ -63,6 +63,7 @@ impl ProxyTrafficService {
             health.record_report(&id, checked.is_ok());
             checked.map_err(Status::invalid_argument)?;
             if report.series.is_empty() {
+                self.counters.by_proxy.record(&id, &[]);
                 continue;
             }
             gateway = gateway_of(&self.admission.engine, &id).await.or(gateway);
@@ -75,6 +76,7 @@ impl ProxyTrafficService {
             served.replace_unserved(new);
             if let Some(current) = served.current().filter(|_| is_recent(&report)) {
                 health.record_requests(&id, current, &report.series);
+                self.counters.by_proxy.record(&id, &report.series);
             }
             let features = self.admission.snapshots.features(&id);
             // An Envoy can still write samples from a saved configuration after they were turned off.
@@ -111,9 +113,9 @@ impl ProxyTrafficService {
 
 /// Looks up the gateway instead of trusting the proxy, so that it cannot count for another.
 pub(super) async fn gateway_of(engine: &EngineHandle, id: &ProxyId) -> Option<CountedGateway> {
-    let id = id.clone();
-    let query = move |index: &Index| CountedGateway::of(index, &id);
-    engine.query(query).await?
+    let own = id.clone();
+    let query = move |index: &Index| CountedGateway::of(index, &own);
+    engine.query_version(Some(id.clone()), query).await?
 }
 
 #[tonic::async_trait]

@@ -7,9 +7,10 @@
 mod clock;
 mod global_traffic;
 mod nemesis;
+mod rollouts;
 mod schedule;
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use jiff::fmt::rfc2822::DateTimeParser;
 use jiff::{SignedDuration, Timestamp};
@@ -25,6 +26,7 @@ use crate::site::{self, ProxyRole, SiteProcess};
 use crate::workload::BrokenPromise;
 use global_traffic::{REMOTE, WEST};
 use nemesis::Nemesis;
+use rollouts::Rollouts;
 use schedule::{Fault, Scheduled};
 
 #[tokio::test(flavor = "multi_thread")]
@@ -38,7 +40,7 @@ async fn promises_hold_under_overlapping_faults() {
     // Frequent snapshots make a node that was down catch up from one. Frequent digests check every
     // stream that has resumed.
     let nemesis = Nemesis::start("snapshot-every=return(50);kds-digest-millis=return(1000)").await;
-    let check = async |episode: &[Scheduled]| {
+    let converge = async |episode: &[Scheduled]| {
         let converged = nemesis.run(episode).await;
         let violations = nemesis.workload.violations();
         assert!(violations.is_empty(), "{replay}\n{violations:#?}");
@@ -48,6 +50,15 @@ async fn promises_hold_under_overlapping_faults() {
         let zones = nemesis.site.deployment.zones().iter();
         let mismatches = digest_mismatches(zones.map(|zone| &zone.control_plane));
         assert!(mismatches.is_empty(), "{replay}\n{mismatches:#?}");
+    };
+    // An older binary may have no rollouts either.
+    let mut rollouts = match nemesis.global_traffic {
+        Some(_) => Some(Rollouts::start(&nemesis).await),
+        None => None,
+    };
+    let mut check = async |episode: &[Scheduled]| match &mut rollouts {
+        Some(rollouts) => rollouts.during(episode, Box::pin(converge(episode))).await,
+        None => converge(episode).await,
     };
     check(&schedule::zone_restart_with_fast_clock()).await;
     while run.next_round().is_some() {
@@ -59,6 +70,16 @@ async fn promises_hold_under_overlapping_faults() {
             check(&schedule::drain_and_failover(&mut run.rng)).await;
         }
     }
+    let deadline = Instant::now() + 2 * DEADLINE;
+    while let Some(rollouts) = rollouts.as_mut().filter(|own| !own.is_done()) {
+        assert!(
+            Instant::now() < deadline,
+            "a rollout does not end\n{replay}"
+        );
+        rollouts.during(&[], Box::pin(converge(&[]))).await;
+        tokio::time::sleep(Duration::from_secs(1)).await;
+    }
+    converge(&[]).await;
     nemesis.site.links.assert_used();
 }
 
@@ -96,6 +117,12 @@ async fn every_check_detects_its_violation() {
     nemesis.restore_backup().await;
     workload.converge(site, DEADLINE).await.unwrap();
     assert!(is_broken(BrokenPromise::LostWrite));
+
+    let _rollouts = Rollouts::start(&nemesis).await;
+    assert!(!is_broken(BrokenPromise::ReturnedChange));
+    let bad_change = rollouts::route(None).to_string();
+    site.deployment.apply(&bad_change).await.unwrap();
+    detects(BrokenPromise::ReturnedChange).await;
 
     assert!(!is_broken(BrokenPromise::WrongBackend));
     let wrong_route = site::yaml(&[site::route("east", "west")]);

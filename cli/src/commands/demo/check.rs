@@ -29,6 +29,10 @@ pub(super) async fn check(
     progress.step("adding a response header to the route");
     update_route(deployment, "one").await?;
 
+    progress.step("rolling out a bad route, which is rolled back");
+    super::rollout::check(deployment).await?;
+    verify_all_gateways(deployment, Some("one")).await?;
+
     let leader = deployment.leader().await?;
     progress.step(&format!(
         "killing the leader, {}, with SIGKILL",

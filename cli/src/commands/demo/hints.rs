@@ -38,8 +38,11 @@ pub(super) async fn render(
         ));
         format!(
             "  torii get httproutes\n  torii explain http://{host}:8080/checkout\n  torii apply --wait -f {}   # after you have edited it\n  \
-             torii zone drain east --close-connections-after 10s --wait   # the demo's clients move to west\n  torii zone undrain east\n",
-            shop::routes_file(deployment).display()
+             torii zone drain east --close-connections-after 10s --wait   # the demo's clients move to west\n  torii zone undrain east\n\n\
+             Roll out a bad route. After a baseline of 30 s, east serves it and rolls it back. West never gets it:\n  \
+             torii apply --rollout -f {}\n  torii rollout status --wait   # or open Rollouts in the console\n",
+            shop::routes_file(deployment).display(),
+            super::rollout::bad_route_file(deployment).display()
         )
     } else {
         String::new()

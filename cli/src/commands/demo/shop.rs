@@ -64,11 +64,8 @@ impl Shop {
             gateways.push(deployment.proxy(zone, &name, &document).await?);
         }
         progress.step("applying the Gateway and its HTTPRoutes");
-        let path = routes_file(deployment);
-        fs::write(&path, ROUTES).map_err(|error| LocalError::File {
-            path,
-            reason: error.to_string(),
-        })?;
+        write_file(routes_file(deployment), ROUTES)?;
+        super::rollout::prepare(deployment).await?;
         deployment.apply_and_wait(ROUTES).await?;
         // An earlier request could fail, and would show in the console's charts.
         wait_until_synced(deployment).await?;
@@ -79,6 +76,13 @@ impl Shop {
             mesh_proxies,
         })
     }
+}
+
+pub(super) fn write_file(path: PathBuf, text: &str) -> Result<(), LocalError> {
+    fs::write(&path, text).map_err(|error| LocalError::File {
+        path,
+        reason: error.to_string(),
+    })
 }
 
 /// Returns the path of the user's copy of the Gateway and its routes.

@@ -30,6 +30,14 @@ fn version(resource: &Value) -> String {
     text(&resource[LIVE]["version"])
 }
 
+fn required_for(strategy: &Value) -> String {
+    let names = [("meshes", "mesh"), ("namespaces", "namespace")].map(|(field, noun)| {
+        let names = items(&strategy["spec"]["requiredFor"][field]);
+        names.map(move |name| format!("{noun}/{}", text(name)))
+    });
+    abbreviate(names.into_iter().flatten().collect())
+}
+
 /// Returns the columns of a kind that appear between its name and its age.
 fn columns(kind: &str) -> &'static [Column] {
     match kind {
@@ -138,6 +146,16 @@ fn columns(kind: &str) -> &'static [Column] {
                         text(&service["tags"]["kuma.io/service"])
                     }),
                     column("ADDRESS", |service| text(&service["networking"]["address"])),
+                ]
+            }
+        }
+        "RolloutStrategy" => {
+            &const {
+                [
+                    column("STAGES", |own| {
+                        items(&own["spec"]["stages"]).count().to_string()
+                    }),
+                    column("REQUIRED FOR", required_for),
                 ]
             }
         }

@@ -23,7 +23,8 @@ Examples:
 By default, the output is the desired configuration in the format of `torii translate`; `torii status` shows whether Envoy
 has acknowledged it. `--type policies` shows which Mesh* policy set each value, also for a proxy in a Kuma zone. The other
 types come from the running Envoy and need a proxy that `torii dp run` runs, or one in a Kuma zone. Private keys are
-masked. For a zone ingress or egress, use ZoneIngress/NAME or ZoneEgress/NAME.
+masked. For a zone ingress or egress, use ZoneIngress/NAME or ZoneEgress/NAME. The configuration of a canary starts with
+`rollout`, the name of the rollout whose candidate it serves.
 
 The global control plane forwards the query to the proxy's zone. If the global control plane is down, query the zone
 directly with --context ZONE.";

@@ -1,5 +1,3 @@
-use std::time::Duration;
-
 use torii_client::context::ControlPlaneTarget;
 use torii_testing::stub_server::{StubReply, StubServer};
 

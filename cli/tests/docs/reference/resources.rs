@@ -3,7 +3,7 @@
 use torii_resource::JsonKind as _;
 use torii_resource::gateway_api::is_kind;
 use torii_resource::kind::{Access, Descriptor, Scope};
-use torii_resource::kinds::{AccessRole, AccessRoleBinding};
+use torii_resource::kinds::{AccessRole, AccessRoleBinding, RolloutStrategy};
 use torii_resource::registry::{KINDS, KindEntry, kuma_kinds};
 use torii_resource::schema::{self, Field, SchemaDialect};
 
@@ -44,6 +44,10 @@ const ACCESS_KINDS: &str = "\
 
 These kinds say what users may do. They have no CRDs. See [Roles and bindings](access-roles.md).";
 
+const ROLLOUT_KINDS: &str = "## Rollouts
+
+This kind has no CRD. See [Rollouts](rollouts.md).";
+
 const FIELDS: &str = "\
 ## Fields
 
@@ -71,6 +75,8 @@ fn page_is_up_to_date() {
         overview(&gateway_api),
         ACCESS_KINDS.to_owned(),
         overview(&[&AccessRole::DESCRIPTOR, &AccessRoleBinding::DESCRIPTOR]),
+        ROLLOUT_KINDS.to_owned(),
+        overview(&[&RolloutStrategy::DESCRIPTOR]),
         FIELDS.to_owned(),
     ];
     let is_public = |kind: &&KindEntry| kind.descriptor.access != Access::Internal;

@@ -14,6 +14,7 @@ const TRANSPARENT_PROXY_PAGE: &str = "docs/guides/traffic/transparent-proxy.md";
 const GLOBAL_TRAFFIC_PAGE: &str = "docs/guides/traffic/global-traffic.md";
 const ROUTE_TESTS_PAGE: &str = "docs/guides/operations/route-tests.md";
 const KUMA_TUTORIAL: &str = "docs/tutorials/kuma.md";
+const ROLLOUT_TUTORIAL: &str = "docs/tutorials/rollouts.md";
 
 /// A guide that has one of these links starts with the commands of that page and section.
 const SETUPS: [(&str, &str, &str); 2] = [
@@ -34,7 +35,7 @@ macro_rules! guides {
     ($($name:ident: $page:literal, $deployment:ident;)*) => {
         /// The guides that have a test.
         pub(super) const PAGES: &[&str] =
-            &[TRANSPARENT_PROXY_PAGE, GLOBAL_TRAFFIC_PAGE, KUMA_TUTORIAL, ROUTE_TESTS_PAGE, $(concat!("docs/guides/", $page)),*];
+            &[TRANSPARENT_PROXY_PAGE, GLOBAL_TRAFFIC_PAGE, KUMA_TUTORIAL, ROLLOUT_TUTORIAL, ROUTE_TESTS_PAGE, $(concat!("docs/guides/", $page)),*];
 
         $(
             #[tokio::test(flavor = "multi_thread")]
@@ -95,6 +96,13 @@ guides! {
 #[ignore = "needs Envoy, curl"]
 async fn kuma_tutorial() {
     run_guide(KUMA_TUTORIAL, two_zones(with_envoy())).await;
+}
+
+/// This tutorial uses deploy/examples/rollout.
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Envoy, curl"]
+async fn rollout_tutorial() {
+    run_guide(ROLLOUT_TUTORIAL, one_zone(with_envoy())).await;
 }
 
 /// This guide runs PowerDNS with the configuration in deploy/examples/global-traffic.

@@ -5,6 +5,8 @@
 ---
 {type: AccessRoleBinding, name: example, subjects: [{type: User, name: example}], roles: [example]}
 ---
+{type: RolloutStrategy, name: example, spec: {stages: [{pause: true}]}}
+---
 {type: HostnameGenerator, name: example, spec: {template: '{{ .DisplayName }}.example', selector: {meshService: {matchLabels: {app: example}}}}}
 ---
 {type: MeshExternalService, name: example, spec: {match: {port: 80}}}

@@ -44,6 +44,12 @@ def existing(plural):
     return items[0] if items else {"name": "east"}
 
 
+@functools.cache
+def rollout():
+    """Starts a rollout that stays paused, and returns its name."""
+    return call("POST", "/torii/rollouts?strategy=example", json=copy_of("meshtraces", "staged")).json()["rollout"]["name"]
+
+
 def existing_target(path):
     """Returns the kind's plural and the path parameters of an existing resource."""
     plural = path.split("/{name}")[0].split("/")[-1].removesuffix("+insights")
@@ -51,6 +57,8 @@ def existing_target(path):
         name = None
     elif plural == "members":
         name = "global-3"
+    elif plural == "rollouts":
+        name = rollout()
     elif plural == "service-insights":
         name = "edge-gateway"
     else:
@@ -106,6 +114,11 @@ def make_valid(case):
         case "planResources":
             case.query = {"replay": "true"}
             body = copy_of("meshtraces", "batch")
+        case "startRollout":
+            case.query = {"strategy": "example"}
+            body = copy_of("meshtraces", "started")
+        case "commandRollout":
+            case.path_parameters["command"] = "pause"
         case "previewDelete":
             body = [{"kind": "Mesh", "mesh": "", "name": "default"}]
         case "listChanges":

@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use torii_local::{LocalDeployment, Server, wait_until};
+use torii_local::{LocalDeployment, Server, route_with_header, wait_until};
 
 use super::assert_contains;
 use crate::{DEADLINE, without_envoy};
@@ -13,7 +13,7 @@ const EARLIER_RELEASE: &str = "cluster-version-1=return";
 
 /// Runs `torii global finalize-upgrade` until its output or error contains `expected`. A node that
 /// has just restarted may not be reachable yet.
-async fn finalize(local: &LocalDeployment, expected: &str) {
+pub(super) async fn finalize(local: &LocalDeployment, expected: &str) {
     wait_until(expected, DEADLINE, || async {
         let output = local.torii(&["global", "finalize-upgrade"], "").await;
         let output = output.unwrap_or_else(|error| error.to_string());
@@ -48,7 +48,7 @@ async fn version_is_raised_only_when_all_nodes_support_it_and_then_excludes_olde
     for index in [0, 1] {
         upgrade_node(&local, index).await;
     }
-    finalize(&local, "version 2 is not supported by global-3").await;
+    finalize(&local, "version 3 is not supported by global-3").await;
     local.global(2).unwrap().stop().await;
     finalize(&local, "failed to read the version of node global-3").await;
     upgrade_node(&local, 2).await;
@@ -61,9 +61,16 @@ async fn version_is_raised_only_when_all_nodes_support_it_and_then_excludes_olde
     })
     .await
     .unwrap();
-    finalize(&local, "the cluster is at version 2").await;
+    let (start, route) = (
+        ["apply", "-f", "-", "--rollout"],
+        route_with_header("x-change", "staged"),
+    );
+    let refusal = local.torii(&start, &route).await.unwrap_err();
+    assert_contains(&refusal.to_string(), "finalize-upgrade");
+    finalize(&local, "the cluster is at version 3").await;
+    local.torii(&start, &route).await.unwrap();
     let audit = local.torii(&["audit"], "").await.unwrap();
-    assert_contains(&audit, "ClusterVersion 2");
+    assert_contains(&audit, "ClusterVersion 3");
 
     // A member that is rolled back too late keeps its data.
     let member = local.global(2).unwrap();

@@ -1,10 +1,10 @@
 #!/bin/sh
-# Usage: run.sh [COMMIT]
+# Usage: run.sh [COMMIT [MODULE]]
 #
 # Builds COMMIT, and tests an upgrade from it to the working tree. The default is the latest release before HEAD, or else the
 # oldest commit that can be upgraded. Its binary is kept beside the cache of .ci/dependencies.
 #
-# TORII_UPGRADE_FROM selects a binary instead of building one.
+# TORII_UPGRADE_FROM selects a binary instead of building one. MODULE selects other tests than those of rolling.rs.
 set -eu
 cd "$(dirname "$0")/../../../.."
 cargo=${CARGO:-cargo}
@@ -43,4 +43,4 @@ fi
 TORII_UPGRADE_FROM=$(realpath "$TORII_UPGRADE_FROM")
 export TORII_UPGRADE_FROM
 
-$cargo test --workspace --test e2e upgrade::rolling:: -- --ignored --nocapture --test-threads 1
+$cargo test --workspace --test e2e "upgrade::${2:-rolling}::" -- --ignored --nocapture --test-threads 1

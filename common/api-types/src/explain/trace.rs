@@ -19,6 +19,9 @@ pub struct Explanation {
     pub zone: String,
     /// The proxy, as `MESH/NAME`.
     pub proxy: String,
+    /// The rollout whose candidate the proxy serves. Absent if it serves the stored resources.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rollout: Option<String>,
     /// The proxy's MeshGateway. `None` means that the proxy has no listeners.
     pub gateway: Option<String>,
     /// The request as route matching sees it.

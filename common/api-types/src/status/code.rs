@@ -90,6 +90,8 @@ problem_codes! {
         DiffersInKumaZone,
         /// A zone that replaces a Kuma zone serves no proxies until it has that zone's resources.
         TakeoverPending,
+        /// Some proxies serve the candidate of a rollout in place of a stored resource.
+        RolloutInProgress,
     }
     NoEffect {
         /// No running proxy serves a gateway or route.

@@ -8,6 +8,7 @@ use futures::{Stream, StreamExt as _};
 use http::{HeaderMap, Method, Uri};
 use http_body_util::{BodyExt as _, LengthLimitError, Limited};
 use jiff::Timestamp;
+use torii_api_types::rollout::EMERGENCY_HEADER;
 use torii_auth::{Action, Identity, Permissions, Principal};
 use torii_resource::ResourceKey;
 use torii_store::{AdminOperation, Outcome};
@@ -17,6 +18,8 @@ use crate::authn::authenticate::token_rejection;
 use crate::authn::reauth::wait_until_invalid;
 use crate::resources::write::CommittedWrite;
 use crate::server::problem::Problem;
+
+const MAX_EMERGENCY_BYTES: usize = 200;
 
 /// An authenticated request whose body has been read into memory.
 #[derive(Debug)]
@@ -140,6 +143,8 @@ impl FromRequest<Api> for AuthenticatedRequest {
         principal
             .revalidate(&api.keys.load(), Timestamp::now())
             .map_err(|error| token_rejection(error).response)?;
+        let emergency = emergency(&parts.headers).map_err(IntoResponse::into_response)?;
+        let principal = principal.with_emergency(emergency);
         Ok(Self {
             api: api.clone(),
             identity: principal.identity().clone(),
@@ -151,6 +156,20 @@ impl FromRequest<Api> for AuthenticatedRequest {
             body,
         })
     }
+}
+
+/// Reads the reason why a write skips a required rollout.
+fn emergency(headers: &HeaderMap) -> Result<Option<&str>, Problem> {
+    let Some(value) = headers.get(EMERGENCY_HEADER) else {
+        return Ok(None);
+    };
+    let reason = str::from_utf8(value.as_bytes()).unwrap_or_default().trim();
+    if !(1..=MAX_EMERGENCY_BYTES).contains(&reason.len()) || reason.contains(char::is_control) {
+        return Err(Problem::bad_request(format!(
+            "invalid header Torii-Emergency: the reason must be one line of 1 to {MAX_EMERGENCY_BYTES} bytes"
+        )));
+    }
+    Ok(Some(reason))
 }
 
 async fn read_body(body: Body) -> Result<Bytes, Problem> {

@@ -3,6 +3,7 @@
 //! what that owner applied earlier and the batch lacks.
 
 pub(crate) mod change_plan;
+pub(crate) mod start_rollout;
 
 use std::collections::BTreeSet;
 
@@ -177,7 +178,7 @@ fn probe_warnings(request: &AuthenticatedRequest, intents: &[WriteIntent]) -> Ve
 }
 
 /// Parses a boolean query parameter. As in Kubernetes, `dryRun` also accepts `All`.
-fn parse_flag(request: &AuthenticatedRequest, name: &str) -> Result<bool, Problem> {
+pub(crate) fn parse_flag(request: &AuthenticatedRequest, name: &str) -> Result<bool, Problem> {
     match request.parameter(name) {
         None | Some("false") => Ok(false),
         Some("true") => Ok(true),

@@ -23,6 +23,9 @@ use crate::resources::edge_policies::{self, Author};
 use crate::resources::owner_label::{self, BatchOwner, PruneScope};
 use crate::resources::plan::{IntentError, PlanInput, WriteIntent, WriteOp, plan};
 use crate::resources::precondition::Precondition;
+use crate::resources::system_change::split_into_proposals;
+use crate::rollouts::admission::Admission;
+use crate::rollouts::requirements::check_plain_write;
 use crate::server::problem::{Problem, title};
 use crate::{authn::lockout, resources::cascade};
 
@@ -58,6 +61,8 @@ pub struct CommittedWrite {
 /// Maximum number of attempts per write. The first may use this node's local state, and the rest
 /// use linearizable reads.
 const MAX_ATTEMPTS: usize = 6;
+const TOO_MANY_CONFLICTS: &str =
+    "too many concurrent changes to the same resources; nothing was stored. Try again";
 
 /// Creates or replaces a resource.
 ///
@@ -186,15 +191,20 @@ pub(crate) async fn commit_all(
             return Ok(written);
         }
         let intents = &*with_pruned(api, principal, &view, intents, owner)?;
-        let planned = match plan_authorized(api, principal, &view, intents, owner) {
+        let superseded = |view: &View| {
+            let now = Timestamp::now();
+            Admission { api, view, now }.superseded_by(principal, intents, owner)
+        };
+        let planned = plan_authorized(api, principal, &view, intents, owner).and_then(|mut own| {
+            check_plain_write(api, &view, principal, &own.changes[..intents.len()])?;
+            own.changes.extend(superseded(&view));
+            Ok(own)
+        });
+        let mut proposal = match planned {
             Ok(proposal) => proposal,
             // Local state may be stale, so reject only on the basis of the latest state.
             Err(_) if !use_latest => continue,
             Err(error) => return Err(error),
-        };
-        let mut proposal = Proposal {
-            by: principal.identity().to_string(),
-            ..planned
         };
         proposal.metadata.extend(metadata.clone());
         let proposed = match idempotency_key {
@@ -210,6 +220,15 @@ pub(crate) async fn commit_all(
                 let written = committed_writes(intents, &view, &committed);
                 for (intent, write) in intents.iter().zip(&written) {
                     torii_audit::note::change(intent.key(), write.outcome);
+                }
+                // A write that changes nothing does not conflict with a rollout that this node had yet to see.
+                if !use_latest && written.iter().any(|own| own.outcome == Outcome::Unchanged) {
+                    let end =
+                        |view: &View| (split_into_proposals(superseded(view), BTreeMap::new()), ());
+                    api.store
+                        .update(&actor(principal), end)
+                        .await
+                        .map_err(Problem::from)?;
                 }
                 delete_orphans(api, &principal.identity().to_string(), intents).await;
                 return Ok(written);
@@ -229,13 +248,38 @@ pub(crate) async fn commit_all(
             Err(error) => return Err(BatchError::Batch(error.into())),
         }
     }
-    Err(BatchError::Batch(Problem::conflict(
-        "too many concurrent changes to the same resources; nothing was stored. Try again",
-    )))
+    Err(Problem::conflict(TOO_MANY_CONFLICTS).into())
+}
+
+/// Commits what `plan` makes of the latest state, and plans again after a conflict.
+pub(crate) async fn commit_planned<T>(
+    api: &Api,
+    principal: &Principal,
+    mut plan: impl FnMut(&View) -> Result<(Proposal, T), BatchError>,
+) -> Result<(Revision, T), BatchError> {
+    api.store.linearizable().await.map_err(read_error)?;
+    let actor = actor(principal);
+    let committed = api.store.update(&actor, |view| match plan(view) {
+        Ok((proposal, output)) => (vec![proposal], Ok(output)),
+        Err(error) => (Vec::new(), Err(error)),
+    });
+    match committed.await {
+        Ok((revision, output)) => Ok((revision, output?)),
+        Err(StoreError::Conflict { .. }) => Err(Problem::conflict(TOO_MANY_CONFLICTS).into()),
+        Err(error) => Err(Problem::from(error).into()),
+    }
+}
+
+/// Returns how the audit log names the caller.
+fn actor(principal: &Principal) -> String {
+    match principal.emergency() {
+        Some(reason) => format!("{} (emergency: {reason})", principal.identity()),
+        None => principal.identity().to_string(),
+    }
 }
 
 /// Returns the intents, followed by the deletes that `owner` prunes from `view`.
-fn with_pruned<'a>(
+pub(crate) fn with_pruned<'a>(
     api: &Api,
     principal: &Principal,
     view: &View,
@@ -348,7 +392,7 @@ pub(crate) async fn admit(
     })
 }
 
-fn dry_run_result(view: &View, change: Change) -> DryRunResult {
+pub(crate) fn dry_run_result(view: &View, change: Change) -> DryRunResult {
     let before = view.get(&change.key).cloned();
     let Op::Put { labels, spec, .. } = change.op else {
         return DryRunResult {
@@ -382,7 +426,7 @@ fn dry_run_result(view: &View, change: Change) -> DryRunResult {
 }
 
 /// Authorizes and plans the intents. The proposal commits only while its authorization holds.
-fn plan_authorized(
+pub(crate) fn plan_authorized(
     api: &Api,
     principal: &Principal,
     view: &View,
@@ -394,6 +438,7 @@ fn plan_authorized(
     let mut guards = authz::write::check(context, intents)?;
     let mut proposal =
         plan(plan_input(api, principal, view, owner), intents).map_err(BatchError::Intents)?;
+    proposal.by = actor(principal);
     guards.extend(authz::write::check_dependents(
         context,
         intents,
@@ -411,7 +456,7 @@ fn plan_authorized(
     Ok(proposal)
 }
 
-fn write_context<'a>(
+pub(crate) fn write_context<'a>(
     api: &'a Api,
     principal: &'a Principal,
     view: &'a View,

@@ -1,22 +1,28 @@
-//! Editing a resource: validation at the field, then the difference, then a conditional write.
+//! Editing a resource: validation at the field, then the difference and the plan, then a conditional
+//! write or a rollout.
 //!
 //! Every response to a rejected edit contains the user's text again.
 
 use axum::Form;
 use axum::http::header::{CONTENT_TYPE, IF_MATCH, IF_NONE_MATCH};
+use axum::http::request::Builder;
 use axum::http::{Request, StatusCode};
-use axum::response::{IntoResponse as _, Response};
+use axum::response::{IntoResponse as _, Redirect, Response};
 use maud::{Markup, html};
 use serde::Deserialize;
+use serde::de::DeserializeOwned;
 use torii_api_types::batch::AppliedBatch;
+use torii_api_types::plan::{Plan, PlanSection};
+use torii_api_types::rollout::StartedRollout;
 use torii_auth::AccessVerb;
 use torii_resource::format::{FormatError, ReadOptions, from_text, universal};
 use torii_resource::{Document, Outcome, Resource, ResourceKey, Stamp};
 use torii_runtime::blocking_pool;
 
-use super::examples;
 use super::resource::{below_kind, to_revision};
+use super::{emergency, examples};
 use crate::document::ResourceAddress;
+use crate::links;
 use crate::page::{ConsoleError, ConsolePage, PageRequest, PageResult};
 use crate::view::code;
 use crate::view::widgets::{Tone, callout, card, with_code};
@@ -28,8 +34,22 @@ pub(super) struct EditForm {
     /// The YAML and the ETag of the version that the user started from. Empty for a new resource.
     base: String,
     etag: String,
-    /// `apply`, or anything else to review.
-    action: String,
+    action: EditAction,
+    /// The parameters of a rollout.
+    strategy: String,
+    expect: String,
+    /// Why the write skips a required rollout.
+    emergency: String,
+}
+
+#[derive(Default, Deserialize, PartialEq, Eq)]
+#[serde(rename_all = "lowercase")]
+enum EditAction {
+    #[default]
+    Review,
+    Plan,
+    Apply,
+    Rollout,
 }
 
 struct FieldError {
@@ -45,7 +65,10 @@ enum Feedback {
     Invalid(StatusCode, Vec<FieldError>),
     /// Another user's change, as a difference.
     Conflict(Markup),
-    Reviewed(AppliedBatch),
+    /// A RolloutStrategy does not allow a plain write.
+    RolloutRequired(ConsoleError),
+    /// A dry run, and the plan if the user asked for it.
+    Reviewed(AppliedBatch, Vec<PlanSection>),
 }
 
 fn invalid(status: StatusCode, line: u64, reason: String) -> Feedback {
@@ -116,30 +139,33 @@ async fn process(
             reason.to_owned(),
         ));
     }
-    let error = if form.action == "apply" {
-        match apply(request, &document, (!is_new).then_some(&form.etag)).await {
+    let error = if form.action == EditAction::Apply {
+        let etag = (!is_new).then_some(&form.etag);
+        match apply(request, &document, etag, &form.emergency).await {
             Ok(applied) => return Ok(applied),
+            Err(error) if emergency::is_required(&error) => {
+                return Err(Feedback::RolloutRequired(error));
+            }
             Err(error) => error,
         }
     } else {
-        let dry_run =
-            Request::put("/torii/resources?dryRun=true").header(CONTENT_TYPE, "application/yaml");
-        match request
-            .rest
-            .call::<AppliedBatch>(dry_run, form.text.clone())
-            .await
-        {
-            Ok((_, batch))
+        match review(request, form).await {
+            Ok((batch, _))
                 if is_new && batch.documents.iter().any(|change| change.before.is_some()) =>
             {
                 let reason = format!("{key} already exists; choose another name, or edit it");
                 return Err(invalid(StatusCode::CONFLICT, name_line, reason));
             }
-            Ok((_, batch)) => {
-                return Err(conflict(request, address, form)
-                    .await
-                    .unwrap_or(Feedback::Reviewed(batch)));
-            }
+            // A rollout has no `If-Match`, so it relies on these checks.
+            Ok((batch, plan)) => match conflict(request, address, form).await {
+                None if form.action == EditAction::Rollout && !is_unchanged(&batch) => {
+                    match stage(request, form).await {
+                        Ok(started) => return Ok(started.into_response()),
+                        Err(error) => error,
+                    }
+                }
+                conflict => return Err(conflict.unwrap_or(Feedback::Reviewed(batch, plan))),
+            },
             Err(error) => error,
         }
     };
@@ -196,11 +222,53 @@ fn parse(text: &str) -> Result<Document, Feedback> {
     }
 }
 
+fn is_unchanged(batch: &AppliedBatch) -> bool {
+    let mut changes = batch.documents.iter();
+    changes.all(|change| change.outcome == Outcome::Unchanged)
+}
+
+async fn send_text<T: DeserializeOwned>(
+    request: &PageRequest,
+    call: Builder,
+    form: &EditForm,
+) -> Result<T, ConsoleError> {
+    let call = call.header(CONTENT_TYPE, "application/yaml");
+    Ok(request.rest.call(call, form.text.clone()).await?.1)
+}
+
+async fn review(
+    request: &PageRequest,
+    form: &EditForm,
+) -> Result<(AppliedBatch, Vec<PlanSection>), ConsoleError> {
+    if form.action != EditAction::Plan {
+        let dry_run = Request::put("/torii/resources?dryRun=true");
+        return Ok((send_text(request, dry_run, form).await?, Vec::new()));
+    }
+    // Only admins may see samples of requests.
+    let post = Request::post(format!("/torii/plan?replay={}", request.access.admin));
+    let Plan { resources, effects } = send_text(request, post, form).await?;
+    let mut sections = vec![effects.gateway_section()];
+    sections.extend(effects.other_sections());
+    Ok((resources, sections))
+}
+
+async fn stage(request: &PageRequest, form: &EditForm) -> Result<Redirect, ConsoleError> {
+    let expect = form.expect.replace(' ', "");
+    let query = [("strategy", form.strategy.trim()), ("expect", &expect)];
+    let post = Request::post(links::with_query("/torii/rollouts", &query));
+    let started: StartedRollout = send_text(request, post, form).await?;
+    Ok(Redirect::to(&match started.rollout {
+        Some(rollout) => links::rollout(&rollout.name),
+        None => links::revision(started.resources.revision.0),
+    }))
+}
+
 /// Writes the resource if it still has `etag` or, without one, if it does not exist.
 async fn apply(
     request: &PageRequest,
     document: &Document,
     etag: Option<&String>,
+    reason: &str,
 ) -> Result<Response, ConsoleError> {
     let parsed = &document.resource;
     let body = universal::to_json(&Resource {
@@ -219,6 +287,7 @@ async fn apply(
         Some(etag) => Request::put(target.path()).header(IF_MATCH, etag),
         None => Request::put(target.path()).header(IF_NONE_MATCH, "*"),
     };
+    let put = emergency::with_reason(put, reason);
     let response = request
         .rest
         .send(put, body.map_err(ConsoleError::internal)?.to_string())
@@ -238,6 +307,13 @@ async fn conflict(
         Err(error) if error.status == StatusCode::NOT_FOUND => {
             let reason = "someone deleted this resource; to create it again, copy your text into a new resource";
             return Some(invalid(StatusCode::CONFLICT, 0, reason.to_owned()));
+        }
+        Err(error) if !address.name.is_empty() => {
+            return Some(invalid(
+                error.status,
+                0,
+                format!("{}: {}", error.title, error.detail),
+            ));
         }
         _ => return None,
     };
@@ -259,8 +335,8 @@ fn render(
 ) -> ConsolePage {
     let (status, errors) = match feedback {
         Feedback::Invalid(status, errors) => (*status, &errors[..]),
-        Feedback::Conflict(_) => (StatusCode::CONFLICT, &[][..]),
-        Feedback::None | Feedback::Reviewed(_) => (StatusCode::OK, &[][..]),
+        Feedback::Conflict(_) | Feedback::RolloutRequired(_) => (StatusCode::CONFLICT, &[][..]),
+        Feedback::None | Feedback::Reviewed(..) => (StatusCode::OK, &[][..]),
     };
     let is_new = address.name.is_empty();
     let cancel = address.url(if is_new {
@@ -273,7 +349,9 @@ fn render(
             (request.csrf_field())
             input type="hidden" name="etag" value=(form.etag);
             input type="hidden" name="base" value=(form.base);
-            div #feedback { (render_feedback(feedback)) }
+            // Enter in a field presses the first button, which must not skip the rollout.
+            button disabled hidden {}
+            div #feedback { (render_feedback(form, feedback)) }
             p #restored hidden { "Your unsaved edit was restored. Cancel discards it." }
             div.card.editor {
                 // The lines under the transparent text area carry the numbers and the errors.
@@ -288,7 +366,8 @@ fn render(
                     aria-describedby="feedback" aria-invalid=[(!errors.is_empty()).then_some("true")] { "\n" (form.text) }
             }
             div.buttons {
-                button.primary[!matches!(feedback, Feedback::Reviewed(_))] name="action" value="review" { "Review changes" }
+                button.primary[!matches!(feedback, Feedback::Reviewed(..))] name="action" value="review" { "Review changes" }
+                button name="action" value="plan" title="Show what the change does to the gateways" { "Plan" }
                 a.button href=(cancel) data-discard { "Cancel" }
             }
         }
@@ -306,7 +385,18 @@ fn render(
     below_kind(page, address)
 }
 
-fn render_feedback(feedback: &Feedback) -> Markup {
+fn rollout_controls(form: &EditForm) -> Markup {
+    html! {
+        div.card.options {
+            p.muted { "A rollout serves the change from a few replicas first, and rolls back by itself." }
+            label { "Strategy" input name="strategy" value=(form.strategy) placeholder="the required one, or default"; }
+            label { "Signals that the change is meant to raise" input name="expect" value=(form.expect) placeholder="such as refused, redirects"; }
+            button name="action" value="rollout" { "Apply as rollout" }
+        }
+    }
+}
+
+fn render_feedback(form: &EditForm, feedback: &Feedback) -> Markup {
     html! {
         @match feedback {
             Feedback::None => {}
@@ -328,13 +418,22 @@ fn render_feedback(feedback: &Feedback) -> Markup {
                 }))
                 (differences)
             }
-            Feedback::Reviewed(batch) => div #review {
+            Feedback::RolloutRequired(error) => div #review {
+                (emergency::notice(error))
+                (rollout_controls(form))
+                (emergency::controls("Apply"))
+            },
+            Feedback::Reviewed(batch, plan) => div #review {
                 @for warning in &batch.warnings { (callout(Tone::Warn, "Warning", &html! { p { (with_code(warning)) } })) }
-                @if batch.documents.iter().all(|change| change.outcome == Outcome::Unchanged) {
+                @if is_unchanged(batch) {
                     (callout(Tone::Neutral, "Nothing to apply", &html! { p { "The text is the same as the stored resource." } }))
                 } @else {
                     @for change in &batch.documents { (code::change(change)) }
+                    @if !plan.is_empty() {
+                        (card("Plan", &html! {}, &html! { @for section in plan { div.padded { h3 { (section.title) } pre { (section.lines.join("\n")) } } } }))
+                    }
                     div.buttons { button.primary name="action" value="apply" { "Apply" } span.muted { "The change is valid" @if !batch.warnings.is_empty() { ", but has warnings" } ". Nothing is stored until you apply it." } }
+                    (rollout_controls(form))
                 }
             },
         }

@@ -15,7 +15,7 @@ use torii_api_types::status::Status;
 
 use super::routes::{backend_name, endpoints, is_failing};
 use crate::page::{ConsoleError, ConsolePage, PageRequest, PageResult, query_zone};
-use crate::view::widgets::{Tone, badge, callout, card, count, empty};
+use crate::view::widgets::{Tone, badge, callout, card, count, empty, version};
 use crate::{fleet, links};
 
 const METHODS: [&str; 7] = ["GET", "POST", "PUT", "PATCH", "DELETE", "HEAD", "OPTIONS"];
@@ -263,7 +263,7 @@ fn render(explanation: &Explanation) -> Markup {
     };
     html! {
         (callout(if outcome.is_served() { Tone::Good } else { Tone::Bad }, &title, &html! { p { (detail) } }))
-        (card("Path through the gateway", &html! { span.muted { "proxy " (explanation.proxy) } }, &steps))
+        (card("Path through the gateway", &html! { span.muted { "proxy " (explanation.proxy) } @if explanation.rollout.is_some() { (version(explanation.rollout.as_deref())) } }, &steps))
         @if !explanation.notes.is_empty() {
             (card("Notes", &html! {}, &html! { @for note in explanation.notes.iter().take(MAX_CANDIDATES) { p.padded { (note) } } }))
         }

@@ -209,11 +209,12 @@ async fn read_routes(
     own: &GatewayZone<'_>,
 ) -> Result<ZoneRoutes, ConsoleError> {
     let zone = own.zone.name.as_str();
-    // All proxies of a zone route alike. One that is in sync has the best view of the endpoints.
+    // Except for canaries, all proxies of a zone route alike. One that is in sync has the best view of
+    // the endpoints.
     let proxy = own
         .proxies
         .iter()
-        .min_by_key(|proxy| (!proxy.is_serving(), proxy.state));
+        .min_by_key(|proxy| (!proxy.is_serving(), proxy.rollout.is_some(), proxy.state));
     let proxy = proxy.ok_or_else(|| ConsoleError::not_found("the zone has no proxy"))?;
     let (mesh, name) = proxy.id.split_once('/').unwrap_or_default();
     let path = format!(
@@ -259,6 +260,7 @@ fn route_cards(
     let list = &zones[0].list;
     let names = Vec::from_iter(zones.iter().map(|own| own.zone.as_str())).join(", ");
     let aside = html! {
+        @if list.rollout.is_some() { (widgets::version(list.rollout.as_deref())) }
         span.muted { (count(list.total, "route", "routes")) " in " (names) }
         (widgets::search(request, "Host, path or backend", &["mesh", "name", "zone"]))
     };

@@ -2,17 +2,19 @@
 
 use std::collections::BTreeMap;
 
+use axum::Form;
 use axum::http::{Request, StatusCode};
-use axum::response::Redirect;
+use axum::response::Response;
 use jiff::Timestamp;
 use maud::{Markup, html};
+use serde::Deserialize;
 use torii_api_types::audit::AuditPage;
 use torii_api_types::batch::AppliedBatch;
 use torii_api_types::status::{PropagationStatus, ReportedZone, ServedState, Status};
 use torii_resource::audit::AuditRecord;
 use torii_resource::{Outcome, ResourceKey};
 
-use super::resource::to_revision;
+use super::emergency;
 use crate::fleet::{self, StateLabel};
 use crate::links;
 use crate::page::{ConsoleError, ConsolePage, PageRequest, PageResult};
@@ -186,7 +188,9 @@ async fn list_without_audit(request: &PageRequest, through: u64) -> Result<Marku
     })
 }
 
-fn changed_resources(changes: impl ExactSizeIterator<Item = (Outcome, String)>) -> Markup {
+pub(super) fn changed_resources(
+    changes: impl ExactSizeIterator<Item = (Outcome, String)>,
+) -> Markup {
     let omitted = changes.len().saturating_sub(MAX_CHANGES_LISTED);
     html! {
         @for (outcome, name) in changes.take(MAX_CHANGES_LISTED) {
@@ -370,11 +374,19 @@ pub(super) async fn confirm_undo(request: PageRequest) -> PageResult {
     Ok(page.below("History", "/gui/history"))
 }
 
-pub(super) async fn undo(request: PageRequest) -> Result<Redirect, ConsoleError> {
+#[derive(Deserialize)]
+pub(super) struct UndoForm {
+    #[serde(default)]
+    emergency: String,
+}
+
+pub(super) async fn undo(
+    request: PageRequest,
+    Form(form): Form<UndoForm>,
+) -> Result<Response, ConsoleError> {
     let post = Request::post(format!("/torii/undo/{}", requested_revision(&request)?));
-    Ok(to_revision(
-        request.rest.send(post, String::new()).await?.headers(),
-    ))
+    let post = emergency::with_reason(post, &form.emergency);
+    Ok(emergency::send_or_ask(&request, post, "Undo", html! {}).await)
 }
 
 #[cfg(test)]

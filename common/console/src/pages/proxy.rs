@@ -109,6 +109,7 @@ pub(super) async fn page(request: PageRequest) -> PageResult {
             }
             div { dt { "Sent" } dd { "revision " (proxy.sent) } }
             div { dt { "Acknowledged" } dd { "revision " (proxy.acknowledged) } }
+            div { dt { "Version" } dd { (zone::proxy_version(proxy)) } }
             div { dt { "Envoy" } dd { (proxy.envoy_version) } }
             div { dt { "Agent" } dd { (proxy.agent_version) } }
             div {
@@ -193,7 +194,11 @@ fn xds_resources(request: &PageRequest, config: &ProxyConfig, search: &str) -> M
         }
         (pager)
     };
-    let aside = html! { span.muted { "private keys are masked" } (widgets::search(request, "Search the configuration", &["zone", "id"])) };
+    let aside = html! {
+        @if config.rollout.is_some() { (widgets::version(config.rollout.as_deref())) }
+        span.muted { "private keys are masked" }
+        (widgets::search(request, "Search the configuration", &["zone", "id"]))
+    };
     card("Envoy configuration", &aside, &list)
 }
 

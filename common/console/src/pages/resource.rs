@@ -3,7 +3,7 @@
 use axum::Form;
 use axum::http::header::{CONTENT_TYPE, IF_MATCH};
 use axum::http::{HeaderMap, Request};
-use axum::response::Redirect;
+use axum::response::{Redirect, Response};
 use maud::{Markup, html};
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -16,6 +16,7 @@ use torii_resource::http_path::encode_segment;
 use torii_resource::meta::label;
 use torii_resource::{Access, ResourceKey, Scope, gateway_api};
 
+use super::emergency;
 use super::resources::readable_kinds;
 use super::zone::proxy_table;
 use crate::document::ResourceAddress;
@@ -336,19 +337,17 @@ pub(super) async fn confirm_delete(request: PageRequest) -> PageResult {
 #[derive(Deserialize)]
 pub(super) struct DeleteForm {
     etag: String,
+    #[serde(default)]
+    emergency: String,
 }
 
 pub(super) async fn delete(
     request: PageRequest,
     Form(form): Form<DeleteForm>,
-) -> Result<Redirect, ConsoleError> {
+) -> Result<Response, ConsoleError> {
     let path = ResourceAddress::from_request(&request)?.path();
-    let response = request
-        .rest
-        .send(
-            Request::delete(path).header(IF_MATCH, form.etag),
-            String::new(),
-        )
-        .await?;
-    Ok(to_revision(response.headers()))
+    let delete = Request::delete(path).header(IF_MATCH, &form.etag);
+    let delete = emergency::with_reason(delete, &form.emergency);
+    let hidden = html! { input type="hidden" name="etag" value=(form.etag); };
+    Ok(emergency::send_or_ask(&request, delete, "Delete", hidden).await)
 }

@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 
 use maud::{Markup, html};
 use torii_api_types::status::{
-    ControlPlaneRole, ReportedProxy, ReportedZone, Status, product_version,
+    ControlPlaneRole, ProxyState, ReportedProxy, ReportedZone, Status, product_version,
 };
 
 use crate::page::{ConsoleError, ConsolePage, PageRequest, PageResult};
@@ -127,7 +127,7 @@ pub(super) fn proxy_table(request: &PageRequest, proxies: &[(&str, &ReportedProx
             (empty("No proxies found", "Start one with `torii dp run`."))
         } @else {
             table {
-                thead { tr { th { "Proxy" } th { "Zone" } th { "Role" } th { "State" } th { "Envoy" } th.number { "Acknowledged" } } }
+                thead { tr { th { "Proxy" } th { "Zone" } th { "Role" } th { "State" } th { "Version" } th { "Envoy" } th.number { "Acknowledged" } } }
                 tbody {
                     @for (zone, proxy) in shown {
                         tr {
@@ -135,6 +135,7 @@ pub(super) fn proxy_table(request: &PageRequest, proxies: &[(&str, &ReportedProx
                             td { a href=(links::zone(zone)) { (zone) } }
                             td { (fleet::proxy_role(proxy)) }
                             td { (badge(fleet::proxy_state(proxy))) }
+                            td { (proxy_version(proxy)) }
                             td { (proxy.envoy_version) }
                             td.number { "revision " (proxy.acknowledged) }
                         }
@@ -143,5 +144,13 @@ pub(super) fn proxy_table(request: &PageRequest, proxies: &[(&str, &ReportedProx
             }
         }
         (pager)
+    }
+}
+
+/// Names the version that a proxy serves. Without a report, it could be a canary.
+pub(super) fn proxy_version(proxy: &ReportedProxy) -> Markup {
+    match proxy.state {
+        ProxyState::Unknown | ProxyState::Disconnected => html! { "unknown" },
+        _ => widgets::version(proxy.rollout.as_deref()),
     }
 }

@@ -9,7 +9,7 @@ use crate::assets;
 use crate::page::{ConsolePage, PageRequest};
 
 /// Label, URL, the path prefixes of its pages, and the path of its icon.
-const SECTIONS: [(&str, &str, &[&str], &str); 7] = [
+const SECTIONS: [(&str, &str, &[&str], &str); 8] = [
     (
         "Overview",
         "/gui",
@@ -45,6 +45,12 @@ const SECTIONS: [(&str, &str, &[&str], &str); 7] = [
         "/gui/explain",
         &[],
         "M9 3a6 6 0 100 12A6 6 0 009 3zM13.5 13.5l4 4",
+    ),
+    (
+        "Rollouts",
+        "/gui/rollouts",
+        &["/gui/rollout"],
+        "M2.5 16.5v-4h5V8h5V3.5h5v13z",
     ),
     (
         "History",

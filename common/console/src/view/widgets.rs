@@ -102,6 +102,16 @@ pub(crate) fn data_age(zone: &ReportedZone) -> Markup {
     }
 }
 
+/// Names the version that a gateway's proxy serves, given the rollout of which it is a canary.
+pub(crate) fn version(rollout: Option<&str>) -> Markup {
+    html! {
+        @match rollout {
+            Some(name) => a.chip href=(links::rollout(name)) { "candidate of " (name) },
+            None => "stable",
+        }
+    }
+}
+
 /// Returns `1 zone` or `2 zones`.
 pub(crate) fn count(number: usize, singular: &str, plural: &str) -> String {
     format!("{number} {}", if number == 1 { singular } else { plural })

@@ -3,8 +3,13 @@
 
 use std::sync::Arc;
 
+use prost::Message as _;
+
+use torii_proto::kuma::mesh::v1alpha1::KumaResource;
+use torii_proto::torii::status::v1::PlannedChange;
+use torii_resource::format::any::from_kuma_resource;
 use torii_resource::meta::label;
-use torii_resource::{KindName, Resource, ResourceKey, registry};
+use torii_resource::{KindName, Resource, ResourceKey, Stamp, registry};
 
 use crate::key::WireKey;
 use crate::scope::{GLOBAL, ZONE, is_mesh_scoped, zone_tag};
@@ -78,6 +83,34 @@ impl SyncOrigin {
             }
         }
         Ok(resource)
+    }
+
+    /// Decodes a change that is not stored yet. Returns its stored key and, unless it is a removal, the
+    /// resource as it would be received.
+    ///
+    /// # Errors
+    /// Returns the key and the reason if it cannot be decoded.
+    pub fn decode_planned(
+        &self,
+        change: PlannedChange,
+    ) -> Result<(ResourceKey, Option<Resource>), String> {
+        let name = change.resource.unwrap_or_default();
+        let wire_key = WireKey::new(&name.mesh, &name.name);
+        let key = self.stored_key(&KindName::new(&name.kind), &wire_key);
+        if change.body.is_empty() {
+            return Ok((key, None));
+        }
+        let rejected = |reason: &dyn std::fmt::Display| format!("it would reject {key}: {reason}");
+        let body = KumaResource::decode(&*change.body).map_err(|error| rejected(&error))?;
+        let received = from_kuma_resource(&name.kind, body).map_err(|error| rejected(&error))?;
+        let resource = Resource {
+            key: received.key,
+            labels: received.labels,
+            spec: received.spec,
+            created: received.created.unwrap_or_default(),
+            modified: Stamp::default(),
+        };
+        Ok((key, Some(resource)))
     }
 
     /// Converts a wire key, such as that of a removed resource, to its stored key.

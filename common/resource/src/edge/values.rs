@@ -133,7 +133,7 @@ impl FieldChecker<'_> {
     }
 
     /// Checks that a list has from `min` to [`MAX_ENTRIES`] entries, and runs `check` on each.
-    pub(super) fn entries<T>(
+    pub(crate) fn entries<T>(
         &mut self,
         field: &str,
         items: &[T],

@@ -4,9 +4,10 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-const NO_IO_CRATES: [&str; 11] = [
+const NO_IO_CRATES: [&str; 12] = [
     "common/core",
     "common/resource",
+    "common/rollout",
     "common/status",
     "common/vip",
     "zone/explain",

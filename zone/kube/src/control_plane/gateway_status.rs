@@ -43,15 +43,15 @@ impl ControlPlaneClient {
     }
 }
 
-struct Retry(Backoff);
+pub(super) struct Retry(Backoff);
 
 impl Retry {
-    fn new() -> Self {
+    pub(super) fn new() -> Self {
         Self(Backoff::new(Duration::from_millis(100), MAX_BACKOFF))
     }
 
     /// Runs a watch until it ends, and then waits until the next one may start.
-    async fn after(&mut self, watch: impl Future<Output = Result<(), ClientError>>) {
+    pub(super) async fn after(&mut self, watch: impl Future<Output = Result<(), ClientError>>) {
         let started = Instant::now();
         if let Err(error) = watch.await {
             tracing::warn!(

@@ -113,6 +113,7 @@ impl LeaderTasks<'_> {
             },
             is_shared: false,
             provisioner: Some(ProvisionerLink::default()),
+            events: None,
         };
         match tokio::time::timeout(FORWARD_TIMEOUT, gateway_api::forward_once(context)).await {
             Ok(true) => Ok(()),

@@ -1,6 +1,7 @@
 //! The watched objects, which of them Torii's Gateways need, and what changed since the last round.
 
 mod policies;
+mod versions;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
@@ -42,6 +43,7 @@ pub(super) struct ClusterCache {
     port_targets: BTreeMap<WatchedKey, Vec<PortTarget>>,
     objects: BTreeMap<WatchedKey, CachedObject>,
     selection: Selection,
+    served: versions::ServedSpecs,
     /// Each Service with its slices, and each address with the slices that list it.
     slices: BTreeSet<(WatchedKey, WatchedKey)>,
     addresses: BTreeSet<(IpAddr, WatchedKey)>,
@@ -60,6 +62,7 @@ impl ClusterCache {
             port_targets: BTreeMap::new(),
             objects: BTreeMap::new(),
             selection: Selection::default(),
+            served: versions::ServedSpecs::default(),
             slices: BTreeSet::new(),
             addresses: BTreeSet::new(),
             sidecars: SidecarInbounds::default(),
@@ -127,7 +130,8 @@ impl ClusterCache {
             self.update_policies(&key, new.as_ref());
         }
         if let Some(new) = new {
-            self.objects.insert(key, new);
+            self.objects.insert(key.clone(), new);
+            self.link_versions(&key);
         }
     }
 
@@ -333,9 +337,12 @@ impl ClusterCache {
             .filter(|_| self.selection.contains(key))?;
         let sets = self.selection.needs(key);
         let sets = sets.take_while(|key| key.kind == WatchedKind::ListenerSet);
-        let sets: Vec<_> = sets.filter_map(|key| self.api_object(key)).collect();
-        let listening = sets.iter().chain([&gateway]).flat_map(|owner| &owner.ports);
-        let http3 = self.http3_ports(key, gateway, &sets);
+        let sets: Vec<_> = sets.flat_map(|key| self.versions(key)).collect();
+        let versions = self.versions(key);
+        let listening = sets.iter().chain(&versions).flat_map(|owner| &owner.ports);
+        let http3 = versions
+            .iter()
+            .flat_map(|version| self.http3_ports(key, version, &sets));
         let spec: Gateway = gateway.spec();
         Some(GatewayDefinition {
             metadata: gateway.metadata.as_deref()?.clone(),
@@ -364,7 +371,7 @@ fn is_permitted(
         })
     };
     to.kind != WatchedKind::Secret
-        || from.kind == WatchedKind::GlobalResource
+        || from.kind <= WatchedKind::GlobalCandidates
         || from.namespace == to.namespace
         || is_granted()
 }

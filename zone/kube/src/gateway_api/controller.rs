@@ -1,23 +1,20 @@
 //! The controller loop. Each round forwards all changes since the last one. Statuses are written in
 //! the background, so that they never delay a change to traffic.
 
+mod statuses;
+
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::time::Duration;
 
 use futures::StreamExt as _;
-use kube::api::Patch;
-use kube::core::DynamicObject;
-use kube::{Api, Client};
-use serde_json::Value;
+use kube::Client;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 use tokio_stream::wrappers::WatchStream;
 use torii_api_types::gateway_api::StatusEvent;
 use torii_resource::Kind as _;
 use torii_resource::kinds::Dataplane;
-use torii_runtime::clock;
 
 use super::cache::ClusterCache;
 use super::forwarder::{self, Rejections};
@@ -25,16 +22,15 @@ use super::key::{WatchedKey, WatchedKind};
 use super::object::SyncTarget;
 use super::order::{self, ChangeGate};
 use super::owner::ResourceOwner;
-use super::references::items;
 use super::status::StatusReports;
 use super::watches::{self, ClusterEvent};
-use super::{ClassVerdicts, GatewayInfrastructures, ProvisionerLink, backend_service};
+use super::{ClassVerdicts, GatewayInfrastructures, ProvisionerLink, backend_service, rollouts};
 use crate::cluster::{
-    ApiError, BatchQueue, Leadership, MAX_CONCURRENT_WRITES, MAX_WRITES_PER_ROUND, WatchReadiness,
-    WatchScope, patch_params,
+    ApiError, BatchQueue, Leadership, MAX_CONCURRENT_WRITES, WatchReadiness, WatchScope,
 };
-use crate::control_plane::ControlPlaneClient;
 use crate::control_plane::mirror::{self, MirrorEvent};
+use crate::control_plane::{Candidates, ControlPlaneClient};
+use crate::events::EventRecorder;
 use crate::policy_ports::PortTarget;
 use crate::resource_sync::ClusterOrigin;
 use crate::telemetry;
@@ -42,12 +38,6 @@ use crate::writer::{ControlPlaneWriter, FlushReport, ResourceObservation};
 
 /// Name of this controller in logs and metrics.
 pub(crate) const CONTROLLER: &str = "gateway-api";
-/// Time for which the changes to a status are collected. A route is usually accepted and served
-/// within it, which then takes one write.
-const STATUS_DELAY: Duration = Duration::from_millis(50);
-/// The same for a Gateway or ListenerSet whose generation has a status, because every new route
-/// changes its `attachedRoutes`.
-const LISTENER_STATUS_DELAY: Duration = Duration::from_millis(400);
 
 /// Clients and settings of the controller for one control plane.
 #[derive(Clone)]
@@ -68,6 +58,8 @@ pub(crate) struct GatewayApiContext {
     pub(crate) is_shared: bool,
     /// Set if the control plane is a zone. The global control plane has no proxies.
     pub(crate) provisioner: Option<ProvisionerLink>,
+    /// Recorder of Kubernetes Events. [`forward_once`] needs none.
+    pub(crate) events: Option<EventRecorder>,
 }
 
 /// Who wrote a resource, and what it turns HTTP/3 on for.
@@ -76,6 +68,7 @@ type ObservedResource = (ResourceOwner, Vec<PortTarget>);
 enum ControllerEvent {
     Cluster(ClusterEvent),
     Resources(MirrorEvent<ObservedResource>),
+    Candidates(Candidates<ResourceOwner>),
     Sidecars(MirrorEvent<Vec<SocketAddr>>),
     Statuses(StatusEvent),
     Infrastructures(GatewayInfrastructures),
@@ -88,6 +81,7 @@ enum ControllerEvent {
 enum InitialList {
     Objects(WatchedKind),
     Resources,
+    Candidates,
     Sidecars,
 }
 
@@ -163,6 +157,11 @@ fn new_controller(context: GatewayApiContext) -> Controller {
         },
         queue.sink(ControllerEvent::Resources),
     ));
+    let cluster = context.origin.cluster.clone();
+    queue.spawn(control_plane.clone().watch_candidates(
+        move |resource| ResourceOwner::of(resource, target, &cluster),
+        queue.sink(ControllerEvent::Candidates),
+    ));
     queue.spawn(control_plane.watch_gateway_api_status(queue.sink(ControllerEvent::Statuses)));
     if let Some(link) = &context.provisioner {
         let changes = WatchStream::new(link.infrastructures.subscribe());
@@ -176,7 +175,9 @@ fn new_controller(context: GatewayApiContext) -> Controller {
         cache: ClusterCache::new(target, context.is_shared),
         context,
         queue,
-        awaited: lists.chain([InitialList::Resources]).collect(),
+        awaited: lists
+            .chain([InitialList::Resources, InitialList::Candidates])
+            .collect(),
         watches_core_kinds: false,
         watches_opaque_secrets: false,
         gate: ChangeGate::new(),
@@ -271,6 +272,15 @@ impl Controller {
                 self.cache.apply(event);
             }
             ControllerEvent::Resources(event) => self.on_resources(event),
+            ControllerEvent::Candidates(candidates) => {
+                self.awaited.remove(&InitialList::Candidates);
+                let own = candidates
+                    .iter()
+                    .filter(|(_, owner)| owner.is_this_cluster());
+                let own = own.map(|(key, _)| key.clone()).collect();
+                self.writer.observe_candidates(own, Instant::now());
+                self.cache.set_candidates(candidates);
+            }
             ControllerEvent::Sidecars(event) => {
                 if event.is_complete {
                     self.awaited.remove(&InitialList::Sidecars);
@@ -299,13 +309,16 @@ impl Controller {
         if event.is_complete {
             self.awaited.remove(&InitialList::Resources);
             self.cache.clear_global();
+            self.cache.clear_stored();
         }
         let observed = event.map(|resource, (owner, ports)| {
-            let is_own = owner == ResourceOwner::ThisCluster;
-            let references = match owner {
-                ResourceOwner::Global(references) => references,
-                _ => Vec::new(),
+            let is_own = owner.is_this_cluster();
+            let (references, spec) = match owner {
+                ResourceOwner::Global(references) => (references, None),
+                ResourceOwner::ThisCluster(spec) => (Vec::new(), spec),
+                ResourceOwner::Other => (Vec::new(), None),
             };
+            self.cache.set_stored(resource, spec);
             let ports = if is_own { Vec::new() } else { ports };
             self.cache.set_global(resource, references, ports);
             ResourceObservation {
@@ -318,6 +331,13 @@ impl Controller {
 
     async fn reconcile(&mut self) {
         let (started, changes) = (Instant::now(), self.cache.take_changes());
+        let deleted = changes
+            .statuses
+            .iter()
+            .filter(|key| !self.cache.exists(key));
+        for resource in deleted.filter_map(WatchedKey::resource) {
+            self.writer.forget_generation(&resource);
+        }
         self.publish_definitions(&changes.definitions);
         let report = self.forward(&changes.resources).await;
         if !changes.resources.is_empty() || report.has_failed {
@@ -327,8 +347,15 @@ impl Controller {
             .rejections
             .update(&changes.resources, report, &self.cache);
         self.schedule_statuses(changes.statuses.into_iter().chain(verdicts));
+        let staged = self.writer.take_rollout_changes();
+        self.schedule_statuses(staged.iter().filter_map(WatchedKey::from_resource));
         if self.context.leadership.is_held() {
             self.start_status_writes();
+            if let Some(events) = &self.context.events {
+                for key in &changes.resources {
+                    rollouts::warn_without_status(key, &self.cache, events);
+                }
+            }
         }
     }
 
@@ -357,6 +384,7 @@ impl Controller {
                 |resource| {
                     gate.restrict(resource, forwarder::desired_state(resource, cache), cache)
                 },
+                |resource| rollouts::request(&WatchedKey::from_resource(resource)?, cache),
                 |resource| {
                     forwarder::read_document(resource, cache, &context.client, &context.origin)
                 },
@@ -386,66 +414,4 @@ impl Controller {
             is_modified
         });
     }
-
-    fn schedule_statuses(&self, keys: impl IntoIterator<Item = WatchedKey>) {
-        for key in keys {
-            let has_listeners = matches!(key.kind, WatchedKind::Gateway | WatchedKind::ListenerSet);
-            let object = self.cache.api_object(&key).filter(|_| has_listeners);
-            let is_observed = object.is_some_and(|object| {
-                items(&object.status()["conditions"])
-                    .any(|condition| condition["observedGeneration"] == object.generation)
-            });
-            let delay = if is_observed {
-                LISTENER_STATUS_DELAY
-            } else {
-                STATUS_DELAY
-            };
-            self.queue.schedule(key, delay);
-        }
-    }
-
-    fn start_status_writes(&mut self) {
-        for _ in 0..MAX_WRITES_PER_ROUND {
-            let has_capacity = self.status_writes.len() < MAX_CONCURRENT_WRITES;
-            let Some(key) = has_capacity
-                .then(|| self.due_statuses.pop_first())
-                .flatten()
-            else {
-                return;
-            };
-            let rejection = self.rejections.get(&key);
-            if let Some(patch) = self
-                .reports
-                .patch(&key, &self.cache, rejection, clock::now())
-            {
-                let client = self.context.client.clone();
-                self.status_writes.spawn(async move {
-                    let result = write_status(client, &key, patch).await;
-                    (key, result)
-                });
-            }
-        }
-    }
-
-    fn on_status_written(&self, key: WatchedKey, result: Result<(), ApiError>) {
-        match result {
-            // After a conflict, the watch delivers the newer version, which is checked again.
-            Err(error) if !error.is_conflict() && !error.is_not_found() => {
-                tracing::warn!(object = %key, %error, "failed to write status; retrying");
-                self.queue.retry_write(key, &error);
-            }
-            _ => {}
-        }
-    }
-}
-
-async fn write_status(client: Client, key: &WatchedKey, patch: Value) -> Result<(), ApiError> {
-    let resource = key.kind.api_resource(key.kind.version());
-    let api: Api<DynamicObject> = match &*key.namespace {
-        "" => Api::all_with(client, &resource),
-        namespace => Api::namespaced_with(client, namespace, &resource),
-    };
-    api.patch_status(&key.name, &patch_params(), &Patch::Merge(patch))
-        .await?;
-    Ok(())
 }

@@ -8,6 +8,8 @@ use kube::core::{ApiResource, GroupVersionKind};
 use torii_resource::gateway_api::{self as api, EDGE_KINDS, EDGE_VERSION};
 use torii_resource::{Descriptor, JsonKind as _, ResourceKey, edge, registry};
 
+use crate::rollout::UNSUPPORTED_KIND;
+
 /// The descriptors of [`EDGE_KINDS`].
 static EDGE: LazyLock<Vec<&'static Descriptor>> = LazyLock::new(|| {
     let kinds = EDGE_KINDS.into_iter().filter_map(registry::by_name);
@@ -21,6 +23,8 @@ pub(super) enum WatchedKind {
     /// A resource that a zone has from the global control plane. It is no object of this cluster,
     /// but it can reference them. Its key has its kind in place of a namespace.
     GlobalResource,
+    /// All documents of the global control plane's rollouts, as a zone has them.
+    GlobalCandidates,
     GatewayClass,
     Gateway,
     ListenerSet,
@@ -95,7 +99,9 @@ impl WatchedKind {
     pub(super) fn descriptor(self) -> &'static Descriptor {
         match self {
             Self::GatewayClass => &api::GatewayClass::DESCRIPTOR,
-            Self::GlobalResource | Self::Gateway => &api::Gateway::DESCRIPTOR,
+            Self::GlobalResource | Self::GlobalCandidates | Self::Gateway => {
+                &api::Gateway::DESCRIPTOR
+            }
             Self::ListenerSet => &api::ListenerSet::DESCRIPTOR,
             Self::HttpRoute => &api::HTTPRoute::DESCRIPTOR,
             Self::GrpcRoute => &api::GRPCRoute::DESCRIPTOR,
@@ -153,6 +159,17 @@ impl WatchedKind {
 
     pub(super) fn is_route(self) -> bool {
         (Self::HttpRoute..=Self::UdpRoute).contains(&self)
+    }
+
+    /// Returns why objects of the kind cannot be staged, or `None` if they can.
+    pub(super) fn rollout_obstacle(self) -> Option<&'static str> {
+        match self {
+            _ if (Self::Gateway..=Self::UdpRoute).contains(&self) => None,
+            Self::Edge(_) | Self::BackendTlsPolicy => {
+                Some("this kind must be in effect before the routes and gateways that depend on it")
+            }
+            _ => Some(UNSUPPORTED_KIND),
+        }
     }
 
     pub(super) fn has_status(self) -> bool {

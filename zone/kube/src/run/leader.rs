@@ -182,6 +182,7 @@ impl Replica {
                 origin: origin.clone(),
                 is_shared: clients.zone.is_some(),
                 provisioner: (target.mode() != Mode::Global).then(|| link.clone()),
+                events: Some(events.clone()),
             };
             let start = move || gateway_api::start(context.clone());
             tasks.spawn(supervise(gateway_api::CONTROLLER, start));

@@ -1,6 +1,7 @@
 //! Decides which requests to send, and when. Uses no I/O and no clock.
 
 mod order;
+mod rollouts;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -125,6 +126,9 @@ pub(crate) struct ControlPlaneWriter {
     /// One invalid document fails its whole request. Halving the size after a failure and doubling
     /// it after a success isolates that document in a logarithmic number of requests.
     batch_size: usize,
+    /// Whether the control plane's resources have been listed.
+    has_listed: bool,
+    rollouts: rollouts::Rollouts,
 }
 
 impl ControlPlaneWriter {
@@ -143,6 +147,8 @@ impl ControlPlaneWriter {
             writes: Queue::default(),
             deletions: Queue::default(),
             batch_size: MAX_BATCH_SIZE,
+            has_listed: false,
+            rollouts: rollouts::Rollouts::default(),
         }
     }
 
@@ -199,6 +205,7 @@ impl ControlPlaneWriter {
     /// Checks every resource. Changes may have been missed, and this may be another store with
     /// lower revisions.
     fn on_listed(&mut self, resources: Vec<(ResourceKey, ResourceObservation)>) {
+        self.has_listed = true;
         for record in self.records.values_mut() {
             (record.is_own, record.revision) = (false, 0);
         }
@@ -278,7 +285,8 @@ impl ControlPlaneWriter {
         let request = self.writes.ready_at(now);
         let request = request.or_else(|| self.deletions.ready_at(now));
         let timer = self.timers.first().map(|(at, _)| *at);
-        [unplanned, request, timer].into_iter().flatten().min()
+        let all = [unplanned, request, timer, self.rollouts.list_at];
+        all.into_iter().flatten().min()
     }
 
     /// Returns whether nothing is left to do, apart from retrying what the control plane rejected.
@@ -305,13 +313,15 @@ impl ControlPlaneWriter {
             let record = self.records.entry(key.clone()).or_default();
             let state = desired(&key);
             record.must_delete &= state != DesiredState::Present;
+            self.rollouts.on_planned(&key, state, record.is_own, now);
+            let is_forwarded = record.is_own || self.rollouts.is_candidate(&key);
             if state == DesiredState::Present {
                 self.deletions.remove(&(position, key.clone()));
                 self.writes.keys.insert((position, key));
             } else if record.must_delete || record.is_own && state == DesiredState::Absent {
                 self.writes.remove(&(position, key.clone()));
                 self.deletions.keys.insert((position, key));
-            } else if record.is_own {
+            } else if is_forwarded && state == DesiredState::Unknown {
                 self.dequeue(&key);
                 self.retained.insert(key);
             } else {
@@ -329,11 +339,16 @@ impl ControlPlaneWriter {
         Some(keys.map(|(_, key)| key.clone()).collect())
     }
 
+    /// Handles a successful request that writes or stages documents.
+    pub(super) fn on_accepted(&mut self, keys: &[ResourceKey]) {
+        self.batch_size = (2 * self.batch_size).min(MAX_BATCH_SIZE);
+        keys.iter().for_each(|key| self.dequeue(key));
+    }
+
     /// Handles a successful write request. `revision` includes it.
     pub(super) fn on_written(&mut self, keys: &[ResourceKey], revision: u64) {
-        self.batch_size = (2 * self.batch_size).min(MAX_BATCH_SIZE);
+        self.on_accepted(keys);
         for key in keys {
-            self.dequeue(key);
             let record = self.records.entry(key.clone()).or_default();
             (record.is_own, record.revision, record.failures) = (true, revision, 0);
         }

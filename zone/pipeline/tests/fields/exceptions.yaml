@@ -27,6 +27,24 @@
 - kinds: [Mesh]
   fields: [mtls.skipValidation]
   read_by: {global/src/admission/mesh_ca.rs: mtls.skip_validation}
+- kinds: [RolloutStrategy]
+  fields: [spec.stages]
+  read_by: {zone/src/rollouts/attempt.rs: strategy.stages}
+- kinds: [RolloutStrategy]
+  fields: [spec.baseline]
+  read_by: {zone/src/rollouts/attempt.rs: strategy.baseline_seconds()}
+- kinds: [RolloutStrategy]
+  fields: [spec.minRequests]
+  read_by: {zone/src/rollouts/attempt.rs: strategy.required_requests()}
+- kinds: [RolloutStrategy]
+  fields: [spec.onInsufficientTraffic]
+  read_by: {common/rollout/src/progress.rs: strategy.on_insufficient_traffic}
+- kinds: [RolloutStrategy]
+  fields: [spec.maxBlockingPause]
+  read_by: {common/rollout/src/progress.rs: strategy.max_blocking_seconds()}
+- kinds: [RolloutStrategy]
+  fields: [spec.requiredFor]
+  read_by: {common/api/src/rollouts/requirements.rs: strategy.is_required_for(key)}
 - kinds: [Zone]
   fields: [enabled]
   read_by: {global/src/zones/ingress_filter.rs: zone.enabled}

@@ -9,11 +9,12 @@ use torii_api::Problem;
 use torii_api_types::plan::{
     GatewayEffect, PlanEffects, PlanParameters, Replay, UnknownEffect, XdsChange,
 };
-use torii_api_types::status::{ProblemCode, original_key};
+use torii_api_types::status::{ProblemCode, ReportedProblem, original_key};
 use torii_index::{GatewayView, ProxyId};
 use torii_ir::{self as ir, AgentTelemetry, TrafficFormat};
 use torii_pipeline::{ConfigDocument, PerProxyInput, PerProxyRenderer, RedactionMode};
 use torii_render::{TypeUrl, XdsSnapshot};
+use torii_resource::ResourceKey;
 use torii_resource::redact::MASK;
 use torii_store::Batch;
 
@@ -24,29 +25,56 @@ use crate::traffic::{CountedGateway, SAMPLE_WINDOW, WeightedSample};
 
 /// The proxies that share a group before the change and after it.
 #[derive(Default)]
-struct ProxyGroup {
-    proxies: Vec<ProxyId>,
+pub(super) struct ProxyGroup {
+    pub(super) proxies: Vec<ProxyId>,
     /// The gateway that they serve now.
     counted: Option<CountedGateway>,
     /// Before and after the change. Empty if the proxies are not builtin gateways then.
-    versions: [Version; 2],
+    pub(super) versions: [Version; 2],
+}
+
+impl ProxyGroup {
+    /// Returns the [`original_key`] of the gateway, or else that of a proxy.
+    pub(super) fn gateway_key(&self) -> Option<ResourceKey> {
+        let source = self
+            .versions
+            .iter()
+            .rev()
+            .find_map(|own| own.gateway.source.as_ref());
+        let key = source.map(|source| source.resource.key());
+        Some(original_key(
+            &key.or_else(|| self.proxies.first().map(ProxyId::key))?,
+        ))
+    }
+}
+
+/// The zone before and after a batch.
+pub(super) struct Comparison {
+    /// The groups that it may affect.
+    pub(super) groups: Vec<ProxyGroup>,
+    pub(super) added_problems: Vec<ReportedProblem>,
+    pub(super) affects_sidecars: bool,
+    pub(super) affects_egress: bool,
+    /// All builtin gateways before it.
+    proxies: BTreeSet<ProxyId>,
 }
 
 /// What one proxy of a group serves.
 #[derive(Default)]
-struct Version {
-    gateway: ir::Gateway,
-    snapshot: XdsSnapshot,
+pub(super) struct Version {
+    pub(super) gateway: ir::Gateway,
+    pub(super) snapshot: XdsSnapshot,
 }
 
 impl ZonePlanner {
-    /// Applies `batch` to the candidate, and returns what changes. This blocks.
+    /// Applies `batch` to the candidate, and renders the groups that it affects, or all of them. This
+    /// blocks.
     pub(super) fn compare(
         &self,
         mut candidate: Candidate,
         batch: Option<&Batch>,
-        parameters: PlanParameters,
-    ) -> Result<PlanEffects, Problem> {
+        all_groups: bool,
+    ) -> Comparison {
         let is_connected = |id: &ProxyId| self.snapshots.is_connected(id);
         // Which proxies are affected is known only when the index has changed.
         let index = candidate.index();
@@ -61,7 +89,7 @@ impl ZonePlanner {
         let mut problems = [before, after];
 
         let mut selected = BTreeSet::from_iter(affected.proxies.iter().chain(&affected.removed));
-        selected.extend(current.keys().filter(|_| parameters.tests));
+        selected.extend(current.keys().filter(|_| all_groups));
         let mut members = BTreeMap::<_, Vec<_>>::new();
         for id in selected {
             let old = current.get(id).map(|(view, _)| view.clone());
@@ -75,12 +103,7 @@ impl ZonePlanner {
             }
         }
 
-        let mut effects = PlanEffects {
-            zones: vec![self.zone.to_string()],
-            replay: parameters.replay.then(Replay::default),
-            ..PlanEffects::default()
-        };
-        let mut sampled = BTreeSet::new();
+        let mut groups = Vec::new();
         for mut members in members.into_values() {
             // The first stands for the others. Only a connected one has reported its settings.
             members.sort_by_key(|(id, _)| !is_connected(id));
@@ -100,6 +123,30 @@ impl ZonePlanner {
                 problems.add_rendered(id, &rendered);
                 (version.gateway, version.snapshot) = (gateway, rendered.resources);
             }
+            groups.push(group);
+        }
+        Comparison {
+            groups,
+            added_problems: problems[1].added_since(&problems[0], &self.zone),
+            affects_sidecars: affected.sidecars.iter().any(|id| !id.is_zone_proxy()),
+            affects_egress: affected.sidecars.iter().any(ProxyId::is_egress),
+            proxies: current.into_keys().collect(),
+        }
+    }
+
+    /// Replays the samples of the groups, and returns what changes. This blocks.
+    pub(super) fn plan_effects(
+        &self,
+        comparison: Comparison,
+        parameters: PlanParameters,
+    ) -> Result<PlanEffects, Problem> {
+        let mut effects = PlanEffects {
+            zones: vec![self.zone.to_string()],
+            replay: parameters.replay.then(Replay::default),
+            ..PlanEffects::default()
+        };
+        let mut sampled = BTreeSet::new();
+        for group in comparison.groups {
             let mut samples = Vec::new();
             if let Some(counted) = &group.counted
                 && (parameters.replay || parameters.tests)
@@ -109,13 +156,13 @@ impl ZonePlanner {
                 samples = self.traffic.samples_of(counted);
                 samples.retain(|sample| {
                     let proxy = &*sample.chosen.proxy;
-                    group.proxies.contains(proxy) || is_first && !current.contains_key(proxy)
+                    group.proxies.contains(proxy) || is_first && !comparison.proxies.contains(proxy)
                 });
             }
             effects.merge(self.group_effects(&group, &samples, parameters)?);
         }
-        effects.problems = problems[1].added_since(&problems[0], &self.zone);
-        if affected.sidecars.iter().any(|id| !id.is_zone_proxy()) {
+        effects.problems = comparison.added_problems;
+        if comparison.affects_sidecars {
             let note = "Sidecars may get new configuration. Their requests are not replayed.";
             effects.notes.push(note.to_owned());
         }
@@ -161,10 +208,9 @@ impl ZonePlanner {
         if effect.changed.is_empty() {
             return Ok(effects);
         }
-        let mut sources = after.gateway.source.iter().chain(&before.gateway.source);
-        let key = sources.next().map(|source| source.resource.key());
-        let key = key.or_else(|| group.proxies.first().map(ProxyId::key));
-        effect.gateway = key.map_or_else(String::new, |key| original_key(&key).to_string());
+        effect.gateway = group
+            .gateway_key()
+            .map_or_else(String::new, |key| key.to_string());
         effect.zones.push(self.zone.to_string());
         if parameters.replay {
             let now = torii_runtime::clock::now().as_second();
@@ -179,6 +225,14 @@ impl ZonePlanner {
             });
             effects.unknown = unknown.collect();
             effects.notes = self.replay_notes(&effect.gateway, [&before.gateway, &after.gateway]);
+        }
+        let [old_ports, new_ports] = [before, after]
+            .map(|own| BTreeSet::from_iter(own.gateway.listeners.iter().map(|own| own.port)));
+        for port in new_ports.difference(&old_ports) {
+            effects.notes.push(format!(
+                "Port {port} of {} is new, so it has no traffic by which a rollout could judge it.",
+                effect.gateway
+            ));
         }
         effects.gateways.push(effect);
         Ok(effects)

@@ -17,6 +17,8 @@ pub(crate) enum BrokenPromise {
     FailedGlobalRequest,
     /// A zone's health endpoint answered 200 during a drain, or anything else without one.
     WrongHealth,
+    /// A gateway served a change that was rolled back, or the one before a completed rollout.
+    ReturnedChange,
     /// A process exited by itself.
     Exit,
 }

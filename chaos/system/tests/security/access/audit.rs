@@ -145,6 +145,13 @@ async fn every_read_of_secret_is_recorded_before_its_response() {
     let changes = format!("/torii/changes/{revision}");
     let watch = format!("/torii/watch?after={}", revision - 1);
     let undo = format!("/torii/undo/{revision}?dryRun=true");
+    let staged = external_service().replace("192.0.2.1", "192.0.2.2");
+    let started = ann.send(&Method::POST, "/torii/rollouts", &staged).await;
+    let started: Value = serde_json::from_str(&started.text).unwrap();
+    let staged = format!(
+        "/torii/rollouts/{}/changes",
+        started["rollout"]["name"].as_str().unwrap()
+    );
     let both = &["payments", "psp"][..];
     let reads = [
         (Method::GET, SECRET_PATH, &["payments"][..]),
@@ -166,6 +173,8 @@ async fn every_read_of_secret_is_recorded_before_its_response() {
         (Method::GET, &watch, both),
         (Method::PUT, "/torii/resources?dryRun=true", both),
         (Method::POST, &undo, both),
+        (Method::GET, &staged, &["psp"]),
+        (Method::GET, "/torii/rollouts", &[]),
         (Method::GET, "/meshes", &[]),
     ];
     let reads_of_ann = json!({"event": "secretRead", "user": "ann", "tokenId": token_id(&token)});

@@ -383,6 +383,42 @@ pub(crate) const ROUTES: &[(ServedBy, Method, &str, Action)] = &[
     (
         ServedBy::Both,
         Method::POST,
+        "/torii/rollouts",
+        Action::WriteResource(Access::Open),
+    ),
+    (
+        ServedBy::Both,
+        Method::GET,
+        "/torii/rollouts",
+        Action::ReadScopedStatus,
+    ),
+    (
+        ServedBy::Both,
+        Method::GET,
+        "/torii/rollouts/watch",
+        Action::ReadScopedStatus,
+    ),
+    (
+        ServedBy::Both,
+        Method::GET,
+        "/torii/rollouts/{name}",
+        Action::ReadScopedStatus,
+    ),
+    (
+        ServedBy::Both,
+        Method::GET,
+        "/torii/rollouts/{name}/changes",
+        Action::ReadScopedStatus,
+    ),
+    (
+        ServedBy::Both,
+        Method::POST,
+        "/torii/rollouts/{name}/{command}",
+        Action::WriteResource(Access::Open),
+    ),
+    (
+        ServedBy::Both,
+        Method::POST,
         "/torii/delete-preview",
         Action::ReadResource(Access::Open),
     ),

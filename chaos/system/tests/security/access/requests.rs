@@ -158,6 +158,7 @@ fn fill_parameters(route: &str) -> String {
     let path = route
         .replace("{mesh}", "default")
         .replace("{kind}", "timeouts")
+        .replace("{command}", "abort")
         .replace("{name}", "no-such");
     let path = ["{revision}", "{number}", "{part}"]
         .iter()

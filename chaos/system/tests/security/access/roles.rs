@@ -97,6 +97,23 @@ async fn populate(deployment: &LocalDeployment, ports: &Ports, admins: &[ApiClie
     revision
 }
 
+/// Starts a rollout of the other team that does not end, and returns its name once the zone has it.
+async fn start_rollout([global, zone]: &[ApiClient; 2]) -> String {
+    let strategy = "{type: RolloutStrategy, name: default, spec: {stages: [{pause: true}]}}";
+    let reply = global
+        .send(&Method::PUT, "/torii/resources", strategy)
+        .await;
+    assert_eq!(reply.status, 200, "{}", reply.text);
+    let documents = read_file("tests/security/access/roles/rollout.yaml");
+    let reply = global
+        .send(&Method::POST, "/torii/rollouts", &documents)
+        .await;
+    let started: Value = serde_json::from_str(&reply.text).unwrap();
+    let name = started["rollout"]["name"].as_str().unwrap();
+    zone.wait_for("/torii/rollouts", name).await;
+    name.to_owned()
+}
+
 /// One role's clients of one control plane.
 struct User {
     role: &'static str,
@@ -193,7 +210,8 @@ async fn each_role_gets_only_its_operations_and_nothing_of_other_team() {
     ];
     let revision = populate(&deployment, &ports, &admins).await;
 
-    let rules = Rules::parse(&read_file("tests/security/access/roles/rules.txt"));
+    let rules = read_file("tests/security/access/roles/rules.txt");
+    let rules = Rules::parse(&rules.replace("ROLLOUT", &start_rollout(&admins).await));
     let (mut failures, mut all_operations, mut cases) = (Vec::new(), BTreeSet::new(), Vec::new());
     for ((server, _), admin) in servers.iter().zip(&admins) {
         let mut operations = api_operations(admin).await;

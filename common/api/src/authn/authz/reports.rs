@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use torii_api_types::explain::{Explanation, RequestOutcome, host_and_port};
 use torii_api_types::plan::PlanEffects;
+use torii_api_types::rollout::RolloutStatus;
 use torii_api_types::status::{
     ProblemCategory, ProblemCode, PropagationStatus, ReportedProblem, ReportedProxy,
     ReportedProxyType, ReportedZone, ResourceStatus, Status,
@@ -238,6 +239,18 @@ impl ReportFilter {
             | ReportedProxyType::Ingress
             | ReportedProxyType::Egress => true,
             _ => self.shows(&ResourceKey::of::<Dataplane>(mesh, name), zone),
+        }
+    }
+
+    /// Filters a rollout whose resources the caller may read. Its alarms stay, because they explain it.
+    pub(crate) fn rollout(&self, status: &mut RolloutStatus) {
+        for zone in &mut status.zones {
+            if !zone.detail.is_empty() {
+                HIDDEN.clone_into(&mut zone.detail);
+            }
+            zone.signals.retain(|own| {
+                own.scope.port.is_none() || self.shows(&own.scope.gateway, &zone.zone)
+            });
         }
     }
 

@@ -1,4 +1,5 @@
 mod convergence;
+mod rollouts;
 
 use std::cell::Cell;
 

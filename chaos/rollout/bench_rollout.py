@@ -1,10 +1,14 @@
-"""Measures what samples and plans cost, prints the figures, and writes them to the file in the first argument.
+"""Measures samples, plans and the health gate, prints the figures, and writes them to the file in the first argument.
 
 Run it with `make bench-rollout`. `sample_cost_ratio` compares the instructions of Envoy's worker thread. `plan_growth` compares
-the time of `torii plan` for one changed route, and is the worst of the route APIs. TORII_BENCH_ONLY selects a key.
+the time of `torii plan` for one changed route, and is the worst of the route APIs. So are `rollback_s` and `verdict_s`, which
+run from the first bad response of a canary, and `rejected_s`, which runs from the end of the baseline. The rates and the
+`simulated_` times are from the output of the gate's simulation, which is the file in the second argument.
+TORII_BENCH_ONLY selects a function of `main`.
 """
 
 import json
+import math
 import os
 import statistics
 import sys
@@ -15,6 +19,7 @@ import services
 from clients import Connection
 from deployment import ZONES, Deployment, clear_directory, wait_until
 from instructions import instructions_per_request, start_counted_proxy
+from replicas import HTTP, Replicas, RolloutDeployment, stage
 from resources import Site
 from services import SERVICES
 
@@ -26,7 +31,7 @@ PLANS, ROUTES_PER_HOST = 15, 10
 
 class HttpSite(Site):
     def gateway(self):
-        return super().gateway({"http": ("HTTP", 80, None)})
+        return super().gateway(HTTP)
 
 
 def start(api, **environment):
@@ -51,7 +56,7 @@ def count_instructions(has_samples):
 def sample_cost_ratio():
     with_samples, without = count_instructions(True), count_instructions(False)
     print(f"  {with_samples:,.0f} and {without:,.0f} instructions")
-    return with_samples / without
+    return {"sample_cost_ratio": with_samples / without}
 
 
 def plan(site, route):
@@ -83,18 +88,55 @@ def plan_growth():
         print(f"  {api}: {1000 * large:.1f} and {1000 * small:.1f} ms", flush=True)
         ratios.append(large / small)
         site.deployment.stop()
-    return max(ratios)
+    return {"plan_growth": max(ratios)}
+
+
+def time_bad_changes(site):
+    with site.traffic() as traffic:
+        rollout = site.roll_out([site.lost_route()], stage(bake="5m"))
+        rollout.wait_for("Failed")
+        failed, first = time.monotonic(), traffic.first(404)
+        started, ends = min(first.values()), []
+        for canary in first:
+            # The candidate returns after at least 15 s, to see whether the errors do.
+            times = [at for at, result in traffic.history[canary] if result == 404]
+            ends.append(next(at for at, following in zip(times, [*times[1:], math.inf]) if following - at > 10))
+
+        rollout = site.roll_out([site.rejected_gateway()], stage("east", bake="5m"))
+        rollout.wait_in("east", "Baseline", ask_zone=True)
+        in_baseline = time.monotonic()
+        while rollout.status()["phase"] != "Failed":
+            assert time.monotonic() < failed + 300
+            asked, listed = time.monotonic(), site.deployment.get("/torii/rollouts", zone="east")["items"]
+            if any(zone["state"] == "Baseline" for own in listed for zone in own["zones"]):
+                in_baseline = asked
+            time.sleep(0.1)
+        return {"rollback_s": max(ends) - started, "verdict_s": failed - started, "rejected_s": time.monotonic() - in_baseline}
+
+
+def real_gate():
+    deployment, runs = RolloutDeployment(), []
+    for api in APIS:
+        runs.append(time_bad_changes(Replicas(deployment, api)))
+        print(f"  {api}:", ", ".join(f"{key} {seconds:.2f}" for key, seconds in runs[-1].items()), flush=True)
+    deployment.stop()
+    return {key: max(run[key] for run in runs) for key in runs[0]}
+
+
+def simulated_gate():
+    figures = json.loads(Path(sys.argv[2]).read_text())
+    return {f"simulated_{key}" if key in ("rollback_s", "verdict_s") else key: value for key, value in figures.items()}
 
 
 def main():
     services.Server(SERVICES["app"][1])
     output = Path(sys.argv[1])
     results = json.loads(output.read_text()) if output.exists() else {}
-    for measure in (sample_cost_ratio, plan_growth):
-        key = measure.__name__
-        if os.environ.get("TORII_BENCH_ONLY", key) == key:
-            results[key] = round(measure(), 3)
-            print(f"{key}: {results[key]}", flush=True)
+    for measure in (simulated_gate, real_gate, sample_cost_ratio, plan_growth):
+        if os.environ.get("TORII_BENCH_ONLY", measure.__name__) == measure.__name__:
+            for key, value in measure().items():
+                results[key] = round(value, 3)
+                print(f"{key}: {results[key]}", flush=True)
     output.parent.mkdir(parents=True, exist_ok=True)
     output.write_text(json.dumps(results, indent=2) + "\n")
 

@@ -1,0 +1,12 @@
+"""The guide's bad generation is rolled back, and its corrected one completes."""
+
+from chart import code_blocks, event_reasons
+from gateway_api import run_after_quickstart
+
+
+def run(cluster):
+    run_after_quickstart(cluster, code_blocks("docs/guides/operations/kubernetes-rollouts.md", "sh"))
+    expected = {"Progressing", "RolledBack", "Completed"}
+    cluster.wait_until("the route has the Events", lambda: expected <= event_reasons(cluster, "hello", "demo"))
+    print(cluster.kubectl("events -n demo --for httproute/hello").stdout, flush=True)
+    cluster.kubectl("delete namespace demo --wait=false")

@@ -1,0 +1,25 @@
+"""One deployment for all tests. chaos/README.md lists them."""
+
+import pytest
+
+from replicas import Replicas, RolloutDeployment
+
+
+@pytest.fixture(scope="session")
+def deployment():
+    deployment = RolloutDeployment()
+    yield deployment
+    deployment.stop()
+
+
+@pytest.fixture
+def site(deployment, api):
+    """The gateway of the route API in the test's parameter `api`."""
+    deployment.repair()
+    return Replicas(deployment, api)
+
+
+@pytest.fixture
+def traffic(site):
+    with site.traffic() as traffic:
+        yield traffic

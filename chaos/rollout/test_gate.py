@@ -1,0 +1,132 @@
+"""The health gate stops bad changes, and only those."""
+
+import os
+import time
+
+import grpc
+import pytest
+
+from deployment import ZONES, proxy_name
+from replicas import IGNORE_TIMING, PAUSE, backends, stage
+from traffic import GrpcTraffic, Traffic, run, start_grpc_backend
+
+OUTAGE_SECONDS = max(60 * float(os.environ.get("TORII_ROLLOUT_MINUTES", 2)), 15)
+# No bad change may pass only because the host is slow.
+UNTIL_VERDICT = [stage("east", bake="5m"), stage()]
+
+
+def check_failure(site, rollout, signal):
+    status = rollout.wait_for("Failed", stage=0)
+    alarm = status["zones"]["east"]["alarms"][-1]
+    assert alarm["signal"] == signal and alarm["candidate"] > max(alarm["control"], alarm["baseline"]), status
+    assert f"`{signal}`" in status["message"] and "%" in status["message"], status
+    assert rollout.revisions(site.kind) == []
+
+
+@pytest.mark.parametrize("api", ["HTTPRoute"])
+def test_case_08_lost_route_fails_on_canary_only(deployment, site, traffic):
+    rollout = site.roll_out([site.lost_route()], *UNTIL_VERDICT)
+    canary = rollout.canary()
+    check_failure(site, rollout, "refused")
+    traffic.wait_for("blue")
+    assert list(traffic.first(404)) == [canary] and traffic.results() == {"blue", 404}
+
+    # A pipeline that runs again does not bring the change back.
+    repeated = deployment.run("apply", "-f", "-", "--owner=test", f"--rollout={rollout.strategy}", "--wait", documents=[site.lost_route()])
+    assert repeated.returncode == 3 and rollout.name in repeated.stdout + repeated.stderr, repeated
+    rollout.wait_for("Failed", attempt=1)
+
+
+@pytest.mark.parametrize("api, stable, backend, signal", [("MeshGatewayRoute", "blue", "flaky", "failed"), ("MeshHTTPRoute", "slow", "slower", "slow")])
+def test_case_09_worse_backend_fails(site, traffic, stable, backend, signal):
+    site.serve(site.app(stable))
+    traffic.wait_for(stable)
+    check_failure(site, site.roll_out([site.app(backend)], *UNTIL_VERDICT), signal)
+    traffic.wait_for(stable)
+    assert len(traffic.first(backend)) == 1
+
+
+@pytest.mark.parametrize("api", ["HTTPRoute"])
+def test_case_09_grpc_errors_fail(deployment, site):
+    servers = [run(start_grpc_backend(5111, grpc.StatusCode.OK)), run(start_grpc_backend(5112, grpc.StatusCode.INTERNAL))]
+    deployment.add_services({"rpc": ("grpc", 5111), "broken-rpc": ("grpc", 5112)})
+    site.serve(site.app("rpc"))
+    with GrpcTraffic(site.zones, rate=20) as traffic:
+        traffic.wait_for("OK")
+        check_failure(site, site.roll_out([site.app("broken-rpc")], *UNTIL_VERDICT), "failed")
+        traffic.wait_for("OK")
+    assert len(traffic.first("INTERNAL")) == 1
+    for server in servers:
+        run(server.stop(None))
+
+
+@pytest.mark.parametrize("api", ["MeshHTTPRoute"])
+def test_case_10_outage_of_both_versions_is_not_blamed(deployment, site):
+    """East has a control, and west has a single replica."""
+    stopped = [address for address, zone in site.zones.items() if zone == "west"][1:]
+    for address in stopped:
+        deployment.processes[proxy_name(address)].stop()
+    # Each request would otherwise be sent six times.
+    everything = [{"match": {"kuma.io/service": "*"}}]
+    no_retries = {"type": "Retry", "mesh": "default", "name": "none", "conf": {"http": {"numRetries": 0}}}
+    site.serve(site.app("blue"), {**no_retries, "sources": [{"match": {"kuma.io/service": "edge"}}], "destinations": everything}, flags=())
+    with Traffic(site.others(*stopped)) as traffic:
+        rollout = site.roll_out([site.app("blue", "/")], stage(bake="20s"))
+        for zone in ZONES:
+            rollout.canary(zone)
+        backends()["blue"].is_down = True
+        traffic.wait_for(503)
+        time.sleep(OUTAGE_SECONDS)
+        during = rollout.status()
+        assert during["phase"] == "Progressing" and all(zone["state"] != "Passed" for zone in during["zones"].values()), during
+        backends()["blue"].is_down = False
+        rollout.wait_for("Completed", attempt=1, unverified=[])
+
+
+@pytest.mark.parametrize("api", ["MeshGatewayRoute"])
+def test_case_11_client_that_gets_404_is_not_blamed(site, traffic):
+    rollout = site.roll_out([site.app("green")], stage(bake="15s"))
+    with Traffic([rollout.canary()], "/no-route", rate=50) as scanner:
+        scanner.wait_for(404, count=500)
+    rollout.wait_for("Completed", attempt=1, unverified=[])
+    traffic.wait_for("green")
+    assert traffic.results() == {"blue", "green"}
+
+
+@pytest.mark.parametrize("api", ["MeshHTTPRoute"])
+def test_case_12_no_traffic_pauses(site):
+    rollout = site.roll_out([site.app("green")], stage("east"), stage("west"))
+    east = rollout.wait_for("Paused", stage=0)["zones"]["east"]
+    assert (east["state"], east["requests"], east["minRequests"]) == ("InsufficientTraffic", 0, 100)
+    rollout.command("promote")
+    rollout.wait_for("Paused", stage=1)
+    with site.traffic():
+        assert {gap.split(":")[0] for gap in rollout.wait_for("Completed")["unverified"]} == {"zone east"}
+
+
+@pytest.mark.parametrize("api", ["HTTPRoute"])
+def test_case_12_no_traffic_proceeds_as_unverified(deployment, site):
+    strategy = deployment.strategy(stage("east"), onInsufficientTraffic="Proceed")
+    site.serve(site.app("green"), flags=[f"--rollout={strategy}", "--wait=5m"])
+    status = deployment.get("/torii/rollouts")["items"][0]
+    assert status["phase"] == "Completed" and "east" in str(status["unverified"]), status
+
+
+@pytest.mark.parametrize("api", ["HTTPRoute", "MeshGatewayRoute"])
+def test_case_13_rejected_candidate_reaches_no_other_proxy(site, traffic):
+    before = site.xds_responses()
+    rollout = site.roll_out([site.rejected_gateway()], *UNTIL_VERDICT)
+    east = rollout.wait_for("Failed", stage=0)["zones"]["east"]
+    assert "Address already in use" in east["detail"], east
+    traffic.wait_for("blue")
+    assert [site.zones[address] for address, count in site.xds_responses().items() if count != before[address]] == ["east"]
+    assert traffic.results() == {"blue"}
+
+
+@pytest.mark.parametrize("api", ["MeshHTTPRoute"])
+def test_gate_runs_while_rollout_waits_for_promotion(site, traffic):
+    rollout = site.roll_out([site.app("green")], stage("east"), PAUSE, flags=[IGNORE_TIMING])
+    rollout.wait_for("Paused", stage=1)
+    backends()["green"].is_down = True
+    rollout.wait_in("east", "RolledBack")
+    traffic.wait_for("blue")

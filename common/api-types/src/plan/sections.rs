@@ -1,0 +1,155 @@
+//! Describes the effects of a plan, for the CLI and the console.
+
+use std::collections::BTreeMap;
+
+use super::{GatewayEffect, PlanEffects, Replay, ReplayGroup};
+use crate::status::ReportedProblem;
+
+/// A part of the description of a plan. Its text is not escaped, and clients choose the paths in it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct PlanSection {
+    /// The heading.
+    pub title: String,
+    /// Lines that are aligned for a fixed-width font. There may be none.
+    pub lines: Vec<String>,
+}
+
+fn section(title: &str, lines: impl IntoIterator<Item = String>) -> PlanSection {
+    PlanSection {
+        title: title.to_owned(),
+        lines: Vec::from_iter(lines),
+    }
+}
+
+impl PlanEffects {
+    /// Describes the gateways that change.
+    pub fn gateway_section(&self) -> PlanSection {
+        match (&self.gateways[..], &self.zones[..]) {
+            ([], []) => section("No zone evaluated the change", []),
+            ([], zones) => section(&format!("No gateway changes in {}", zones.join(", ")), []),
+            (gateways, _) => section("Gateways", gateways.iter().flat_map(describe_gateway)),
+        }
+    }
+
+    /// Describes the new problems, the replay, and what the plan does not cover.
+    pub fn other_sections(&self) -> Vec<PlanSection> {
+        let mut sections = Vec::new();
+        if !self.problems.is_empty() {
+            sections.push(section("New problems", describe_problems(&self.problems)));
+        }
+        match &self.replay {
+            _ if self.gateways.is_empty() => {}
+            Some(replay) => {
+                let mut title = replay_title(replay);
+                if !self.unknown.is_empty() {
+                    title += ", without those that are unknown";
+                }
+                sections.push(section(&title, describe_replay(replay)));
+            }
+            None => sections.push(section("Requests were not replayed", [])),
+        }
+        let unknown = self.unknown.iter().map(|own| match &*own.proxy {
+            "" => format!("zone {}: {}", own.zone, own.reason),
+            proxy => format!("requests to {proxy} in zone {}: {}", own.zone, own.reason),
+        });
+        if !self.unknown.is_empty() {
+            sections.push(section("Unknown", unknown));
+        }
+        if !self.notes.is_empty() {
+            sections.push(section("Notes", self.notes.iter().cloned()));
+        }
+        sections
+    }
+}
+
+fn counted(count: u64, noun: &str) -> String {
+    format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
+}
+
+fn describe_gateway(effect: &GatewayEffect) -> Vec<String> {
+    let changed = effect.changed.iter();
+    let changed = Vec::from_iter(changed.map(|(noun, count)| counted(*count as u64, noun)));
+    let (zones, changed) = (effect.zones.join(", "), changed.join(", "));
+    let mut lines = vec![format!("{} in {zones}: changes {changed}", effect.gateway)];
+    let drains = effect.drains.iter();
+    lines.extend(drains.map(|name| format!("  drains the connections of listener {name}")));
+    lines
+}
+
+/// Lists each problem once, with its zones. Errors come first.
+fn describe_problems(problems: &[ReportedProblem]) -> impl Iterator<Item = String> {
+    let mut zones = BTreeMap::<_, Vec<&str>>::new();
+    for problem in problems {
+        let (severity, text) = (problem.severity.as_str(), problem.clone().in_zone(""));
+        let entry = zones.entry(format!("{severity}: {text}")).or_default();
+        entry.push(&problem.zone);
+        entry.dedup();
+    }
+    let lines = zones.into_iter();
+    lines.map(|(text, zones)| format!("{text} ({})", zones.join(", ")))
+}
+
+fn percent(part: u64, total: u64) -> String {
+    match 100.0 * part as f64 / total.max(1) as f64 {
+        share if share < 0.05 => "<0.1%".to_owned(),
+        share => format!("{share:.1}%"),
+    }
+}
+
+fn replay_title(replay: &Replay) -> String {
+    let samples = counted(replay.samples, "sample");
+    let requests = counted(replay.requests, "request");
+    match replay.changed {
+        _ if replay.samples == 0 => {
+            "These gateways have no samples from the last 10 minutes".to_owned()
+        }
+        0 => format!("No request of the last 10 minutes changes ({samples} of {requests})"),
+        changed => format!(
+            "{} of the requests of the last 10 minutes change ({samples} of {requests})",
+            percent(changed, replay.requests)
+        ),
+    }
+}
+
+fn describe_replay(replay: &Replay) -> Vec<String> {
+    let request = |own: &ReplayGroup| format!("{} {}{}", own.method, own.host, own.path);
+    let widths = replay.groups.iter().map(|own| request(own).chars().count());
+    let width = widths.max().unwrap_or(0).min(60);
+    let groups = replay.groups.iter().map(|group| {
+        let (share, change) = (percent(group.requests, replay.requests), &group.change);
+        let mut parts = vec![change.before.clone()];
+        if change.before != change.after {
+            parts = vec![format!("{} -> {}", change.before, change.after)];
+        }
+        if !change.differences.is_empty() {
+            parts.push(format!("changes {}", change.differences.join(", ")));
+        }
+        if !change.depends_on.is_empty() {
+            parts.push(format!("depends on {}", change.depends_on.join(", ")));
+        }
+        let (request, parts, zones) = (request(group), parts.join("; "), group.zones.join(", "));
+        format!("{share:>6}  {request:width$}  {parts}  ({zones})")
+    });
+    let mut lines = Vec::from_iter(groups);
+    let listed = replay.groups.iter().map(|own| own.requests);
+    let omitted = listed.fold(replay.changed, u64::saturating_sub);
+    if omitted > 0 {
+        let share = percent(omitted, replay.requests);
+        lines.push(format!("{share:>6}  in smaller groups"));
+    }
+    if replay.breaking > 0 {
+        let share = percent(replay.breaking, replay.requests);
+        lines.push(format!("{share} were served and would fail."));
+    }
+    lines.extend(replay.fewest_samples.map(|count| {
+        let share = match count {
+            0..=3 => "some".to_owned(),
+            _ => format!("less than {}", percent(3, count)),
+        };
+        let samples = counted(count, "sample");
+        format!(
+            "One route has only {samples}, so a change to {share} of its requests can be missed."
+        )
+    }));
+    lines
+}

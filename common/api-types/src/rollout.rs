@@ -1,0 +1,406 @@
+//! Staged rollouts: `/torii/rollouts` (decision 049).
+
+use std::collections::BTreeSet;
+use std::fmt;
+
+use jiff::Timestamp;
+use serde::{Deserialize, Serialize};
+use torii_resource::{Outcome, ResourceKey, Revision};
+use utoipa::{IntoParams, ToSchema};
+
+use crate::batch::AppliedBatch;
+use crate::known_or_default;
+
+/// The request header with the reason why a write skips a required rollout.
+pub const EMERGENCY_HEADER: &str = "torii-emergency";
+
+/// Says how a change is rolled out.
+#[derive(Clone, Debug, Default, PartialEq, Eq, IntoParams)]
+#[into_params(parameter_in = Query)]
+pub struct RolloutParameters {
+    /// The name of a RolloutStrategy. Defaults to the one that the resources require, or `default`.
+    pub strategy: Option<String>,
+    /// The signals that the change is meant to raise, separated by commas. The health gate ignores them.
+    pub expect: Option<String>,
+    /// For `torii-kube`: the namespace of the objects. They join a rollout of that namespace that no proxy
+    /// serves yet, and a document that is in a running or rolled-back rollout is left there. Only for admins.
+    pub namespace: Option<String>,
+}
+
+/// Response of `POST /torii/rollouts`.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
+pub struct StartedRollout {
+    /// What completion will do to each document. Only new Secrets and ACMECertificates are stored already.
+    pub resources: AppliedBatch,
+    /// The rollout. It is an earlier one if that has the same change, even if it was rolled back. Absent
+    /// if there is nothing to stage.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rollout: Option<RolloutStatus>,
+}
+
+/// Response of `GET /torii/rollouts`, and each line of its watch.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
+pub struct RolloutList {
+    /// The rollouts whose resources the caller may read, the newest first.
+    pub items: Vec<RolloutStatus>,
+}
+
+/// The state of a rollout.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
+#[serde(default, rename_all = "camelCase")]
+pub struct RolloutStatus {
+    /// A generated name.
+    pub name: String,
+    /// Whether a zone lists a rollout of the global control plane. The zone can only abort it.
+    pub from_global: bool,
+    /// The user with whose permissions it completes.
+    pub author: String,
+    /// The namespace, if `torii-kube` started it.
+    pub namespace: String,
+    /// When it was created or last retried.
+    pub created_at: Timestamp,
+    /// The name of its RolloutStrategy.
+    pub strategy: String,
+    /// A description of each stage.
+    pub stages: Vec<String>,
+    /// The index of the current or last stage, from 0.
+    pub stage: usize,
+    /// Starts at 1, and increases with each retry and each change that joins.
+    pub attempt: u32,
+    /// How far it is.
+    #[serde(deserialize_with = "known_or_default")]
+    pub phase: RolloutPhase,
+    /// Why it has this phase, and what to do. It changes only with the cause.
+    pub message: String,
+    /// The signals that the health gate ignores.
+    pub expected: BTreeSet<Signal>,
+    /// The resources that it changes.
+    pub resources: Vec<RolloutResource>,
+    /// What the stages so far have not verified.
+    pub unverified: Vec<String>,
+    /// The revision that stored the change, once it is `Completed`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub revision: Option<Revision>,
+    /// The state in each zone: now, or when the rollout ended.
+    pub zones: Vec<RolloutZoneStatus>,
+}
+
+impl RolloutStatus {
+    /// Returns the phase of the stage with this index, or `None` if this attempt has not reached it.
+    pub fn phase_of_stage(&self, index: usize) -> Option<RolloutPhase> {
+        if index < self.stage || self.phase == RolloutPhase::Completed {
+            Some(RolloutPhase::Completed)
+        } else {
+            (index == self.stage).then_some(self.phase)
+        }
+    }
+
+    /// Describes the stage with this index, as in `1 of 3`.
+    pub fn stage_number(&self, index: usize) -> String {
+        format!("{} of {}", index + 1, self.stages.len())
+    }
+}
+
+/// A resource that a rollout changes.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct RolloutResource {
+    /// Its key.
+    pub resource: ResourceKey,
+    /// What completion does to it.
+    pub outcome: Outcome,
+    /// The candidate's `metadata.generation`, if it is from Kubernetes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub generation: Option<i64>,
+}
+
+/// How far a rollout is.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub enum RolloutPhase {
+    /// It waits for another rollout.
+    Queued,
+    /// A stage is running.
+    Progressing,
+    /// It waits for an operator, for requests or for a zone. The health gate keeps running.
+    Paused,
+    /// The change is stored.
+    Completed,
+    /// It was rolled back automatically.
+    Failed,
+    /// It was rolled back without a verdict on the change.
+    Aborted,
+    /// It was rolled back because one of its resources was written again.
+    Superseded,
+    /// A phase of a later version.
+    #[default]
+    Unknown,
+}
+
+impl RolloutPhase {
+    /// Returns whether the rollout stays in this phase unless it is retried.
+    pub const fn is_finished(self) -> bool {
+        !matches!(self, Self::Queued | Self::Progressing | Self::Paused)
+    }
+}
+
+impl fmt::Display for RolloutPhase {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.serialize(f)
+    }
+}
+
+/// What an operator can do to a rollout.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "lowercase")]
+pub enum RolloutCommand {
+    /// Ends a `pause` command. Otherwise ends the current stage without its verdict, or moves a queued
+    /// rollout to the front.
+    Promote,
+    /// Keeps it in its stage or in the queue.
+    Pause,
+    /// Returns all proxies to the stable version.
+    Abort,
+    /// Admits the change again, and starts from the first stage.
+    Retry,
+}
+
+impl fmt::Display for RolloutCommand {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.serialize(f)
+    }
+}
+
+/// What one zone says about a rollout.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(default, rename_all = "camelCase")]
+pub struct RolloutZoneStatus {
+    /// The name of the zone.
+    pub zone: String,
+    /// The name of the rollout.
+    pub rollout: String,
+    /// The attempt that the zone has.
+    pub attempt: u32,
+    /// The index of the stage that the zone has.
+    pub stage: usize,
+    /// The state of that stage in the zone.
+    #[serde(deserialize_with = "known_or_default")]
+    pub state: RolloutZoneState,
+    /// The reason for the state, with its figures.
+    pub message: String,
+    /// An error from Envoy or about another resource. Hidden from a user with limited access.
+    pub detail: String,
+    /// `MESH/NAME` of the proxies that serve the candidate.
+    pub canaries: Vec<String>,
+    /// What the zone cannot verify, such as a proxy without counters.
+    pub unknown: Vec<String>,
+    /// The seconds of this stage that count as bake time.
+    pub baked_seconds: u64,
+    /// The bake time of this stage in this zone.
+    pub bake_seconds: u64,
+    /// The candidate's requests in this stage that count toward `minRequests`.
+    pub requests: u64,
+    /// The requests that this stage needs in this zone.
+    pub min_requests: u64,
+    /// The smallest share of failed requests that this traffic could have shown.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub detectable: Option<Share>,
+    /// The signals in the last minute on the candidate. Of those that are 0 everywhere, only `failed`.
+    pub signals: Vec<SignalEvidence>,
+    /// The alarms of this stage, the oldest first.
+    pub alarms: Vec<SignalEvidence>,
+    /// Whether another rollout waits for this one in the zone.
+    pub blocks_another: bool,
+}
+
+impl RolloutZoneStatus {
+    /// Returns a status without figures for the current stage of a rollout.
+    pub fn new(
+        zone: &str,
+        rollout: &RolloutStatus,
+        state: RolloutZoneState,
+        message: impl Into<String>,
+    ) -> Self {
+        Self {
+            zone: zone.to_owned(),
+            rollout: rollout.name.clone(),
+            attempt: rollout.attempt,
+            stage: rollout.stage,
+            state,
+            message: message.into(),
+            ..Self::default()
+        }
+    }
+
+    /// Returns whether it describes the current stage of a rollout, or ends its current attempt.
+    pub fn is_about(&self, rollout: &RolloutStatus) -> bool {
+        (&self.rollout, self.attempt) == (&rollout.name, rollout.attempt)
+            && (self.stage == rollout.stage || self.state.ends_attempt())
+    }
+}
+
+/// The state of a stage in a zone.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub enum RolloutZoneState {
+    /// No stage so far includes the zone, or another rollout runs there.
+    Waiting,
+    /// The zone measures the stable version.
+    Baseline,
+    /// The canaries serve the candidate.
+    Baking,
+    /// After an alarm, the canaries serve the stable version to see whether the errors end.
+    RolledBack,
+    /// The stage has passed. The health gate keeps running.
+    Passed,
+    /// The change affects no gateway of the zone.
+    Unaffected,
+    /// The bake time is over, but too few requests were counted.
+    InsufficientTraffic,
+    /// The alarms could not be attributed. The zone serves the stable version.
+    Inconclusive,
+    /// The change is bad. The zone serves the stable version.
+    Failed,
+    /// An operator has aborted the rollout in the zone.
+    Aborted,
+    /// The zone runs Kuma or an earlier Torii, and gets the change at completion.
+    Unsupported,
+    /// The zone does not report.
+    #[default]
+    Unknown,
+}
+
+impl RolloutZoneState {
+    /// Returns whether the zone serves the stable version until the rollout is retried.
+    pub const fn ends_attempt(self) -> bool {
+        matches!(self, Self::Failed | Self::Aborted)
+    }
+}
+
+impl fmt::Display for RolloutZoneState {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.serialize(f)
+    }
+}
+
+/// A share of requests that the health gate watches.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub enum Signal {
+    /// Server errors of backends, including those of gRPC, and failures to reach them.
+    Failed,
+    /// Requests without a route, and those that the gateway denies, limits or rejects.
+    Refused,
+    /// Client errors of backends.
+    ClientErrors,
+    /// Redirects.
+    Redirects,
+    /// Canceled requests, and those that take over twice the baseline's 95th percentile.
+    Slow,
+    /// The requests of the baseline that a port no longer gets, as after failed TLS handshakes.
+    Silent,
+}
+
+impl Signal {
+    /// All signals.
+    pub const ALL: [Self; 6] = [
+        Self::Failed,
+        Self::Refused,
+        Self::ClientErrors,
+        Self::Redirects,
+        Self::Slow,
+        Self::Silent,
+    ];
+}
+
+impl fmt::Display for Signal {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.serialize(f)
+    }
+}
+
+impl std::str::FromStr for Signal {
+    type Err = String;
+
+    fn from_str(name: &str) -> Result<Self, String> {
+        let found = Self::ALL.into_iter().find(|own| own.to_string() == name);
+        found.ok_or_else(|| {
+            let names = Self::ALL.map(|own| own.to_string());
+            format!("must be one of {}", names.join(", "))
+        })
+    }
+}
+
+/// A share of requests, in millionths.
+#[derive(
+    Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, ToSchema,
+)]
+pub struct Share(pub u32);
+
+impl From<f64> for Share {
+    fn from(share: f64) -> Self {
+        Self((share.clamp(0.0, 1.0) * 1e6).round() as u32)
+    }
+}
+
+impl fmt::Display for Share {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{:.2}%", f64::from(self.0) / 1e4)
+    }
+}
+
+/// The requests of a gateway that the health gate judges together.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, ToSchema)]
+pub struct GateScope {
+    /// The gateway.
+    pub gateway: ResourceKey,
+    /// A port. Absent for the changed routes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub port: Option<u32>,
+}
+
+impl fmt::Display for GateScope {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.port {
+            Some(port) => write!(f, "port {port} of {}", self.gateway),
+            None => write!(f, "the changed routes of {}", self.gateway),
+        }
+    }
+}
+
+/// One signal of one scope in a window of time.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct SignalEvidence {
+    /// The requests.
+    pub scope: GateScope,
+    /// The signal.
+    pub signal: Signal,
+    /// The length of the window.
+    pub window_seconds: u64,
+    /// The requests of the canaries in the window. For `silent`, the expected ones.
+    pub requests: u64,
+    /// The share on the canaries.
+    pub candidate: Share,
+    /// The share on the gateway's other replicas. Absent if they had no request.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub control: Option<Share>,
+    /// The share before the zone served the candidate.
+    pub baseline: Share,
+}
+
+impl fmt::Display for SignalEvidence {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(
+            f,
+            "the signal `{}` was {} of {} requests in {} s on {} (baseline {}",
+            self.signal,
+            self.candidate,
+            self.requests,
+            self.window_seconds,
+            self.scope,
+            self.baseline
+        )?;
+        match self.control {
+            Some(control) => write!(f, ", control {control})"),
+            None => f.write_str(", no control)"),
+        }
+    }
+}

@@ -1,0 +1,462 @@
+//! Admits the change of a rollout as a plain write is admitted: when it starts, when it is retried, and
+//! when it completes.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+
+use jiff::Timestamp;
+use torii_api_types::rollout::{RolloutPhase, Signal};
+use torii_auth::{Identity, Principal};
+use torii_resource::{Mode, Outcome, ParsedResource, ResourceKey, Stamp, registry};
+use torii_rollout::{Content, Document, Record as _, Rollout, RolloutDocuments, Staging};
+use torii_store::{Change, ClusterVersion, Op, Proposal, ResourceChange, View};
+
+use super::requirements::{Strategies, supersede};
+use crate::api::Api;
+use crate::authn::authz;
+use crate::resources::batch::put_intent;
+use crate::resources::owner_label::BatchOwner;
+use crate::resources::plan::{IntentError, WriteIntent, WriteOp};
+use crate::resources::write::{self, BatchError, DryRunResult};
+use crate::server::problem::{Problem, title};
+
+/// Maximum size of a rollout's documents in all their versions, and their maximum number.
+const MAX_BYTES: usize = 4 << 20;
+const MAX_DOCUMENTS: usize = 1_000;
+/// Maximum number of unfinished rollouts of one user or namespace.
+const MAX_QUEUED: usize = 8;
+
+/// The parameters of a request for a rollout.
+pub(crate) struct RolloutRequest<'a> {
+    /// The name to use if it needs a new rollout.
+    pub(crate) name: String,
+    pub(crate) strategy: Option<&'a str>,
+    pub(crate) expected: BTreeSet<Signal>,
+    /// Empty unless the request is from `torii-kube`.
+    pub(crate) namespace: &'a str,
+    pub(crate) owner: Option<&'a BatchOwner>,
+}
+
+/// What a request for a rollout leads to.
+pub(crate) struct StartResult {
+    /// The name of the rollout that has its change.
+    pub(crate) rollout: Option<String>,
+    /// What completion does with each intent.
+    pub(crate) results: Vec<DryRunResult>,
+}
+
+/// A change that has passed admission.
+struct AdmittedChange {
+    documents: Vec<Document>,
+    /// Creates the new secrets.
+    proposal: Proposal,
+    results: Vec<DryRunResult>,
+}
+
+/// The state on which a change is admitted.
+#[derive(Clone, Copy)]
+pub(crate) struct Admission<'a> {
+    pub(crate) api: &'a Api,
+    pub(crate) view: &'a View,
+    pub(crate) now: Timestamp,
+}
+
+impl Admission<'_> {
+    /// Plans the start of a rollout.
+    pub(crate) fn start(
+        self,
+        principal: &Principal,
+        intents: &[WriteIntent],
+        request: &RolloutRequest<'_>,
+    ) -> Result<(Proposal, StartResult), BatchError> {
+        let Self { api, view, now } = self;
+        let intents = &*write::with_pruned(api, principal, view, intents, request.owner)?;
+        let AdmittedChange {
+            mut documents,
+            mut proposal,
+            results,
+        } = self.admit(principal, intents, request.owner)?;
+        if *api.mode == Mode::Global && view.cluster_version() < ClusterVersion::V3 {
+            let reason = "rollouts need cluster version 3, because an earlier leader would not advance them. Upgrade all nodes, and run `torii global finalize-upgrade`";
+            return Err(Problem::conflict(reason).into());
+        }
+        let strategies = Strategies::new(view);
+        let strategy = strategies.choose(request.strategy, &documents, principal)?;
+        let mut new = Rollout::default();
+        new.status.name.clone_from(&request.name);
+        strategy.clone_into(&mut new.status.strategy);
+        new.status.expected.clone_from(&request.expected);
+        request.namespace.clone_into(&mut new.status.namespace);
+        new.author.owner = request.owner.map(|own| own.name.as_str().to_owned());
+        new.author.take_over = request.owner.is_some_and(|own| own.take_over);
+        set_author(&mut new, principal);
+        new.enqueue(strategies.resolve(strategy, &api.mode)?, now);
+
+        let all = newest_first(view);
+        let repeated = repeated_documents(view, &all, &new, &documents);
+        documents.retain(|own| !repeated.contains_key(&own.key));
+        let replaced = self.replaced_keys(principal, request.owner);
+        let keys = intents.iter().map(WriteIntent::key).chain(&replaced);
+        let keys = BTreeSet::from_iter(keys.filter(|key| !repeated.contains_key(key)));
+        let mut rollout = repeated.into_values().next().map(str::to_owned);
+        if !documents.is_empty() {
+            let open = all.iter().find(|own| {
+                !request.namespace.is_empty()
+                    && is_alike(own, &new)
+                    && own.is_open(now)
+                    && own.overwritten(view).is_none()
+            });
+            if let Some(open) = open {
+                new.clone_from(open);
+                // The zones measure their baseline again, with the routes that join.
+                new.status.attempt += 1;
+                let earlier = stored_documents(view, &new)?.into_iter();
+                documents.splice(..0, earlier.filter(|own| !keys.contains(&own.key)));
+                let mut seen = BTreeSet::new();
+                documents.retain(|own| seen.insert(own.key.clone()));
+            }
+            proposal.changes.extend(self.store(&mut new, documents)?);
+            rollout = Some(new.status.name.clone());
+        }
+        let ended = supersede(view, keys.into_iter(), &new.status.name, now);
+        proposal.changes.extend(ended);
+        Ok((proposal, StartResult { rollout, results }))
+    }
+
+    /// Plans the next attempt of a rollout. It keeps its author, so that an admin's retry does not give a
+    /// tenant's change more rights.
+    pub(super) fn retry(
+        self,
+        caller: &Principal,
+        mut rollout: Rollout,
+    ) -> Result<Vec<Change>, Problem> {
+        let Self { api, view, now } = self;
+        let name = rollout.status.name.clone();
+        let is_replaced = || {
+            let all = newest_first(view);
+            let newest = newest_by_key(&all);
+            rollout
+                .keys()
+                .any(|key| newest.get(key).is_some_and(|own| own.status.name != name))
+        };
+        if !rollout.status.namespace.is_empty()
+            && (rollout.status.phase == RolloutPhase::Superseded
+                || rollout.overwritten(view).is_some()
+                || is_replaced())
+        {
+            return Err(Problem::conflict(format!(
+                "an object of rollout {name} has changed in Kubernetes since. Change the others there to start a new rollout"
+            )));
+        }
+        if user_name(caller.identity()) == Some(&rollout.status.author) {
+            set_author(&mut rollout, caller);
+        }
+        let author = self.author(&rollout)?;
+        let mut intents = intents(view, &stored_documents(view, &rollout)?);
+        // An old creation time would win over the resources that were created since.
+        intents.iter_mut().for_each(|intent| intent.created = None);
+        let admitted = self.admit(&author, &intents, owner(&rollout).as_ref());
+        let documents = admitted.map_err(describe)?.documents;
+        if documents.is_empty() {
+            let reason = format!("the change of rollout {name} is stored already");
+            return Err(Problem::conflict(reason));
+        }
+        let strategies = Strategies::new(view);
+        let strategy = rollout.status.strategy.clone();
+        strategies.choose(Some(&strategy), &documents, caller)?;
+        rollout.enqueue(strategies.resolve(&strategy, &api.mode)?, now);
+        let mut changes = Vec::from(self.store(&mut rollout, documents)?);
+        changes.extend(supersede(view, rollout.keys(), &name, now));
+        Ok(changes)
+    }
+
+    /// Plans the write that stores the change of a rollout, with the permissions that its author has now.
+    pub(super) fn complete(self, rollout: &Rollout) -> Result<Proposal, Problem> {
+        let author = self.author(rollout)?;
+        let intents = intents(self.view, &stored_documents(self.view, rollout)?);
+        let owner = owner(rollout);
+        write::plan_authorized(self.api, &author, self.view, &intents, owner.as_ref())
+            .map_err(describe)
+    }
+
+    /// Checks that a caller could make the change of a rollout.
+    pub(super) fn check_writer(self, caller: &Principal, rollout: &Rollout) -> Result<(), Problem> {
+        let Self { api, view, .. } = self;
+        let policy = api.access.at(view);
+        if policy.permissions(caller.identity()).is_admin() {
+            return Ok(());
+        }
+        let intents = intents(view, &stored_documents(view, rollout)?);
+        authz::write::check(write::write_context(api, caller, view, &policy), &intents).map(drop)
+    }
+
+    /// Returns the keys of the rollouts that a request with `prune` replaces. It states all that its owner
+    /// wants, so a staged resource that it lacks must not be created later.
+    fn replaced_keys(self, caller: &Principal, owner: Option<&BatchOwner>) -> Vec<ResourceKey> {
+        let Some(owner) = owner.filter(|own| own.prune) else {
+            return Vec::new();
+        };
+        let replaced = Rollout::unfinished(self.view).filter(|own| {
+            own.author.owner.as_deref() == Some(owner.name.as_str())
+                && self.check_writer(caller, own).is_ok()
+        });
+        replaced
+            .flat_map(|own| own.status.resources)
+            .map(|own| own.resource)
+            .collect()
+    }
+
+    /// Returns the changes that end the rollouts of what a plain write names or prunes. Writing the stable
+    /// version again does that too.
+    pub(crate) fn superseded_by(
+        self,
+        caller: &Principal,
+        intents: &[WriteIntent],
+        owner: Option<&BatchOwner>,
+    ) -> Vec<Change> {
+        let replaced = self.replaced_keys(caller, owner);
+        let keys = intents.iter().map(WriteIntent::key).chain(&replaced);
+        if keys
+            .clone()
+            .all(|key| Staging::of(key) == Some(Staging::Impossible))
+        {
+            return Vec::new();
+        }
+        supersede(self.view, keys, "", self.now)
+    }
+
+    pub(super) fn author(self, rollout: &Rollout) -> Result<Principal, Problem> {
+        let (name, author) = (&rollout.status.author, &rollout.author);
+        let keys = self.api.keys.load();
+        Principal::rollout_author(name, &author.groups, &author.token_id, &keys).ok_or_else(|| {
+            Problem::conflict(format!(
+                "the token with which user {name} started it is revoked"
+            ))
+        })
+    }
+
+    fn admit(
+        self,
+        principal: &Principal,
+        intents: &[WriteIntent],
+        owner: Option<&BatchOwner>,
+    ) -> Result<AdmittedChange, BatchError> {
+        let Self { api, view, now } = self;
+        let whole = write::plan_authorized(api, principal, view, intents, owner)?;
+        let requested = whole.changes.iter().take(intents.len()).cloned();
+        let results = Vec::from_iter(requested.map(|own| write::dry_run_result(view, own)));
+        let (mut secrets, mut errors) = (Vec::new(), Vec::new());
+        for (index, (intent, result)) in intents.iter().zip(&results).enumerate() {
+            let reason = match (Staging::of(&result.key), result.outcome) {
+                (Some(Staging::Secret), Outcome::Created) => {
+                    secrets.push(intent.clone());
+                    continue;
+                }
+                (Some(Staging::Secret), Outcome::Updated) => {
+                    "a secret cannot change in a rollout. Give the new content a new name and refer to that, or apply it without a rollout"
+                }
+                (Some(Staging::Impossible), outcome) if outcome != Outcome::Unchanged => {
+                    "this kind cannot be staged. Apply it first, without a rollout"
+                }
+                _ => continue,
+            };
+            errors.push(IntentError {
+                index,
+                key: result.key.clone(),
+                problem: Problem::invalid_field(title::PROCESS, "name", reason),
+            });
+        }
+        if !errors.is_empty() {
+            return Err(BatchError::Intents(errors));
+        }
+        let intents = BTreeMap::from_iter(intents.iter().map(|own| (own.key(), &own.op)));
+        let after = view.preview(whole, now).map_err(Problem::from)?;
+        let changes = after.iter().flat_map(|(_, batch)| &batch.changes);
+        let documents = changes.filter_map(|own| document(own, intents.get(&own.key).copied()));
+        Ok(AdmittedChange {
+            documents: documents.collect(),
+            proposal: write::plan_authorized(api, principal, view, &secrets, owner)?,
+            results,
+        })
+    }
+
+    /// Returns the changes that store a rollout with these documents.
+    fn store(
+        self,
+        rollout: &mut Rollout,
+        documents: Vec<Document>,
+    ) -> Result<[Change; 2], Problem> {
+        rollout.set_documents(self.view, &documents);
+        let (count, name) = (documents.len(), &rollout.status.name);
+        let documents = RolloutDocuments(documents).put(self.view, name);
+        if count > MAX_DOCUMENTS
+            || matches!(&documents.op, Op::Put { spec, .. } if spec.len() > MAX_BYTES)
+        {
+            return Err(Problem::bad_request(format!(
+                "a rollout can change at most {MAX_DOCUMENTS} resources, with {} MiB for all their versions; roll the change out in parts",
+                MAX_BYTES >> 20
+            )));
+        }
+        let others = Rollout::unfinished(self.view).filter(|own| own.status.name != *name);
+        if others.filter(|own| has_same_source(own, rollout)).count() >= MAX_QUEUED {
+            return Err(Problem::conflict(format!(
+                "this user or namespace already has {MAX_QUEUED} unfinished rollouts. Wait for one, or abort it; see `torii rollout list`"
+            )));
+        }
+        Ok([rollout.to_change(self.view), documents])
+    }
+}
+
+/// Returns the document of a change, or `None` if it is not staged.
+fn document(change: &ResourceChange, intent: Option<&WriteOp>) -> Option<Document> {
+    let mut stable = change.before.as_deref().map(Content::from);
+    match Staging::of(&change.key)? {
+        Staging::Staged => {}
+        // The record outlives the secret.
+        Staging::Secret if change.after.is_none() => stable.as_mut()?.spec.clear(),
+        Staging::Secret | Staging::Impossible => return None,
+    }
+    Some(Document {
+        key: change.key.clone(),
+        stable,
+        candidate: change.after.as_deref().map(Content::from),
+        written: match intent {
+            Some(WriteOp::Put(parsed)) => Some(Content {
+                labels: parsed.labels.clone(),
+                spec: parsed.spec.clone(),
+                created: Stamp::default(),
+            }),
+            _ => None,
+        },
+        is_requested: intent.is_some(),
+    })
+}
+
+/// Returns the author's request again, without the deletes of what is gone.
+fn intents(view: &View, documents: &[Document]) -> Vec<WriteIntent> {
+    let requested = documents.iter().filter(|own| own.is_requested);
+    let intents = requested.filter_map(|document| {
+        let key = document.key.clone();
+        let Some(Content { labels, spec, .. }) = document.written.clone() else {
+            return view.get(&key).map(|_| WriteIntent::delete(key));
+        };
+        let kind = registry::by_name(key.kind.as_str())?;
+        Some(WriteIntent {
+            created: document.candidate.as_ref().map(|own| own.created),
+            ..put_intent(ParsedResource {
+                kind,
+                key,
+                labels,
+                spec,
+            })
+        })
+    });
+    intents.collect()
+}
+
+fn stored_documents(view: &View, rollout: &Rollout) -> Result<Vec<Document>, Problem> {
+    let name = &rollout.status.name;
+    let documents = RolloutDocuments::get(view, name).map(|stored| stored.0);
+    let is_known = |own: &Document| Staging::of(&own.key).is_some();
+    documents
+        .filter(|all| all.iter().all(is_known))
+        .ok_or_else(|| {
+            Problem::conflict(format!(
+                "this version cannot read the documents of rollout {name}; apply them again"
+            ))
+        })
+}
+
+/// Returns the owner of the author's request. What it pruned is among the documents.
+fn owner(rollout: &Rollout) -> Option<BatchOwner> {
+    Some(BatchOwner {
+        name: rollout.author.owner.as_ref()?.parse().ok()?,
+        prune: false,
+        take_over: rollout.author.take_over,
+        skipped: Vec::new(),
+    })
+}
+
+pub(super) const fn user_name(identity: &Identity) -> Option<&String> {
+    match identity {
+        Identity::User { name, .. } => Some(name),
+        _ => None,
+    }
+}
+
+fn set_author(rollout: &mut Rollout, principal: &Principal) {
+    if let Identity::User { name, groups } = principal.identity() {
+        rollout.status.author.clone_from(name);
+        rollout.author.groups.clone_from(groups);
+    }
+    let token_id = principal.token_id().unwrap_or_default();
+    token_id.clone_into(&mut rollout.author.token_id);
+}
+
+/// Returns the first error of a batch, with its resource and field in the text.
+fn describe(error: BatchError) -> Problem {
+    let key = match &error {
+        BatchError::Intents(errors) => errors.first().map(|own| own.key.clone()),
+        BatchError::Batch(_) => None,
+    };
+    let problem = write::first_problem(error);
+    let Some(key) = key else { return problem };
+    Problem::conflict(match problem.parameters.first() {
+        Some(first) => format!("{key}: {}: {}", first.field, first.reason),
+        None => format!("{key}: {}: {}", problem.title, problem.detail),
+    })
+}
+
+fn newest_first(view: &View) -> Vec<Rollout> {
+    let mut all = Vec::from_iter(Rollout::list(view));
+    all.sort_by_key(|own| (own.status.phase.is_finished(), Reverse(own.phase_since)));
+    all
+}
+
+fn newest_by_key(newest_first: &[Rollout]) -> BTreeMap<&ResourceKey, &Rollout> {
+    let all = newest_first.iter().rev();
+    all.flat_map(|own| own.keys().map(move |key| (key, own)))
+        .collect()
+}
+
+fn has_same_source(left: &Rollout, right: &Rollout) -> bool {
+    let (left, right) = (&left.status, &right.status);
+    left.namespace == right.namespace && (!left.namespace.is_empty() || left.author == right.author)
+}
+
+fn is_alike(left: &Rollout, right: &Rollout) -> bool {
+    has_same_source(left, right)
+        && left.status.strategy == right.status.strategy
+        && left.status.expected == right.status.expected
+}
+
+/// Returns the documents that repeat an earlier request, each with the name of its rollout. A pipeline or a
+/// restarted `torii-kube` must neither restart a rollout nor bring back a change that was rolled back.
+fn repeated_documents<'a>(
+    view: &View,
+    newest_first: &'a [Rollout],
+    new: &Rollout,
+    documents: &[Document],
+) -> BTreeMap<ResourceKey, &'a str> {
+    let newest = newest_by_key(newest_first);
+    let found = documents.iter().filter_map(|document| {
+        let earlier = *newest.get(&document.key)?;
+        let is_over = [RolloutPhase::Completed, RolloutPhase::Superseded];
+        let is_repeated = !is_over.contains(&earlier.status.phase)
+            && is_alike(earlier, new)
+            && earlier.has_change(view, document);
+        is_repeated.then_some((&document.key, earlier))
+    });
+    let found = Vec::from_iter(found);
+    // The files of a user are one change, whereas Kubernetes objects change one by one.
+    let is_same_change = found.len() == documents.len()
+        && found.iter().all(|(_, own)| {
+            std::ptr::eq(*own, found[0].1) && own.status.resources.len() == documents.len()
+        });
+    let found = found
+        .into_iter()
+        .filter(|_| is_same_change || !new.status.namespace.is_empty());
+    found
+        .map(|(key, own)| (key.clone(), own.status.name.as_str()))
+        .collect()
+}

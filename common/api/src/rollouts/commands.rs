@@ -1,0 +1,160 @@
+//! `POST /torii/rollouts/{name}/{command}`.
+
+use std::time::Duration;
+
+use axum::response::{IntoResponse as _, Response};
+use axum::{Extension, Json};
+use torii_api_types::rollout::{
+    RolloutCommand, RolloutPhase, RolloutStatus, RolloutZoneState, RolloutZoneStatus,
+};
+use torii_resource::Outcome;
+use torii_rollout::{CommandRefused, Record as _, Rollout, ZoneVerdict};
+use torii_runtime::clock;
+use torii_store::{Change, Proposal, Store, View};
+
+use super::admission::{Admission, user_name};
+use super::read::{RolloutReader, wait_for_record};
+use crate::authn::request::AuthenticatedRequest;
+use crate::inspect::{InsightSource, local_zone};
+use crate::resources::batch::parse_flag;
+use crate::resources::write;
+use crate::server::path::UrlPath;
+use crate::server::problem::Problem;
+
+/// How long a response waits for the reconciler to act on a request.
+const SETTLE_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// Promotes, pauses, aborts or retries a rollout.
+///
+/// The caller must be allowed to write its change. In a zone, an admin can also abort the rollout of the
+/// global control plane.
+#[utoipa::path(
+    post, path = "/torii/rollouts/{name}/{command}", operation_id = "commandRollout", tag = "Changes",
+    params(
+        ("name" = String, Path, description = "The name of the rollout."),
+        ("command" = inline(RolloutCommand), Path, description = "What to do."),
+        (
+            "superseded" = Option<bool>, Query,
+            description = "For `torii-kube`, with `abort`: an object was deleted, so the others may be staged again."
+        ),
+    ),
+    responses(
+        (status = 200, description = "The rollout after the command.", body = RolloutStatus),
+        (status = 404), (status = 409, description = "The command has no meaning in this phase."),
+    ),
+)]
+pub(super) async fn command(
+    Extension(zones): Extension<InsightSource>,
+    UrlPath((name, command)): UrlPath<(String, RolloutCommand)>,
+    request: AuthenticatedRequest,
+) -> Result<Response, Problem> {
+    let mut reader = RolloutReader::new(&request, zones);
+    let mut first_seen = None;
+    let committed = write::commit_planned(&request.api, &request.principal, |view| {
+        let status = reader.get(view, &name)?;
+        let position = (status.attempt, status.stage);
+        let has_moved = *first_seen.get_or_insert(position) != position;
+        let changes = match view
+            .get(&Rollout::key(&name))
+            .and_then(|own| Rollout::from_record(own))
+        {
+            // The stage has ended meanwhile, and the caller did not mean the next one.
+            Some(_) if has_moved && command == RolloutCommand::Promote => Vec::new(),
+            Some(rollout) => plan(&request, view, rollout, command)?,
+            None => plan_in_zone(&request, view, &status, command)?,
+        };
+        let proposal = Proposal {
+            changes,
+            ..Proposal::default()
+        };
+        Ok((proposal, ()))
+    });
+    committed.await.map_err(write::first_problem)?;
+    torii_audit::note::change(&Rollout::key(&name), Outcome::Updated);
+    let view = settle(&request.api.store, &name).await;
+    Ok(Json(reader.get(&view, &name)?).into_response())
+}
+
+fn plan(
+    request: &AuthenticatedRequest,
+    view: &View,
+    mut rollout: Rollout,
+    command: RolloutCommand,
+) -> Result<Vec<Change>, Problem> {
+    let (api, now) = (&request.api, clock::now());
+    let is_author = user_name(&request.identity) == Some(&rollout.status.author);
+    if !(is_author && command == RolloutCommand::Abort) {
+        Admission { api, view, now }.check_writer(&request.principal, &rollout)?;
+    }
+    let permissions = request.permissions();
+    if (command, rollout.status.phase) == (RolloutCommand::Promote, RolloutPhase::Queued)
+        && !permissions.is_admin()
+    {
+        let hint = "only an admin may change the order of the queue";
+        return Err(permissions.denied("promote a queued rollout", hint).into());
+    }
+    let before = rollout.clone();
+    let result = rollout.command(command, &request.identity.to_string(), now);
+    result.map_err(|CommandRefused(reason)| Problem::conflict(reason))?;
+    if parse_flag(request, "superseded")? && command == RolloutCommand::Abort && rollout != before {
+        rollout.status.phase = RolloutPhase::Superseded;
+        "one of its objects was deleted".clone_into(&mut rollout.status.message);
+    }
+    if command == RolloutCommand::Retry {
+        return Admission { api, view, now }.retry(&request.principal, rollout);
+    }
+    Ok(Vec::from_iter(
+        (rollout != before).then(|| rollout.to_change(view)),
+    ))
+}
+
+/// Plans a command for the rollout of the global control plane, which the zone may be cut off from.
+fn plan_in_zone(
+    request: &AuthenticatedRequest,
+    view: &View,
+    status: &RolloutStatus,
+    command: RolloutCommand,
+) -> Result<Vec<Change>, Problem> {
+    let (name, permissions) = (&status.name, request.permissions());
+    if command != RolloutCommand::Abort {
+        return Err(Problem::conflict(format!(
+            "rollout {name} belongs to the global control plane: {command} it there. A zone can only abort it"
+        )));
+    }
+    if !permissions.is_admin() {
+        let hint = "only an admin may do that in a zone. Abort it on the global control plane";
+        return Err(permissions
+            .denied(&format!("abort rollout {name}"), hint)
+            .into());
+    }
+    let message = format!("{} aborted it", request.identity);
+    let state = RolloutZoneState::Aborted;
+    let verdict = ZoneVerdict(RolloutZoneStatus::new(
+        &local_zone(request),
+        status,
+        state,
+        message,
+    ));
+    Ok(Vec::from_iter(
+        (!status.phase.is_finished()).then(|| verdict.put(view, name)),
+    ))
+}
+
+/// Returns the store once the reconciler has started or promoted a rollout, if that is due.
+pub(crate) async fn settle(store: &Store, name: &str) -> View {
+    let settled = async {
+        loop {
+            let view = store.view();
+            let stored = Rollout::get(&view, name)?;
+            let mut all = Vec::from_iter(Rollout::unfinished(&view));
+            let next = Rollout::start_next(&mut all, clock::now())?;
+            if next.status.name != name || stored.has_started && !stored.is_promoted {
+                return Some(());
+            }
+            wait_for_record(&mut store.watch(view.revision())).await?;
+        }
+    };
+    // The request is stored, so the response is true in any case.
+    let _ = tokio::time::timeout(SETTLE_TIMEOUT, settled).await;
+    store.view()
+}

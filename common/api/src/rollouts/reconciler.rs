@@ -1,0 +1,135 @@
+//! Advances the rollouts of a control plane from the reports of its zones.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, PoisonError};
+
+use jiff::Timestamp;
+use torii_api_types::rollout::RolloutPhase;
+use torii_auth::AccessPolicy;
+use torii_reconcile::{ReconcilePlan, Reconciler};
+use torii_rollout::{Record as _, Rollout, RolloutDocuments};
+use torii_store::{Change, Proposal, ResourceChange, View};
+
+use super::REPORT_INTERVAL;
+use super::admission::Admission;
+use crate::api::Api;
+use crate::inspect::InsightSource;
+use crate::resources::system_change;
+use crate::server::problem::Problem;
+
+/// The number of finished rollouts that are kept, and their total size in bytes.
+const MAX_FINISHED: usize = 50;
+const MAX_FINISHED_BYTES: usize = 32 << 20;
+
+/// Starts, advances, completes and deletes rollouts. Every write is conditional on the rollout's record, so
+/// a new leader neither repeats nor skips a step.
+#[derive(Debug)]
+pub struct RolloutReconciler {
+    api: Api,
+    zones: InsightSource,
+    /// The name and the attempt of the rollout that was last admitted, and the roles by which it was.
+    admitted: Mutex<Option<(String, u32, Arc<AccessPolicy>)>>,
+}
+
+impl Reconciler for RolloutReconciler {
+    const NAME: &'static str = "rollouts";
+
+    fn is_triggered_by(&self, change: &ResourceChange) -> bool {
+        change.key.kind.as_str() == Rollout::KIND
+    }
+
+    fn reconcile(&self, view: &View, now: Timestamp) -> ReconcilePlan {
+        let mut plan = ReconcilePlan::default();
+        let stored = Vec::from_iter(Rollout::unfinished(view));
+        let mut rollouts = stored.clone();
+        for rollout in &mut rollouts {
+            rollout.finish_if_obsolete(view, now);
+        }
+        let is_queued = |own: &Rollout| own.status.phase == RolloutPhase::Queued;
+        let has_queue = rollouts.iter().any(is_queued);
+        if let Some(running) = Rollout::start_next(&mut rollouts, now) {
+            plan.requeue_at = now.checked_add(REPORT_INTERVAL).ok();
+            let zones = running.zone_statuses(&self.zones.0.zones(), now);
+            if let Err(problem) = self.check_author(view, running, now) {
+                refuse(running, &problem, now);
+            } else if stored.contains(running) && running.advance(&zones, has_queue, now) {
+                plan.proposal = self.complete(view, running, now);
+                return plan;
+            }
+        }
+        let changed = rollouts.iter().zip(&stored).filter(|(new, old)| new != old);
+        let changes = changed.map(|(new, _)| new.to_change(view));
+        plan.proposal.changes = changes.chain(expired(view)).collect();
+        plan
+    }
+}
+
+impl RolloutReconciler {
+    /// Creates the reconciler of the control plane that serves `api`, and that has the reports of `zones`.
+    pub fn new(api: Api, zones: InsightSource) -> Self {
+        Self {
+            api,
+            zones,
+            admitted: Mutex::default(),
+        }
+    }
+
+    /// Checks that the author may still write the change, because canaries serve it already.
+    fn check_author(&self, view: &View, rollout: &Rollout, now: Timestamp) -> Result<(), Problem> {
+        let (api, status) = (&self.api, &rollout.status);
+        let (admission, policy) = (Admission { api, view, now }, api.access.at(view));
+        admission.author(rollout)?;
+        // Nothing that runs under the lock panics.
+        let mut admitted = self.admitted.lock().unwrap_or_else(PoisonError::into_inner);
+        if !admitted.as_ref().is_some_and(|(name, attempt, own)| {
+            (name, *attempt) == (&status.name, status.attempt) && Arc::ptr_eq(own, &policy)
+        }) {
+            admission.complete(rollout)?;
+            *admitted = Some((status.name.clone(), status.attempt, policy));
+        }
+        Ok(())
+    }
+
+    /// Returns the one proposal that stores the change and the last phase.
+    fn complete(&self, view: &View, rollout: &mut Rollout, now: Timestamp) -> Proposal {
+        let api = &self.api;
+        let admitted = Admission { api, view, now }.complete(rollout);
+        match &admitted {
+            Ok(_) => rollout.complete(now),
+            Err(problem) => refuse(rollout, problem, now),
+        }
+        let mut proposal = admitted.unwrap_or_default();
+        proposal.changes.push(rollout.to_change(view));
+        proposal
+    }
+}
+
+fn refuse(rollout: &mut Rollout, problem: &Problem, now: Timestamp) {
+    let cause = format!("it is no longer admitted: {}", problem.detail.trim_end());
+    rollout.roll_back(RolloutPhase::Failed, &cause, now);
+}
+
+/// Returns the deletes of the finished rollouts beyond the limits. The largest group loses its oldest first,
+/// so that a busy team does not make Torii forget the change of another that was rolled back.
+fn expired(view: &View) -> Vec<Change> {
+    let mut all = Vec::from_iter(view.list(Rollout::KIND));
+    all.sort_by_key(|own| Reverse((own.modified.revision, own.created.time)));
+    let mut counts = BTreeMap::<_, usize>::new();
+    let mut finished = Vec::from_iter(all.into_iter().filter_map(|record| {
+        let rank = counts.entry(Rollout::finished_group(record)?).or_default();
+        *rank += 1;
+        Some((*rank, record))
+    }));
+    finished.sort_by_key(|(rank, _)| *rank);
+    let (mut bytes, mut changes) = (0, Vec::new());
+    for (index, (_, record)) in finished.into_iter().enumerate() {
+        let documents = view.get(&RolloutDocuments::key(&record.key.name));
+        let both = documents.into_iter().chain([record]);
+        bytes += both.clone().map(|own| own.spec.len()).sum::<usize>();
+        if index >= MAX_FINISHED || bytes > MAX_FINISHED_BYTES {
+            changes.extend(both.map(|own| system_change::remove(own)));
+        }
+    }
+    changes
+}

@@ -1,0 +1,163 @@
+//! Which strategy a change needs, and what a plain write does to rollouts.
+
+use std::cell::LazyCell;
+use std::collections::{BTreeMap, BTreeSet};
+
+use jiff::Timestamp;
+use torii_api_types::problem::Parameter;
+use torii_api_types::rollout::EMERGENCY_HEADER;
+use torii_api_types::status::has_status;
+use torii_auth::Principal;
+use torii_resource::kinds::RolloutStrategy;
+use torii_resource::kinds::rollout_strategy::DEFAULT_STRATEGY;
+use torii_resource::meta::label;
+use torii_resource::{JsonKind as _, Mode, Outcome, ResourceKey};
+use torii_rollout::{Document, Rollout, Staging};
+use torii_store::{Change, View};
+
+use crate::api::Api;
+use crate::resources::write::dry_run_result;
+use crate::server::problem::{Problem, title};
+
+/// The RolloutStrategies of a control plane, by name.
+pub(super) struct Strategies<'a>(BTreeMap<&'a str, RolloutStrategy>);
+
+impl<'a> Strategies<'a> {
+    pub(super) fn new(view: &'a View) -> Self {
+        let stored = view
+            .list(RolloutStrategy::DESCRIPTOR.name)
+            .filter_map(|own| {
+                Some((
+                    own.key.name.as_str(),
+                    RolloutStrategy::decode(&own.spec).ok()?,
+                ))
+            });
+        let shipped = [(DEFAULT_STRATEGY, RolloutStrategy::shipped())];
+        Self(shipped.into_iter().chain(stored).collect())
+    }
+
+    /// Returns the strategies of which a change to a resource must use one.
+    fn required_for(&self, key: &ResourceKey) -> Vec<&'a str> {
+        let required = self.0.iter().filter(|(_, strategy)| {
+            strategy.is_required_for(key)
+                && has_status(key.kind.as_str())
+                && Staging::of(key) == Some(Staging::Staged)
+        });
+        required.map(|(name, _)| *name).collect()
+    }
+
+    /// Returns the name of the strategy for a change. In an emergency, any is allowed.
+    ///
+    /// # Errors
+    /// Returns 409 if one of its resources requires another.
+    pub(super) fn choose(
+        &self,
+        requested: Option<&'a str>,
+        documents: &[Document],
+        principal: &Principal,
+    ) -> Result<&'a str, Problem> {
+        let required = documents
+            .iter()
+            .map(|own| (&own.key, self.required_for(&own.key)));
+        let required = Vec::from_iter(required.filter(|(_, names)| !names.is_empty()));
+        let unmet = |name| required.iter().find(|(_, names)| !names.contains(&name));
+        let of_first = required
+            .iter()
+            .take(1)
+            .flat_map(|(_, names)| names)
+            .copied();
+        let best = || of_first.min_by_key(|name| unmet(*name).is_some());
+        let name = requested.or_else(best).unwrap_or(DEFAULT_STRATEGY);
+        match unmet(name).filter(|_| principal.emergency().is_none()) {
+            None => Ok(name),
+            Some((key, names)) => Err(Problem::conflict(format!(
+                "{key} requires the RolloutStrategy {}, not {name}. Choose that one, or change the resource in a rollout of its own",
+                names.join(" or ")
+            ))),
+        }
+    }
+
+    /// Returns a strategy as it runs on this control plane. A zone keeps only its own stages.
+    ///
+    /// # Errors
+    /// Returns 400 if it does not exist, or has stages only for other zones.
+    pub(super) fn resolve(&self, name: &str, mode: &Mode) -> Result<RolloutStrategy, Problem> {
+        let invalid = |reason: &str| {
+            let reason = format!("the RolloutStrategy {name:?} {reason}");
+            Problem::invalid_field(title::REQUEST, "strategy", reason)
+        };
+        let missing = || invalid("does not exist. `torii get rolloutstrategies` lists them");
+        let mut strategy = self.0.get(name).cloned().ok_or_else(missing)?;
+        if let Mode::Zone(zone) = mode {
+            let stages = &mut strategy.stages;
+            let count = stages.len();
+            stages.retain(|stage| stage.pause || stage.includes(zone));
+            if stages.len() < count && stages.iter().all(|stage| stage.pause) {
+                return Err(invalid(&format!(
+                    "has no stage in zone {zone}. Add one, or choose another strategy"
+                )));
+            }
+            for stage in stages.iter_mut().filter(|stage| !stage.pause) {
+                stage.zones = vec![zone.clone()];
+            }
+        }
+        Ok(strategy)
+    }
+}
+
+/// Checks the `requested` changes of a write that is not a rollout.
+///
+/// # Errors
+/// Returns 409 if a resource requires a rollout, unless the caller has declared an emergency.
+pub(crate) fn check_plain_write(
+    api: &Api,
+    view: &View,
+    principal: &Principal,
+    requested: &[Change],
+) -> Result<(), Problem> {
+    let strategies = LazyCell::new(|| Strategies::new(view));
+    let staged = requested
+        .iter()
+        .filter(|own| Staging::of(&own.key) == Some(Staging::Staged));
+    for change in staged.filter(|_| principal.emergency().is_none()) {
+        let Some(&name) = strategies.required_for(&change.key).first() else {
+            continue;
+        };
+        let result = dry_run_result(view, change.clone());
+        // Kubernetes has stored the object already, and `torii-kube` must be able to restore a lost store.
+        let latest = result.after.as_ref().or(result.before.as_deref());
+        let is_forwarded = latest.is_some_and(|own| own.label(label::CLUSTER).is_some())
+            && api.permissions(principal.identity()).is_admin();
+        if result.outcome != Outcome::Unchanged && !is_forwarded {
+            let mut problem = Problem::conflict(format!(
+                "the RolloutStrategy {name} requires a rollout to change {}; nothing was stored. Run `torii apply --rollout={name}`, or add --emergency REASON (the header Torii-Emergency), which is audited",
+                change.key
+            ));
+            // By this field, the console knows to ask for a reason.
+            problem.parameters.push(Parameter {
+                field: EMERGENCY_HEADER.to_owned(),
+                reason: format!("is required to skip the RolloutStrategy {name}"),
+                ..Parameter::default()
+            });
+            return Err(problem);
+        }
+    }
+    Ok(())
+}
+
+/// Returns the changes that end each unfinished rollout, except `kept`, that has one of `keys`.
+pub(super) fn supersede<'a>(
+    view: &View,
+    keys: impl Iterator<Item = &'a ResourceKey>,
+    kept: &str,
+    now: Timestamp,
+) -> Vec<Change> {
+    let keys = LazyCell::new(|| BTreeSet::from_iter(keys));
+    let others = Rollout::unfinished(view).filter(|own| own.status.name != kept);
+    let ended = others.filter_map(|mut rollout| {
+        let key = rollout.keys().find(|key| keys.contains(key))?.clone();
+        rollout.supersede(&key, now);
+        Some(rollout.to_change(view))
+    });
+    ended.collect()
+}

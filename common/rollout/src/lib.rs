@@ -1,0 +1,16 @@
+//! The decisions of staged rollouts (decision 049): what is stored, when a stage ends, and whether a
+//! candidate is healthy. Pure: no I/O, clock or randomness.
+//!
+//! `torii-api` starts and completes rollouts, and `torii-zone` serves their candidates.
+
+mod document;
+pub mod gate;
+mod progress;
+mod record;
+
+pub use document::{Content, Document, Staging, preview};
+pub use progress::CommandRefused;
+pub use record::{
+    Author, Record, ResourceDigests, Rollout, RolloutDocuments, RunningRollout, ZoneVerdict,
+    is_record_kind,
+};

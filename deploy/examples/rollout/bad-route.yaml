@@ -1,0 +1,12 @@
+# This route is valid, but it no longer matches /, which then gets 404.
+apiVersion: gateway.networking.k8s.io/v1
+kind: HTTPRoute
+metadata: {name: shop, namespace: shop}
+spec:
+  parentRefs: [{name: edge}]
+  rules:
+    - matches: [{path: {value: /shop}}]
+      backendRefs: [{name: echo, port: 80}]
+      filters:
+        - type: ResponseHeaderModifier
+          responseHeaderModifier: {set: [{name: x-version, value: two}]}

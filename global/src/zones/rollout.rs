@@ -1,0 +1,138 @@
+//! Generates the ZoneRollout of one Torii zone: the running rollout, with the changes that KDS would send
+//! the zone if they were stored (decision 049). Pure: no I/O, clock or randomness.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use torii_api_types::rollout::RolloutStatus;
+use torii_api_types::status::original_key;
+use torii_kds::scope::{SyncOrigin, Variant};
+use torii_kds::sender::{FullSnapshot, PeerChanges};
+use torii_proto::torii::status::v1::PlannedChange;
+use torii_resource::admission::MAX_SPEC_BYTES;
+use torii_resource::{Resource, ResourceKey, gateway_api};
+use torii_rollout::{Content, Document, Record as _, Rollout, RunningRollout, Staging};
+use torii_store::{Batch, View};
+
+use super::encode::scope;
+use super::preview::{ZonePreview, preview};
+
+/// The ZoneRollout that a zone has, as of one revision.
+#[derive(Debug)]
+pub(super) struct ZoneRolloutView {
+    zone: String,
+    sent: Option<Arc<Resource>>,
+    /// The resources that the rollout changes.
+    staged: BTreeSet<ResourceKey>,
+    /// Whether the candidate changes which stored resources the zone receives.
+    changes_filters: bool,
+}
+
+impl ZoneRolloutView {
+    pub(super) fn for_zone(zone: &str, view: &View) -> Self {
+        let mut own = Self {
+            zone: zone.to_owned(),
+            sent: None,
+            staged: BTreeSet::new(),
+            changes_filters: false,
+        };
+        if let Some(running) = RunningRollout::own(view) {
+            let received = torii_rollout::preview(view, running.changes(view))
+                .map(|(after, batch)| preview(zone, view, &after, &batch))
+                .unwrap_or_default();
+            own.staged = running
+                .documents
+                .iter()
+                .map(|own| own.key.clone())
+                .collect();
+            own.changes_filters = received.changes_filters;
+            own.sent = Some(Arc::new(encode(running, received)));
+        }
+        own
+    }
+
+    /// Returns whether a batch can change the ZoneRollout.
+    pub(super) fn depends_on(&self, batch: &Batch) -> bool {
+        batch.changes.iter().any(|change| {
+            let (key, kind) = (&change.key, change.key.kind.as_str());
+            let is_referenced = || match Staging::of(key) {
+                Some(Staging::Secret) => true,
+                Some(Staging::Staged) => {
+                    self.changes_filters || gateway_api::SUPPORTING_KINDS.contains(&kind)
+                }
+                Some(Staging::Impossible) | None => false,
+            };
+            change
+                .before
+                .iter()
+                .chain(&change.after)
+                .any(|own| Rollout::is_running(own))
+                || self.sent.is_some() && (self.staged.contains(key) || is_referenced())
+        })
+    }
+
+    pub(super) fn adapt_snapshot(&self, snapshot: &mut FullSnapshot) {
+        snapshot
+            .types
+            .extend(scope(Variant::Torii).snapshot(&self.sent));
+    }
+
+    /// Adds the change of the ZoneRollout to those of a batch. `view` must be the result of exactly that
+    /// batch, or a canary could lose the candidate before the completion reaches it.
+    pub(super) fn adapt_changes(&mut self, view: &View, changed: &mut PeerChanges) {
+        let before = self.sent.take();
+        *self = Self::for_zone(&self.zone, view);
+        if before != self.sent {
+            let change = (before.as_deref(), self.sent.as_ref());
+            changed
+                .types
+                .extend(scope(Variant::Torii).changes([change]));
+        }
+    }
+}
+
+fn encode(running: RunningRollout, received: ZonePreview) -> Resource {
+    let documents: Result<Vec<_>, _> = received.changes.into_iter().map(document).collect();
+    let mut own = RunningRollout {
+        status: RolloutStatus {
+            from_global: true,
+            unverified: Vec::new(),
+            ..running.status
+        },
+        strategy: running.strategy,
+        error: documents.as_ref().err().cloned(),
+        documents: documents.unwrap_or_default(),
+    };
+    let keys = BTreeSet::from_iter(own.documents.iter().map(|own| original_key(&own.key)));
+    own.status
+        .resources
+        .retain(|own| keys.contains(&own.resource));
+    if own.documents.is_empty() {
+        (own.status.author, own.status.namespace) = (String::new(), String::new());
+    }
+    let resource = own.to_resource(&own.status.name);
+    if resource.spec.len() <= MAX_SPEC_BYTES {
+        return resource;
+    }
+    own.documents.clear();
+    own.error = Some(
+        "the candidate and the stored resources that it needs there are too large to send"
+            .to_owned(),
+    );
+    own.to_resource(&own.status.name)
+}
+
+fn document(change: PlannedChange) -> Result<Document, String> {
+    let (key, received) = SyncOrigin::Global.decode_planned(change)?;
+    let imported = received
+        .map(|own| SyncOrigin::Global.import(own))
+        .transpose();
+    let imported = imported.map_err(|error| error.to_string())?;
+    Ok(Document {
+        key,
+        stable: None,
+        candidate: imported.as_ref().map(Content::from),
+        written: None,
+        is_requested: false,
+    })
+}

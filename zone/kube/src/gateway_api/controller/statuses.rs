@@ -1,0 +1,97 @@
+//! Schedules and sends the controller's status writes.
+
+use std::time::Duration;
+
+use kube::api::Patch;
+use kube::core::DynamicObject;
+use kube::{Api, Client};
+use serde_json::Value;
+use torii_runtime::clock;
+
+use super::Controller;
+use crate::cluster::{ApiError, MAX_CONCURRENT_WRITES, MAX_WRITES_PER_ROUND, patch_params};
+use crate::gateway_api::key::{WatchedKey, WatchedKind};
+use crate::gateway_api::references::items;
+use crate::gateway_api::rollouts::{self, RolloutTransition};
+
+/// Time for which the changes to a status are collected. A route is usually accepted and served
+/// within it, which then takes one write.
+const STATUS_DELAY: Duration = Duration::from_millis(50);
+/// The same for a Gateway or ListenerSet whose generation has a status, because every new route
+/// changes its `attachedRoutes`.
+const LISTENER_STATUS_DELAY: Duration = Duration::from_millis(400);
+
+impl Controller {
+    pub(super) fn schedule_statuses(&self, keys: impl IntoIterator<Item = WatchedKey>) {
+        for key in keys {
+            let has_listeners = matches!(key.kind, WatchedKind::Gateway | WatchedKind::ListenerSet);
+            let object = self.cache.api_object(&key).filter(|_| has_listeners);
+            let is_observed = object.is_some_and(|object| {
+                items(&object.status()["conditions"])
+                    .any(|condition| condition["observedGeneration"] == object.generation)
+            });
+            let delay = if is_observed {
+                LISTENER_STATUS_DELAY
+            } else {
+                STATUS_DELAY
+            };
+            self.queue.schedule(key, delay);
+        }
+    }
+
+    pub(super) fn start_status_writes(&mut self) {
+        for _ in 0..MAX_WRITES_PER_ROUND {
+            let has_capacity = self.status_writes.len() < MAX_CONCURRENT_WRITES;
+            let Some(key) = has_capacity
+                .then(|| self.due_statuses.pop_first())
+                .flatten()
+            else {
+                return;
+            };
+            if let Some(patch) = self.status_patch(&key) {
+                let (client, events) = (self.context.client.clone(), self.context.events.clone());
+                let transition = RolloutTransition::of(&key, &patch, &self.cache);
+                self.status_writes.spawn(async move {
+                    let result = write_status(client, &key, patch).await;
+                    if let (Ok(()), Some(transition), Some(events)) = (&result, transition, events)
+                    {
+                        transition.record(&events);
+                    }
+                    (key, result)
+                });
+            }
+        }
+    }
+
+    fn status_patch(&self, key: &WatchedKey) -> Option<Value> {
+        let rollout = match rollouts::request(key, &self.cache) {
+            Some(request) => Some(self.writer.rollout_condition(&key.resource()?, &request)?),
+            None => None,
+        };
+        let rejection = self.rejections.get(key);
+        self.reports
+            .patch(key, &self.cache, rejection, rollout.as_ref(), clock::now())
+    }
+
+    pub(super) fn on_status_written(&self, key: WatchedKey, result: Result<(), ApiError>) {
+        match result {
+            // After a conflict, the watch delivers the newer version, which is checked again.
+            Err(error) if !error.is_conflict() && !error.is_not_found() => {
+                tracing::warn!(object = %key, %error, "failed to write status; retrying");
+                self.queue.retry_write(key, &error);
+            }
+            _ => {}
+        }
+    }
+}
+
+async fn write_status(client: Client, key: &WatchedKey, patch: Value) -> Result<(), ApiError> {
+    let resource = key.kind.api_resource(key.kind.version());
+    let api: Api<DynamicObject> = match &*key.namespace {
+        "" => Api::all_with(client, &resource),
+        namespace => Api::namespaced_with(client, namespace, &resource),
+    };
+    api.patch_status(&key.name, &patch_params(), &Patch::Merge(patch))
+        .await?;
+    Ok(())
+}

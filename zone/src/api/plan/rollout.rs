@@ -1,0 +1,155 @@
+//! Finds what the health gate of a rollout must watch, from the comparison that a plan makes.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use torii_api_types::status::{ProblemCategory, ReportedProblem, original_key};
+use torii_index::ProxyId;
+use torii_ir as ir;
+use torii_render::TypeUrl;
+use torii_resource::kinds::{MeshHTTPRoute, MeshTCPRoute};
+use torii_resource::{JsonKind as _, ResourceKey, registry};
+use torii_store::{Batch, ResourceChange};
+use torii_translate::last_known_good::is_external;
+
+use super::effects::Comparison;
+
+/// What a candidate changes in a zone.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct CandidateEffect {
+    /// The gateways whose configuration changes, by [`original_key`].
+    pub(crate) gateways: BTreeMap<ResourceKey, AffectedGateway>,
+    /// A configuration error that the stable version does not have.
+    pub(crate) error: Option<ReportedProblem>,
+    /// What only completion changes.
+    pub(crate) unstaged: Vec<&'static str>,
+}
+
+/// What a candidate changes in one gateway.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct AffectedGateway {
+    /// Its affected replicas, connected or not.
+    pub(crate) proxies: BTreeSet<ProxyId>,
+    pub(crate) ports: BTreeSet<u32>,
+    /// The route resources that change, themselves or through a policy, by [`original_key`].
+    pub(crate) routes: BTreeSet<ResourceKey>,
+    /// Whether both versions have one of those.
+    pub(crate) keeps_route: bool,
+    /// Those that only the candidate has.
+    pub(crate) new_routes: BTreeSet<ResourceKey>,
+}
+
+impl CandidateEffect {
+    pub(super) fn new(comparison: Comparison, batch: &Batch) -> Self {
+        let mut gateways = BTreeMap::<_, AffectedGateway>::new();
+        for group in &comparison.groups {
+            let [before, after] = &group.versions;
+            let has_changed = TypeUrl::ALL.into_iter().any(|type_url| {
+                let changed = after.snapshot.changed_since(type_url, &before.snapshot);
+                changed.into_iter().next().is_some()
+            });
+            if let Some(key) = group.gateway_key().filter(|_| has_changed) {
+                let gateway = gateways.entry(key).or_default();
+                gateway.proxies.extend(group.proxies.iter().cloned());
+                gateway.add([&before.gateway, &after.gateway]);
+            }
+        }
+        let mut unstaged = Vec::new();
+        if comparison.affects_sidecars {
+            unstaged.push("sidecars that the change affects get it only at completion");
+        }
+        if comparison.affects_egress && batch.changes.iter().any(may_change_egress) {
+            unstaged
+                .push("its egresses get changed policies and external services only at completion");
+        }
+        let mut problems = comparison.added_problems.into_iter();
+        Self {
+            gateways,
+            error: problems
+                .find(|own| own.is_error() && own.category() == ProblemCategory::Configuration),
+            unstaged,
+        }
+    }
+}
+
+impl AffectedGateway {
+    fn add(&mut self, versions: [&ir::Gateway; 2]) {
+        let [before, after] = versions.map(routes_by_resource);
+        for key in changed_keys(&before, &after) {
+            self.routes.insert(original_key(&key.key()));
+            if !before.contains_key(key) {
+                self.new_routes.insert(original_key(&key.key()));
+            }
+            self.keeps_route |= before.contains_key(key) && after.contains_key(key);
+        }
+        // Any port may use a changed cluster, certificate or setting.
+        let [old, new] = versions;
+        let is_shared = old.http != new.http
+            || old.secrets != new.secrets
+            || has_update(&old.clusters, &new.clusters)
+            || has_update(&old.endpoints, &new.endpoints)
+            || !old.all_patches().eq(new.all_patches());
+        let [before, after] = versions.map(listeners_with_tables);
+        let mut changed = Vec::from_iter(changed_keys(&before, &after));
+        if is_shared || changed.is_empty() {
+            changed.extend(before.keys());
+        }
+        self.ports.extend(changed.into_iter().map(|(port, _)| port));
+    }
+}
+
+/// Returns whether a change can do more to an egress than add a destination.
+fn may_change_egress(change: &ResourceChange) -> bool {
+    let kind = change.key.kind.as_str();
+    if is_external(kind) {
+        return change.before.is_some();
+    }
+    let routes = [
+        MeshHTTPRoute::DESCRIPTOR.name,
+        MeshTCPRoute::DESCRIPTOR.name,
+    ];
+    registry::by_name(kind).is_some_and(|own| own.policy.is_some() || own.is_target_ref_policy())
+        && !routes.contains(&kind)
+}
+
+fn has_update<K: Ord, V: PartialEq>(old: &imbl::OrdMap<K, V>, new: &imbl::OrdMap<K, V>) -> bool {
+    old.iter()
+        .any(|(key, own)| new.get(key).is_some_and(|other| own != other))
+}
+
+fn changed_keys<'a, K: Ord, V: PartialEq>(
+    before: &'a BTreeMap<K, V>,
+    after: &'a BTreeMap<K, V>,
+) -> impl Iterator<Item = &'a K> {
+    let keys = before.keys().chain(after.keys());
+    keys.filter(|key| before.get(key) != after.get(key))
+}
+
+fn routes_by_resource(gateway: &ir::Gateway) -> BTreeMap<&ir::ResourceRef, Vec<&ir::Route>> {
+    let mut routes = BTreeMap::<_, Vec<_>>::new();
+    for route in gateway.routes() {
+        routes.entry(&route.id.resource).or_default().push(route);
+    }
+    routes
+}
+
+type ListenerWithTables<'a> = (&'a ir::Listener, Vec<&'a ir::RouteTable>);
+
+/// Returns the listeners by port and name.
+fn listeners_with_tables(gateway: &ir::Gateway) -> BTreeMap<(u32, &str), ListenerWithTables<'_>> {
+    let listeners = gateway.listeners.iter().map(|listener| {
+        let tables = listener
+            .chains
+            .iter()
+            .filter_map(|chain| match &chain.traffic {
+                ir::Traffic::Http { route_table } => {
+                    Some(&**gateway.route_tables.get(route_table)?)
+                }
+                _ => None,
+            });
+        (
+            (listener.port, listener.name.as_str()),
+            (listener, tables.collect()),
+        )
+    });
+    listeners.collect()
+}

@@ -1,0 +1,174 @@
+//! Serves the candidates of rollouts beside the stable version (decision 049).
+//!
+//! Every batch reaches all versions, so endpoints and plain writes take effect on the canaries too. A
+//! candidate therefore equals the stable version once its change is stored, and dropping it sends nothing.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use torii_api_types::rollout::RolloutZoneStatus;
+use torii_api_types::status::ProblemCode;
+use torii_index::{AffectedProxies, Index, ProxyId};
+use torii_proto::kuma::mesh::v1alpha1::zone_ingress::AvailableService;
+use torii_proto::torii::status::v1::{Problem, Severity};
+use torii_resource::tags::SERVICE;
+use torii_store::Batch;
+
+use super::render::GroupRenderers;
+use super::{Candidate, Engine};
+use crate::problem::problem;
+
+/// Maximum number of resources of a rollout that get a warning.
+const MAX_WARNINGS: usize = 100;
+
+/// What the engine serves of a rollout.
+#[derive(Clone, Debug)]
+pub(crate) struct ServedRollout {
+    pub(crate) name: String,
+    /// Turns the stable version into the candidate.
+    pub(crate) batch: Arc<Batch>,
+    /// The gateway proxies that serve the candidate.
+    pub(crate) canaries: BTreeSet<ProxyId>,
+}
+
+/// A rollout with its version of the index.
+#[derive(Debug)]
+pub(super) struct StagedVersion {
+    pub(super) rollout: ServedRollout,
+    pub(super) candidate: Candidate,
+}
+
+impl Engine {
+    /// Returns the position in `staged` of the version that a canary serves.
+    pub(super) fn staged_for(&self, id: &ProxyId) -> Option<usize> {
+        self.staged
+            .iter()
+            .position(|own| own.rollout.canaries.contains(id))
+    }
+
+    /// Returns the version that a proxy serves.
+    pub(super) fn version_of(&self, id: &ProxyId) -> (&Index, &GroupRenderers) {
+        let candidate = self.staged_for(id).map(|at| &self.staged[at].candidate);
+        candidate.map_or((&self.index, &self.groups), |own| (&own.index, &own.groups))
+    }
+
+    pub(super) fn candidate_indexes(&self) -> impl Iterator<Item = &Index> {
+        self.staged.iter().map(|own| &own.candidate.index)
+    }
+
+    /// Applies a change to every version, and returns the proxies that it affects in any that they use.
+    pub(super) fn update_indexes(
+        &mut self,
+        update: impl Fn(&mut Index) -> AffectedProxies,
+    ) -> AffectedProxies {
+        let mut affected = update(&mut self.index);
+        for StagedVersion { rollout, candidate } in &mut self.staged {
+            let own = update(&mut candidate.index);
+            affected
+                .proxies
+                .extend(own.proxies.intersection(&rollout.canaries).cloned());
+            let is_user = |id: &ProxyId| id.is_zone_proxy() || rollout.canaries.contains(id);
+            affected
+                .sidecars
+                .extend(own.sidecars.into_iter().filter(is_user));
+        }
+        affected
+    }
+
+    /// Serves exactly these rollouts, and then publishes the `statuses`.
+    pub(super) async fn serve_rollouts(
+        &mut self,
+        rollouts: Vec<ServedRollout>,
+        statuses: Vec<RolloutZoneStatus>,
+    ) {
+        let mut affected = AffectedProxies::default();
+        self.stage(rollouts, &mut affected);
+        if !affected.is_empty() {
+            let progress = self.progress.borrow().clone();
+            self.process_affected(affected, progress).await;
+        }
+        self.status.send_if_modified(|status| {
+            let changed = status.rollouts != statuses;
+            if changed {
+                Arc::make_mut(status).rollouts = statuses;
+            }
+            changed
+        });
+    }
+
+    /// Derives the candidates again, after the stable index was replaced.
+    pub(super) fn restage(&mut self, affected: &mut AffectedProxies) {
+        let rollouts = self.staged.drain(..).map(|own| own.rollout).collect();
+        self.stage(rollouts, affected);
+    }
+
+    fn stage(&mut self, rollouts: Vec<ServedRollout>, affected: &mut AffectedProxies) {
+        let mut dropped = std::mem::take(&mut self.staged);
+        let (mut switched, mut has_new) = (BTreeSet::new(), false);
+        for rollout in rollouts {
+            let is_same = |own: &StagedVersion| Arc::ptr_eq(&own.rollout.batch, &rollout.batch);
+            let candidate = if let Some(at) = dropped.iter().position(is_same) {
+                let kept = dropped.swap_remove(at);
+                switched.extend(&kept.rollout.canaries ^ &rollout.canaries);
+                kept.candidate
+            } else {
+                has_new = true;
+                switched.extend(rollout.canaries.iter().cloned());
+                // A plain write that came after the batch was computed wins.
+                let (view, mut batch) = (self.store.view(), Batch::clone(&rollout.batch));
+                batch
+                    .changes
+                    .retain(|own| view.get(&own.key) == own.before.as_ref());
+                let mut candidate = self.candidate();
+                candidate.apply(&batch);
+                candidate
+            };
+            self.staged.push(StagedVersion { rollout, candidate });
+        }
+        if has_new || !dropped.is_empty() {
+            let connected = self.snapshots.connected_proxies().into_iter();
+            affected
+                .sidecars
+                .extend(connected.filter(ProxyId::is_zone_proxy));
+        }
+        switched.extend(dropped.into_iter().flat_map(|own| own.rollout.canaries));
+        switched.retain(|id| self.index.view(id).is_some());
+        affected.proxies.extend(switched);
+    }
+
+    /// Returns a candidate that has no changes yet.
+    pub(super) fn candidate(&self) -> Candidate {
+        Candidate {
+            index: self.index.clone(),
+            groups: self.groups.clone(),
+        }
+    }
+
+    /// Returns the services to advertise, including those that only a candidate has.
+    pub(super) fn available_services(&self) -> Vec<AvailableService> {
+        let mut services = self.index.available_services();
+        for index in self.candidate_indexes() {
+            let name = |own: &AvailableService| (own.mesh.clone(), own.tags.get(SERVICE).cloned());
+            let known = BTreeSet::from_iter(services.iter().map(name));
+            let all = index.available_services().into_iter();
+            services.extend(all.filter(|own| !known.contains(&name(own))));
+        }
+        services
+    }
+
+    /// Returns a warning for each stored resource that canaries do not serve.
+    pub(super) fn rollout_problems(&self) -> Vec<Problem> {
+        let served = self.staged.iter().map(|own| &own.rollout);
+        let problems = served.filter(|own| !own.canaries.is_empty()).flat_map(|rollout| {
+            let name = &rollout.name;
+            let reason = format!(
+                "the canaries of rollout {name} serve a candidate in place of this version; see `torii rollout status {name}`"
+            );
+            let stored = rollout.batch.changes.iter().filter(|own| own.before.is_some());
+            stored.take(MAX_WARNINGS).map(move |own| {
+                problem(ProblemCode::RolloutInProgress, &own.key, Severity::Warning, "", &reason)
+            })
+        });
+        problems.collect()
+    }
+}

@@ -1,0 +1,292 @@
+//! Runs the stages of rollouts in this zone (decision 049). It needs nothing but the zone's store and its
+//! proxies, so a zone that is cut off still rolls back.
+
+mod attempt;
+
+use std::cmp::Reverse;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::FutureExt as _;
+use futures::future::{BoxFuture, select_all};
+use tokio::time::{Instant, MissedTickBehavior};
+
+use torii_api::Problem;
+use torii_api::resources::system_change;
+use torii_api::rollouts::wait_for_record;
+use torii_api_types::rollout::{RolloutZoneState, RolloutZoneStatus};
+use torii_index::ProxyId;
+use torii_resource::Revision;
+use torii_rollout::{Record as _, Rollout, RunningRollout, ZoneVerdict};
+use torii_store::{Batch, Proposal, Store, View};
+
+use crate::api::plan::{self, CandidateEffect};
+use crate::api::proxy_query::ProxyQueryHandler;
+use crate::engine::ServedRollout;
+use crate::proxies::inventory::ProxyInventory;
+use crate::traffic::ProxyCollector;
+use attempt::{Attempt, Replica};
+
+/// The number of verdicts that are kept. One outlives its rollout, which a zone that has taken over may have
+/// yet to receive.
+const MAX_VERDICTS: usize = 16;
+/// Minimum time between comparisons for other writes, which can attach a staged route to another gateway.
+const COMPARISON_INTERVAL: Duration = Duration::from_secs(15);
+/// Minimum time between two reactions to the proxies, which can change all the time.
+const PROXY_DELAY: Duration = Duration::from_millis(50);
+
+/// The task that runs the rollouts of the global control plane and of the zone itself.
+#[derive(Debug)]
+pub(crate) struct RolloutRunner {
+    pub(crate) store: Store,
+    pub(crate) proxies: ProxyQueryHandler,
+    pub(crate) inventory: ProxyInventory,
+    pub(crate) traffic: ProxyCollector,
+}
+
+/// An attempt with its candidate.
+struct Run {
+    attempt: Attempt,
+    /// `None` if the zone receives no change.
+    batch: Option<Arc<Batch>>,
+    /// When the attempt's effect was computed, if that was for this batch.
+    compared_at: Option<Occasion>,
+    /// The gateway proxies that the latest comparison knows.
+    compared_proxies: Vec<ProxyId>,
+    /// The revision of the latest comparison, and when it began.
+    compared_revision: (Revision, Instant),
+    /// The comparison in progress. It can take seconds, in which the gate must keep running.
+    comparison: Option<BoxFuture<'static, (Occasion, Result<CandidateEffect, Problem>)>>,
+    logged_state: RolloutZoneState,
+}
+
+/// The stage, and whether the baseline is complete.
+type Occasion = (usize, bool);
+
+impl Run {
+    fn occasion(&self) -> Occasion {
+        (
+            self.attempt.rollout.status.stage,
+            self.attempt.has_baseline(),
+        )
+    }
+
+    fn has_current_effect(&self) -> bool {
+        self.compared_at == Some(self.occasion())
+    }
+
+    /// Waits for the comparison in progress. Cancel safe.
+    async fn finish_comparison(&mut self) {
+        let Some(comparison) = &mut self.comparison else {
+            return std::future::pending().await;
+        };
+        match comparison.await {
+            (occasion, Ok(effect)) => {
+                (self.compared_at, self.attempt.effect) = (Some(occasion), Some(effect));
+            }
+            (_, Err(error)) => {
+                let rollout = &self.attempt.rollout.status.name;
+                tracing::warn!(rollout, %error, "failed to evaluate candidate; retrying");
+                self.compared_at = None;
+            }
+        }
+        self.comparison = None;
+    }
+}
+
+impl RolloutRunner {
+    /// Runs until the store or the engine stops.
+    pub(crate) async fn run(self) {
+        let mut runs = Vec::new();
+        let mut seconds = tokio::time::interval(Duration::from_secs(1));
+        seconds.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let (mut progress, mut proxies) =
+            (self.proxies.engine.progress(), self.inventory.changes());
+        loop {
+            let view = self.store.view();
+            let mut writes = self.store.watch(view.revision());
+            // A canary keeps its candidate until the stable version has the completion.
+            let caught_up = progress.wait_for(|own| own.local_revision >= view.revision());
+            if caught_up.await.is_err() {
+                return;
+            }
+            runs = self.load(&view, runs);
+            // After a failover, the resources of the zone's own rollout can arrive later than its record.
+            let is_incomplete = runs
+                .iter()
+                .all(|own| own.attempt.rollout.status.from_global)
+                && Rollout::unfinished(&view).any(|own| own.has_started);
+            drop(view);
+            loop {
+                self.update(&mut runs).await;
+                let is_running = !runs.is_empty();
+                let compared = async {
+                    select_all(runs.iter_mut().map(|own| own.finish_comparison().boxed())).await;
+                };
+                let proxies_changed = async {
+                    tokio::time::sleep(PROXY_DELAY).await;
+                    proxies.changed().await
+                };
+                tokio::select! {
+                    biased;
+                    changed = wait_for_record(&mut writes) => match changed {
+                        Some(()) => break,
+                        None => return,
+                    },
+                    Ok(()) = progress.changed(), if is_incomplete => break,
+                    _ = seconds.tick(), if is_running => {
+                        let reports = self.traffic.take();
+                        runs.iter_mut().for_each(|own| own.attempt.record_second(&reports));
+                    }
+                    () = compared, if is_running => {}
+                    Ok(()) = proxies_changed, if is_running => {}
+                }
+            }
+        }
+    }
+
+    /// Returns the runs of the rollouts in `view`, and continues the `earlier` ones.
+    fn load(&self, view: &View, mut earlier: Vec<Run>) -> Vec<Run> {
+        let runs = RunningRollout::in_zone(view).map(|mut rollout| {
+            let id = |own: &RunningRollout| (own.status.name.clone(), own.status.attempt);
+            let found = earlier
+                .iter()
+                .position(|own| id(&own.attempt.rollout) == id(&rollout));
+            let new = || Run {
+                attempt: Attempt::new(&self.proxies.zone, rollout.clone()),
+                batch: None,
+                compared_at: None,
+                compared_proxies: Vec::new(),
+                compared_revision: (Revision::ZERO, Instant::now()),
+                comparison: None,
+                logged_state: RolloutZoneState::Unknown,
+            };
+            let mut run = found.map_or_else(new, |at| earlier.swap_remove(at));
+            if run.batch.is_none() || run.attempt.rollout.documents != rollout.documents {
+                let batch = plan::preview(view, rollout.changes(view));
+                let batch = batch.map_err(|problem| rollout.error = Some(problem.detail));
+                run.batch = batch.unwrap_or_default().map(Arc::new);
+                (run.compared_at, run.comparison) = (None, None);
+            }
+            run.attempt.verdict = ZoneVerdict::current(view, &rollout.status);
+            run.attempt.rollout = rollout;
+            run
+        });
+        let runs = Vec::from_iter(runs);
+        if runs.is_empty() {
+            self.traffic.stop();
+        }
+        runs
+    }
+
+    /// Brings the attempts up to date with the proxies, and the engine with the attempts.
+    async fn update(&self, runs: &mut [Run]) {
+        for at in 0..runs.len() {
+            let holder = runs.iter().position(|own| own.attempt.holds_zone());
+            let run = &mut runs[at];
+            self.compare_if_due(run);
+            if run.has_current_effect() {
+                run.attempt
+                    .start_stage(holder.is_none_or(|holder| holder == at));
+            }
+            run.attempt.update_replicas(|id| self.replica(id));
+        }
+        let has_blocked = runs.iter().any(|own| own.attempt.is_blocked);
+        let statuses = Vec::from_iter(runs.iter().map(|run| RolloutZoneStatus {
+            blocks_another: has_blocked && run.attempt.holds_zone(),
+            ..run.attempt.status(run.has_current_effect())
+        }));
+        let served = Vec::from_iter(runs.iter().filter_map(|run| {
+            Some(ServedRollout {
+                name: run.attempt.rollout.status.name.clone(),
+                batch: run.batch.clone()?,
+                canaries: run.attempt.canaries(),
+            })
+        }));
+        // A rollback does not wait for the disk.
+        self.proxies.engine.serve_rollouts(served, statuses.clone());
+        for (run, status) in runs.iter_mut().zip(statuses) {
+            if std::mem::replace(&mut run.logged_state, status.state) != status.state {
+                let RolloutZoneStatus {
+                    rollout,
+                    state,
+                    message,
+                    ..
+                } = &status;
+                tracing::info!(rollout, %state, reason = message, "state of rollout changed");
+            }
+            if run.attempt.must_store(&status) {
+                self.store_verdict(status).await;
+            }
+        }
+        // Traffic reports wait for a busy engine too, so that time must not count as silence.
+        self.proxies.engine.query(|_| ()).await;
+    }
+
+    fn compare_if_due(&self, run: &mut Run) {
+        let status = self.proxies.engine.status().borrow().clone();
+        let is_current =
+            run.has_current_effect() && status.gateways.keys().eq(&run.compared_proxies);
+        let revision = self.proxies.engine.progress().borrow().local_revision;
+        let (compared, time) = run.compared_revision;
+        let is_recent = compared == revision || time.elapsed() < COMPARISON_INTERVAL;
+        if is_current && is_recent || run.comparison.is_some() {
+            return;
+        }
+        run.compared_revision = (revision, Instant::now());
+        run.compared_proxies = status.gateways.keys().cloned().collect();
+        let (planner, batch) = (self.proxies.planner.clone(), run.batch.clone());
+        let occasion = run.occasion();
+        run.comparison = Some(Box::pin(async move {
+            let effect = planner.candidate_effect(batch).await;
+            if effect.is_err() {
+                tokio::time::sleep(Duration::from_secs(1)).await;
+            }
+            (occasion, effect)
+        }));
+    }
+
+    fn replica(&self, id: &ProxyId) -> Option<Replica> {
+        let (_, has_counters) = self.proxies.snapshots.traffic_counting(id)?;
+        let status = self
+            .proxies
+            .status_table
+            .get(id)
+            .filter(|own| own.connected)?;
+        let rejections = status.rejections.into_iter();
+        Some(Replica {
+            has_counters,
+            is_pending: status.pending,
+            rejections: rejections.map(|own| (own.resource, own.message)).collect(),
+        })
+    }
+
+    /// Stores a verdict as a resource. Unlike metadata, that makes a revision, which a standby follows.
+    async fn store_verdict(&self, status: RolloutZoneStatus) {
+        let (name, attempt) = (status.rollout.clone(), status.attempt);
+        let verdict = ZoneVerdict(status);
+        let stored = self.store.update("health gate", |view| {
+            // An operator may have just aborted it.
+            let stored = ZoneVerdict::get(view, &name);
+            if stored.is_some_and(|own| own.0.attempt == attempt && own.0.state.ends_attempt()) {
+                return (Vec::new(), ());
+            }
+            let mut others = Vec::from_iter(view.list(ZoneVerdict::KIND).filter(|own| {
+                own.key.name != name && view.get(&RunningRollout::key(&own.key.name)).is_none()
+            }));
+            others.sort_by_key(|own| Reverse(own.modified.revision));
+            let expired = others
+                .into_iter()
+                .skip(MAX_VERDICTS)
+                .map(|own| system_change::remove(own));
+            let proposal = Proposal {
+                changes: expired.chain([verdict.put(view, &name)]).collect(),
+                ..Proposal::default()
+            };
+            (vec![proposal], ())
+        });
+        if let Err(error) = stored.await {
+            tracing::warn!(rollout = name, %error, "failed to store verdict of rollout; retrying");
+        }
+    }
+}

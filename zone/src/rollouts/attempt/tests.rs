@@ -1,0 +1,160 @@
+use serde_json::{Value, json};
+
+use super::*;
+use crate::testing::id;
+
+const NAMES: [&str; 4] = ["a", "b", "c", "d"];
+
+fn gateway(name: &str, proxies: &[&str]) -> (ResourceKey, AffectedGateway) {
+    let affected = AffectedGateway {
+        proxies: proxies.iter().copied().map(id).collect(),
+        ports: [80].into(),
+        ..AffectedGateway::default()
+    };
+    (ResourceKey::new("MeshGateway", "default", name), affected)
+}
+
+fn attempt(stages: &Value) -> Attempt {
+    let strategy = json!({"baseline": "5s", "stages": stages});
+    let rollout = RunningRollout {
+        strategy: serde_json::from_value(strategy).unwrap(),
+        ..RunningRollout::default()
+    };
+    let mut attempt = Attempt::new("east", rollout);
+    attempt.effect = Some(CandidateEffect {
+        gateways: [gateway("edge", &NAMES)].into(),
+        ..CandidateEffect::default()
+    });
+    attempt
+}
+
+fn healthy(proxy: &ProxyId) -> Option<Replica> {
+    Some(Replica {
+        has_counters: NAMES.contains(&proxy.name.as_str()),
+        ..Replica::default()
+    })
+}
+
+/// Lets 15 seconds pass with successful requests, and returns the status.
+fn run(attempt: &mut Attempt, is_zone_free: bool) -> RolloutZoneStatus {
+    let counts = Counts {
+        outcomes: vec![100],
+        ..Counts::default()
+    };
+    let series = BTreeMap::from([((80, ResourceKey::new("", "", "")), counts)]);
+    for _ in 0..15 {
+        attempt.record_second(&NAMES.map(|name| (id(name), series.clone())).into());
+        attempt.start_stage(is_zone_free);
+        attempt.update_replicas(healthy);
+    }
+    attempt.status(true)
+}
+
+#[test]
+fn canaries_grow_with_stages_and_are_replaced() {
+    let stages = json!([{"zones": ["west"]}, {"bake": "5s"}, {"replicas": "75%"}]);
+    let attempt = &mut attempt(&stages);
+    assert_eq!(run(attempt, true).state, State::Waiting);
+    assert!(attempt.canaries().is_empty());
+    attempt.rollout.status.stage = 1;
+    assert_eq!(run(attempt, true).state, State::Passed);
+    let first = attempt.canaries();
+    attempt.update_replicas(|own| healthy(own).filter(|_| !first.contains(own)));
+    attempt.update_replicas(healthy);
+    let second = attempt.canaries();
+    assert!(second.len() == 1 && second != first, "{second:?}");
+    attempt.rollout.status.stage = 2;
+    assert_eq!(attempt.status(false).state, State::Waiting);
+    assert_eq!(run(attempt, true).canaries.len(), 3);
+    assert!(attempt.canaries().is_superset(&second));
+}
+
+#[test]
+fn candidate_that_stops_its_canaries_is_withdrawn() {
+    let attempt = &mut attempt(&json!([{}]));
+    run(attempt, true);
+    for _ in 0..5 {
+        let canaries = attempt.canaries();
+        attempt.update_replicas(|own| healthy(own).filter(|_| !canaries.contains(own)));
+    }
+    let status = run(attempt, true);
+    assert_eq!(
+        (status.state, status.canaries.len()),
+        (State::Inconclusive, 0)
+    );
+}
+
+#[test]
+fn only_rejection_of_canaries_alone_fails_candidate() {
+    let rejecting = Replica {
+        has_counters: true,
+        rejections: [("edge:80".to_owned(), "bad".to_owned())].into(),
+        is_pending: false,
+    };
+    let stable = |is_pending| Replica {
+        has_counters: true,
+        is_pending,
+        ..Replica::default()
+    };
+    let attempt = &mut attempt(&json!([{}]));
+    run(attempt, true);
+    let canaries = attempt.canaries();
+    for (control, state) in [
+        (stable(true), State::Baking),
+        (rejecting.clone(), State::Baking),
+        (stable(false), State::Failed),
+    ] {
+        attempt.update_replicas(|own| {
+            Some(
+                if canaries.contains(own) {
+                    &rejecting
+                } else {
+                    &control
+                }
+                .clone(),
+            )
+        });
+        assert_eq!(attempt.status(true).state, state);
+    }
+    assert!(attempt.canaries().is_empty());
+}
+
+#[test]
+fn gateway_without_counters_keeps_stage_from_passing() {
+    let attempt = &mut attempt(&json!([{"bake": "5s"}]));
+    attempt
+        .effect
+        .as_mut()
+        .unwrap()
+        .gateways
+        .extend([gateway("old", &["kuma"])]);
+    let status = run(attempt, true);
+    assert_eq!(
+        (status.state, status.baked_seconds),
+        (State::InsufficientTraffic, 5)
+    );
+    assert!(
+        status
+            .unknown
+            .contains(&"proxy default/kuma has no traffic counters".to_owned())
+    );
+}
+
+#[test]
+fn other_rollout_or_stored_verdict_keeps_stable_version() {
+    let attempt = &mut attempt(&json!([{}]));
+    assert_eq!(run(attempt, false).state, State::Waiting);
+    assert!(attempt.canaries().is_empty());
+    for state in [State::Failed, State::Aborted, State::Inconclusive] {
+        attempt.verdict = Some(RolloutZoneStatus::new(
+            "east",
+            &attempt.rollout.status,
+            state,
+            "",
+        ));
+        assert_eq!(run(attempt, true).state, state);
+        assert!(attempt.canaries().is_empty());
+    }
+    attempt.verdict = None;
+    assert_eq!(run(attempt, true).canaries.len(), 1);
+}
