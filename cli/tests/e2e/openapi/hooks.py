@@ -169,7 +169,9 @@ def make_valid(case):
         case "acknowledgeTrustBundle":
             body = {"digest": "unknown"}
         case _ if case.method in ("PUT", "DELETE") and not case.path.startswith("/torii"):
-            name = case.path_parameters["name"] = new_name(plural, case.method.lower())
+            # A zone cannot write a name that it has received from the global control plane.
+            suffix = "-local" if labels() else ""
+            name = case.path_parameters["name"] = new_name(plural, case.method.lower() + suffix)
             if case.method == "PUT":
                 body = copy_of(plural, name)
             elif "200" in case.operation.definition.raw["responses"]:
