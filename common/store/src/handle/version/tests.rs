@@ -122,8 +122,10 @@ async fn files_of_newer_version_are_not_reported_as_corrupt() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn entry_of_newer_version_stops_node_and_prevents_restart() {
-    // An unknown task, and a raise to version 3. Both end with no idempotency key.
-    for task in [[100_u8, 0, 0], [5, 2, 0]] {
+    // Versions are encoded from 0, so the number of this one is the encoding of the next.
+    let next_version = u8::try_from(ClusterVersion::supported().number()).unwrap();
+    // An unknown task, and a raise to the next version. Both end with no idempotency key.
+    for task in [[100_u8, 0, 0], [5, next_version, 0]] {
         let dir = tempfile::tempdir().unwrap();
         let config = StoreConfig::single("a", dir.path());
         let store = Store::open(config.clone(), None).await.unwrap();
