@@ -25,7 +25,7 @@ use crate::api::proxy_query::ProxyQueryHandler;
 use crate::engine::ServedRollout;
 use crate::proxies::inventory::ProxyInventory;
 use crate::traffic::ProxyCollector;
-use attempt::{Attempt, Replica};
+use attempt::{Attempt, Replica, zone_holder};
 
 /// The number of verdicts that are kept. One outlives its rollout, which a zone that has taken over may have
 /// yet to receive.
@@ -182,7 +182,7 @@ impl RolloutRunner {
     /// Brings the attempts up to date with the proxies, and the engine with the attempts.
     async fn update(&self, runs: &mut [Run]) {
         for at in 0..runs.len() {
-            let holder = runs.iter().position(|own| own.attempt.holds_zone());
+            let holder = zone_holder(runs.iter().map(|own| &own.attempt));
             let run = &mut runs[at];
             self.compare_if_due(run);
             if run.has_current_effect() {

@@ -51,6 +51,8 @@ pub(super) struct Attempt {
     failure: Option<RolloutZoneStatus>,
     /// Whether it waits for another rollout.
     pub(super) is_blocked: bool,
+    /// Whether it has ever waited.
+    has_waited: bool,
     replicas: BTreeMap<ProxyId, Replica>,
     /// The proxies that serve the candidate while the gate allows that.
     chosen: BTreeSet<ProxyId>,
@@ -69,6 +71,17 @@ fn new_gate(rollout: &RunningRollout) -> HealthGate {
     )
 }
 
+/// Returns the position of the attempt for which the others must wait. One that has waited keeps its turn
+/// while it measures its baseline, or rollouts with a shorter baseline could overtake it forever.
+pub(super) fn zone_holder<'a>(
+    mut attempts: impl Iterator<Item = &'a Attempt> + Clone,
+) -> Option<usize> {
+    let is_next =
+        |own: &Attempt| own.has_waited && own.result().is_none() && own.gateways().next().is_some();
+    let running = attempts.clone().position(Attempt::holds_zone);
+    running.or_else(|| attempts.position(is_next))
+}
+
 impl Attempt {
     pub(super) fn new(zone: &str, rollout: RunningRollout) -> Self {
         Self {
@@ -80,6 +93,7 @@ impl Attempt {
             started_stage: None,
             failure: None,
             is_blocked: false,
+            has_waited: false,
             replicas: BTreeMap::new(),
             chosen: BTreeSet::new(),
             losses: 0,
@@ -141,7 +155,8 @@ impl Attempt {
         }
         if !is_zone_free && !effect.gateways.is_empty() {
             // The other rollout changes what is normal.
-            (self.is_blocked, self.gate) = (true, new_gate(&self.rollout));
+            (self.is_blocked, self.has_waited) = (true, true);
+            self.gate = new_gate(&self.rollout);
         }
         if !self.has_baseline() {
             return;

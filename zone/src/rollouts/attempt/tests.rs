@@ -158,3 +158,15 @@ fn other_rollout_or_stored_verdict_keeps_stable_version() {
     attempt.verdict = None;
     assert_eq!(run(attempt, true).canaries.len(), 1);
 }
+
+#[test]
+fn waiting_rollout_is_not_overtaken_while_it_measures_baseline() {
+    let (mut waiting, mut running) = (attempt(&json!([{}])), attempt(&json!([{}])));
+    assert_eq!(zone_holder([&waiting, &running].into_iter()), None);
+    run(&mut running, true);
+    run(&mut waiting, false);
+    assert_eq!(zone_holder([&waiting, &running].into_iter()), Some(1));
+    let next = attempt(&json!([{}]));
+    assert_eq!(zone_holder([&next, &waiting].into_iter()), Some(1));
+    assert_eq!(run(&mut waiting, true).canaries.len(), 1);
+}
