@@ -193,3 +193,16 @@ def test_case_17_zone_proxies_accept_destinations_of_candidate(site, remote_serv
         for traffic in (to_subset, to_partner):
             traffic.wait_for("green")
             assert traffic.results() == {"blue", "green"}
+
+
+@pytest.mark.parametrize("api", ["HTTPRoute"])
+def test_route_of_other_namespace_cannot_block_its_detachment(site, traffic):
+    shared, guest = site.gateway(), site.route("guest", "/guest", ["green"])
+    shared["spec"]["listeners"][0]["allowedRoutes"] = {"namespaces": {"from": "All"}}
+    guest["metadata"]["namespace"], guest["spec"]["parentRefs"][0]["namespace"] = "blog", "shop"
+    guest["spec"]["rules"][0] = {"matches": guest["spec"]["rules"][0]["matches"], "filters": [{"type": "RequestRedirect", "requestRedirect": {"scheme": "https"}}]}
+    site.serve(site.app("blue"), guest, gateway=shared)
+    assert site.status("/guest") == 302
+    status = complete(site.roll_out([site.gateway()], stage("east"), PAUSE, flags=[IGNORE_TIMING]))
+    assert any("routes of other namespaces" in gap for gap in status["unverified"]), status
+    wait(lambda: site.status("/guest") == 404)

@@ -389,8 +389,8 @@ impl Attempt {
             self.check_coverage(&mut status);
         }
         status.canaries = self.canaries().iter().map(ToString::to_string).collect();
-        let unstaged = self.effect.iter().flat_map(|own| &own.unstaged);
-        status.unknown.extend(unstaged.map(ToString::to_string));
+        let unverified = self.effect.iter().flat_map(|own| &own.unverified);
+        status.unknown.extend(unverified.map(ToString::to_string));
         let lacks_data = status.state == State::InsufficientTraffic;
         let gaps = self
             .gateways()

@@ -6,6 +6,7 @@ use torii_api_types::status::{ProblemCategory, ReportedProblem, original_key};
 use torii_index::ProxyId;
 use torii_ir as ir;
 use torii_render::TypeUrl;
+use torii_resource::gateway_api::SourceMeta;
 use torii_resource::kinds::{MeshHTTPRoute, MeshTCPRoute};
 use torii_resource::{JsonKind as _, ResourceKey, registry};
 use torii_store::{Batch, ResourceChange};
@@ -18,10 +19,10 @@ use super::effects::Comparison;
 pub(crate) struct CandidateEffect {
     /// The gateways whose configuration changes, by [`original_key`].
     pub(crate) gateways: BTreeMap<ResourceKey, AffectedGateway>,
-    /// A configuration error that the stable version does not have.
+    /// A configuration error that the stable version does not have, and that fails the candidate.
     pub(crate) error: Option<ReportedProblem>,
-    /// What only completion changes.
-    pub(crate) unstaged: Vec<&'static str>,
+    /// What the canaries cannot verify, such as what only completion changes.
+    pub(crate) unverified: Vec<&'static str>,
 }
 
 /// What a candidate changes in one gateway.
@@ -53,20 +54,26 @@ impl CandidateEffect {
                 gateway.add([&before.gateway, &after.gateway]);
             }
         }
-        let mut unstaged = Vec::new();
+        let mut unverified = Vec::new();
         if comparison.affects_sidecars {
-            unstaged.push("sidecars that the change affects get it only at completion");
+            unverified.push("sidecars that the change affects get it only at completion");
         }
         if comparison.affects_egress && batch.changes.iter().any(may_change_egress) {
-            unstaged
+            unverified
                 .push("its egresses get changed policies and external services only at completion");
         }
-        let mut problems = comparison.added_problems.into_iter();
+        let errors = comparison
+            .added_problems
+            .into_iter()
+            .filter(|own| own.is_error() && own.category() == ProblemCategory::Configuration);
+        let (foreign, errors): (Vec<_>, Vec<_>) = errors.partition(|own| is_foreign(own, batch));
+        if !foreign.is_empty() {
+            unverified.push("routes of other namespaces get new errors, which `torii plan` lists");
+        }
         Self {
             gateways,
-            error: problems
-                .find(|own| own.is_error() && own.category() == ProblemCategory::Configuration),
-            unstaged,
+            error: errors.into_iter().next(),
+            unverified,
         }
     }
 }
@@ -95,6 +102,23 @@ impl AffectedGateway {
         }
         self.ports.extend(changed.into_iter().map(|(port, _)| port));
     }
+}
+
+/// Returns whether a problem is in the parent status of an object whose namespace the batch does not change.
+/// Its owner must not be able to block the change, which may be meant to detach it. The gate still counts
+/// the requests that it loses.
+fn is_foreign(problem: &ReportedProblem, batch: &Batch) -> bool {
+    let (Some(key), Some(_)) = (&problem.resource, &problem.parent) else {
+        return false;
+    };
+    let versions = batch
+        .changes
+        .iter()
+        .flat_map(|own| [&own.before, &own.after]);
+    let mut namespaces = versions
+        .flatten()
+        .map(|own| SourceMeta::of(own).name.namespace);
+    namespaces.all(|namespace| !key.name.ends_with(&format!(".{namespace}")))
 }
 
 /// Returns whether a change can do more to an egress than add a destination.
