@@ -139,8 +139,9 @@ impl Attempt {
         self.chosen.iter().filter(|_| is_served).cloned().collect()
     }
 
-    /// Starts the current stage if it is due. Call it only with an `effect` that was computed in this stage,
-    /// and after the baseline: the keys and endpoints that only the candidate uses need time to arrive.
+    /// Starts the current stage if it is due, or fails if the candidate has an error. Both wait for the
+    /// baseline, because the keys and endpoints that only the candidate uses need time to arrive. Call it only
+    /// with an `effect` that was computed in this stage.
     pub(super) fn start_stage(&mut self, is_zone_free: bool) {
         let RunningRollout {
             status,
@@ -150,10 +151,11 @@ impl Attempt {
         } = &self.rollout;
         let Some(effect) = &self.effect else { return };
         self.is_blocked = false;
-        if !self.is_due() || self.result().is_some() || self.started_stage == Some(status.stage) {
+        if !self.is_due() || self.result().is_some() {
             return;
         }
-        if !is_zone_free && !effect.gateways.is_empty() {
+        let is_started = self.started_stage == Some(status.stage);
+        if !is_started && !is_zone_free && !effect.gateways.is_empty() {
             // The other rollout changes what is normal.
             (self.is_blocked, self.has_waited) = (true, true);
             self.gate = new_gate(&self.rollout);
@@ -172,7 +174,7 @@ impl Attempt {
                 let message = "the candidate causes an error in another resource";
                 self.fail(message.to_owned(), &error.to_string());
             }
-        } else if !effect.gateways.is_empty() {
+        } else if !is_started && !effect.gateways.is_empty() {
             let has_passed = self
                 .verdict
                 .as_ref()

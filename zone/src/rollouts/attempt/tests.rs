@@ -1,4 +1,5 @@
 use serde_json::{Value, json};
+use torii_api_types::status::{ProblemCode, ReportedProblem};
 
 use super::*;
 use crate::testing::id;
@@ -169,4 +170,14 @@ fn waiting_rollout_is_not_overtaken_while_it_measures_baseline() {
     let next = attempt(&json!([{}]));
     assert_eq!(zone_holder([&next, &waiting].into_iter()), Some(1));
     assert_eq!(run(&mut waiting, true).canaries.len(), 1);
+}
+
+#[test]
+fn configuration_error_during_stage_fails_candidate() {
+    let attempt = &mut attempt(&json!([{}]));
+    assert_eq!(run(attempt, true).state, State::Baking);
+    let error = ReportedProblem::error(ProblemCode::InvalidConfiguration, "RefNotPermitted");
+    attempt.effect.as_mut().unwrap().error = Some(error);
+    assert_eq!(run(attempt, true).state, State::Failed);
+    assert!(attempt.canaries().is_empty());
 }
