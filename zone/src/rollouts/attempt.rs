@@ -412,7 +412,7 @@ impl Attempt {
         status
     }
 
-    /// Keeps the requests of one gateway or route from vouching for another.
+    /// Keeps the requests of one gateway, route or canary from vouching for another.
     fn check_coverage(&self, status: &mut RolloutZoneStatus) {
         for (key, gateway) in self.effect.iter().flat_map(|own| &own.gateways) {
             if gateway.proxies.is_disjoint(&self.chosen) && status.bake_seconds > 0 {
@@ -424,6 +424,13 @@ impl Attempt {
                     .push(format!("a new route of {key} has had no request"));
             }
         }
+        let silent = self
+            .chosen
+            .iter()
+            .filter(|id| !self.silence.contains_key(id));
+        status
+            .unknown
+            .extend(silent.map(|id| format!("proxy {id} has reported no request")));
     }
 
     /// Returns whether a restarted zone would decide otherwise without this status.

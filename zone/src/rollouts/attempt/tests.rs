@@ -181,3 +181,18 @@ fn configuration_error_during_stage_fails_candidate() {
     assert_eq!(run(attempt, true).state, State::Failed);
     assert!(attempt.canaries().is_empty());
 }
+
+#[test]
+fn canary_that_never_reports_is_named() {
+    let attempt = &mut attempt(&json!([{"bake": "5s", "replicas": "all"}]));
+    let effect = attempt.effect.as_mut().unwrap();
+    effect.gateways.extend([gateway("edge", &["a", "mute"])]);
+    run(attempt, true);
+    attempt.update_replicas(|_| healthy(&id("a")));
+    let status = attempt.status(true);
+    assert_eq!(status.state, State::Passed);
+    assert_eq!(
+        status.unknown,
+        ["proxy default/mute has reported no request"]
+    );
+}
