@@ -58,6 +58,8 @@ pub(super) struct Attempt {
     chosen: BTreeSet<ProxyId>,
     /// The canaries that have disconnected in this stage.
     losses: usize,
+    /// The canaries that have disconnected, until they have acknowledged their configuration again.
+    lost: BTreeSet<ProxyId>,
     /// The new routes that have had a request.
     used_routes: BTreeSet<ResourceKey>,
     /// Seconds since the last report, for the proxies that have sent one.
@@ -97,6 +99,7 @@ impl Attempt {
             replicas: BTreeMap::new(),
             chosen: BTreeSet::new(),
             losses: 0,
+            lost: BTreeSet::new(),
             used_routes: BTreeSet::new(),
             silence: BTreeMap::new(),
         }
@@ -211,10 +214,11 @@ impl Attempt {
                 &detail,
             );
         }
-        self.losses += canaries
-            .iter()
-            .filter(|id| !self.replicas.contains_key(id))
-            .count();
+        let lost = canaries.iter().filter(|id| !self.replicas.contains_key(id));
+        self.losses += lost.clone().count();
+        self.lost.extend(lost.cloned());
+        self.lost
+            .retain(|id| self.replicas.get(id).is_none_or(|own| own.is_pending));
         if !canaries.is_empty() && self.losses > canaries.len() + MAX_EXTRA_LOSSES {
             let losses = self.losses;
             let cause =
@@ -361,8 +365,14 @@ impl Attempt {
 
     /// Returns the status. `has_current_effect` is the condition of [`Self::start_stage`].
     pub(super) fn status(&self, has_current_effect: bool) -> RolloutZoneStatus {
+        let lost = self.lost.iter().take(MAX_UNKNOWN).map(|id| {
+            format!("proxy {id} left as a canary, and may serve the candidate until it reconnects")
+        });
         if let Some(result) = self.result() {
-            return result.clone();
+            let mut status = result.clone();
+            let new = Vec::from_iter(lost.filter(|own| !result.unknown.contains(own)));
+            status.unknown.extend(new);
+            return status;
         }
         let rollout = &self.rollout.status;
         let new = |state, message| RolloutZoneStatus::new(&self.zone, rollout, state, message);
@@ -391,12 +401,13 @@ impl Attempt {
             self.check_coverage(&mut status);
         }
         status.canaries = self.canaries().iter().map(ToString::to_string).collect();
+        status.unknown.extend(lost);
         let unverified = self.effect.iter().flat_map(|own| &own.unverified);
         status.unknown.extend(unverified.map(ToString::to_string));
         let lacks_data = status.state == State::InsufficientTraffic;
         let gaps = self
             .gateways()
-            .flat_map(|own| &own.proxies)
+            .flat_map(|own| own.proxies.difference(&self.lost))
             .filter_map(|id| {
                 let incomplete = || self.why_incomplete(id).filter(|_| lacks_data);
                 Some(format!(

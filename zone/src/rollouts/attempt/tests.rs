@@ -196,3 +196,19 @@ fn canary_that_never_reports_is_named() {
         ["proxy default/mute has reported no request"]
     );
 }
+
+#[test]
+fn lost_canary_is_named_until_it_reconnects() {
+    let attempt = &mut attempt(&json!([{}]));
+    run(attempt, true);
+    let first = attempt.canaries();
+    attempt.update_replicas(|own| healthy(own).filter(|_| !first.contains(own)));
+    attempt.fail("a cause".to_owned(), "");
+    let unknown = attempt.status(true).unknown;
+    assert!(
+        unknown.len() == 1 && unknown[0].contains("may serve the candidate"),
+        "{unknown:?}"
+    );
+    attempt.update_replicas(healthy);
+    assert!(attempt.status(true).unknown.is_empty());
+}
