@@ -81,6 +81,8 @@ struct StageProgress {
     goal: StageGoal,
     baked_seconds: u64,
     incomplete_seconds: u64,
+    /// The time that did not count toward `goal`, because the control had errors too.
+    discarded_seconds: u64,
     requests: BTreeMap<GateScope, u64>,
     alarms: Vec<SignalEvidence>,
 }
@@ -271,8 +273,16 @@ impl HealthGate {
         self.mode = Mode::Serving(last);
         if let Some(alarm) = self.find_control_alarm() {
             self.control_alarm_seconds += 1;
+            let bake_seconds = self.stage.goal.bake_seconds;
+            self.stage.discarded_seconds += u64::from(self.stage.baked_seconds < bake_seconds);
             if self.control_alarm_seconds >= MAX_CONTROL_ALARM {
                 self.roll_back(alarm);
+            } else if self.stage.discarded_seconds >= bake_seconds + MAX_ROLLBACK {
+                // Only a paused rollout gives way to the next one.
+                let seconds = self.stage.discarded_seconds;
+                self.give_up(format!(
+                    "the stable replicas had errors for {seconds} s of the stage"
+                ));
             }
             return;
         }

@@ -228,3 +228,16 @@ fn slow_requests_right_after_switch_are_no_alarm() {
     });
     assert_eq!((status.state, status.alarms.len()), (State::Passed, 0));
 }
+
+#[test]
+fn recurring_errors_of_control_end_stage_as_inconclusive() {
+    let (status, seconds) = run(&[], 1, |second, _| {
+        let has_errors = second >= 0 && second % 58 < 47;
+        input(failing(0), Some(failing(if has_errors { 50 } else { 0 })))
+    });
+    assert_eq!(
+        (status.state, status.alarms.len()),
+        (State::Inconclusive, 0)
+    );
+    assert!(seconds < 720, "{seconds}");
+}
